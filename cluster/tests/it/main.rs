@@ -3,7 +3,7 @@
 //!
 //! * `raft`: the Raft core, with scripts, scenarios and the simulator.
 //! * `model`: every order of events in a small cluster.
-//! * `node`: real nodes, with sockets and disks.
+//! * `node`: real nodes, with sockets and disks, mostly in `simulated_time`.
 //!
 //! `raft` and `model` run the core in a `machine`.
 
@@ -11,6 +11,7 @@ mod machine;
 mod model;
 mod node;
 mod raft;
+mod simulated_time;
 
 use std::io::Write;
 

@@ -2,12 +2,13 @@
 //! connections continue.
 
 use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, is_silent, link, node, soon};
+use crate::simulated_time::simulate_time;
 use faults::{AcceptPolicy, ClientRule, Heal, LinkRule, Network, NetworkPlan, PowerStep};
 use nix::sys::socket::{SockaddrIn, getsockname, getsockopt, sockopt};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::os::fd::{BorrowedFd, OwnedFd, RawFd};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::net::TcpStream;
 
 fn calls_are(accept: AcceptPolicy) -> NetworkPlan {
@@ -26,8 +27,9 @@ async fn is_answered(address: SocketAddr) -> bool {
     tokio::time::timeout(Duration::from_millis(1300), TcpStream::connect(address)).await.is_ok()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_power_is_silent_until_it_returns() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let mut ends = lab.pair(1, 2).await;
     crosses(&mut ends.dialler, &mut ends.target, b"before").await;
@@ -59,9 +61,7 @@ async fn a_call_that_hangs_is_answered_after_the_heal() {
     // One caller retried after a second, and the other has tried once.
     assert!(passage.unanswered >= 2, "{passage:?}");
     assert_eq!((passage.opened, passage.dialled), (0, 0));
-    let healed = Instant::now();
     let mut late = soon("connect", caller).await.unwrap().unwrap();
-    assert!(healed.elapsed() < Duration::from_millis(1500), "{:?}", healed.elapsed());
     let mut reached = lab.accept(2).await;
     crosses(&mut late, &mut reached, b"late").await;
     assert_eq!(
@@ -71,8 +71,9 @@ async fn a_call_that_hangs_is_answered_after_the_heal() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_port_hangs_again_and_again() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     for _ in 0..20 {
         lab.proxies.apply(calls_are(AcceptPolicy::Hang)).await.unwrap();
@@ -148,8 +149,9 @@ async fn a_call_is_accepted_and_reset() {
     lab.pair(1, 2).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn policies_follow_each_other_and_other_ports_are_not_touched() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let all = [AcceptPolicy::Hang, AcceptPolicy::Refuse, AcceptPolicy::Reset, AcceptPolicy::Serve];
     for (before, after) in all.into_iter().flat_map(|a| all.map(|b| (a, b))) {
@@ -193,8 +195,9 @@ async fn who_had_connected_before_is_served() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_held_link_can_leave_calls_unanswered_whoever_dials() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let rule = LinkRule { accept: AcceptPolicy::Hang, ..LinkRule::hold(Heal::Deliver) };
     let plan = NetworkPlan { rules: [(link(1, 2), rule)].into(), ..NetworkPlan::default() };

@@ -91,7 +91,7 @@ fn now(clock: ClockId) -> i64 {
 
 #[track_caller]
 fn eventually(mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + crate::lab::LIMIT;
     while !holds() {
         assert!(Instant::now() < deadline);
         std::thread::sleep(Duration::from_millis(5));

@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
+use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::body::Body;
 use tonic::client::Grpc;
@@ -19,6 +19,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{Service, http};
 use tonic::server::{ClientStreamingService, StreamingService, UnaryService};
+use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Channel, Server};
 use tonic::{Code, Request, Response, Status, Streaming};
 
@@ -201,7 +202,9 @@ impl RelayedEcho {
     /// Starts a relay that connects to `upstream`. Connections to `upstream` must reach `listener`.
     pub(crate) fn in_front_of(upstream: SocketAddr, listener: tokio::net::TcpListener) -> Self {
         let echo = Echo::default();
-        let (service, incoming) = (echo.clone(), TcpListenerStream::new(listener));
+        // Nagle's algorithm would keep an answer back for real time.
+        let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+        let service = echo.clone();
         let server = tokio::spawn(async move {
             Server::builder().serve_with_incoming(service, incoming).await.unwrap();
         });

@@ -4,10 +4,12 @@ use crate::lab::{
     ConnectionEnds, ProxyFixture, QUIET, crosses, is_reset, is_silent, link, node, reset, soon,
     until,
 };
-use faults::{ClientRule, Heal, Link, LinkCounters, LinkRule, NetworkPlan, Random};
-use std::time::{Duration, Instant};
+use crate::simulated_time::simulate_time;
+use faults::{ClientRule, Heal, Link, LinkRule, NetworkPlan, Random};
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 
 const BOTH: [Link; 2] = [
     Link::new(history::NodeId(1), history::NodeId(2)),
@@ -27,18 +29,18 @@ fn byte(n: usize) -> u8 {
     (n % 251) as u8
 }
 
+/// Writes a piece of the pattern in each turn.
 async fn write_pattern(
     mut to: tokio::net::tcp::OwnedWriteHalf,
     mut random: Random,
-    until: Instant,
+    mut turns: watch::Receiver<()>,
 ) -> usize {
     let mut sent = 0;
-    while Instant::now() < until {
+    while turns.changed().await.is_ok() {
         let size = 1 + random.below(30_000) as usize;
         let bytes: Vec<u8> = (sent..sent + size).map(byte).collect();
         soon("room to write", to.write_all(&bytes)).await.unwrap();
         sent += size;
-        tokio::time::sleep(Duration::from_micros(300)).await;
     }
     to.shutdown().await.unwrap();
     sent
@@ -63,19 +65,28 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
     let ConnectionEnds { dialler, target } = lab.pair(1, 2).await;
     let (read_at_dialler, write_at_dialler) = dialler.into_split();
     let (read_at_target, write_at_target) = target.into_split();
-    let until = Instant::now() + Duration::from_secs(4);
-    let forth = tokio::spawn(write_pattern(write_at_dialler, Random::new(1, 1), until));
-    let back = tokio::spawn(write_pattern(write_at_target, Random::new(1, 2), until));
+    let (turn, turns) = watch::channel(());
+    let forth = tokio::spawn(write_pattern(write_at_dialler, Random::new(1, 1), turns.clone()));
+    let back = tokio::spawn(write_pattern(write_at_target, Random::new(1, 2), turns));
     let at_target = tokio::spawn(read_pattern(read_at_target));
     let at_dialler = tokio::spawn(read_pattern(read_at_dialler));
     let mut random = Random::new(1, 3);
     let mut held_bytes = 0;
     for cycle in 0..1000 {
         let links = BOTH.into_iter().filter(|_| random.chance(60)).collect::<Vec<_>>();
+        // These writes race with the hold.
+        turn.send_replace(());
         let before =
             lab.proxies.apply(NetworkPlan::hold(links.clone(), Heal::Deliver)).await.unwrap();
+        turn.send_replace(());
         if random.chance(70) {
-            tokio::time::sleep(Duration::from_micros(random.below(5000))).await;
+            let is_empty = |link: &Link| lab.proxies.counters(*link).unwrap().waiting_bytes == 0;
+            let held = async {
+                while links.iter().any(is_empty) {
+                    hold(&lab, links.clone(), Heal::Deliver).await;
+                }
+            };
+            soon("held bytes", held).await;
         }
         let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
         for link in links {
@@ -85,14 +96,16 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
             held_bytes += after.read_bytes - before.read_bytes;
         }
     }
+    drop(turn);
     assert!(held_bytes > 0, "no cycle held anything");
     assert_eq!(forth.await.unwrap(), at_target.await.unwrap());
     assert_eq!(back.await.unwrap(), at_dialler.await.unwrap());
     lab.emptied().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn fin_and_rst_wait_behind_the_bytes() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     for ends_by_reset in [false, true] {
         let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
@@ -118,8 +131,9 @@ async fn fin_and_rst_wait_behind_the_bytes() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_end_with_nothing_before_it_waits_too() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     for ends_by_reset in [false, true] {
         let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
@@ -143,8 +157,9 @@ async fn an_end_with_nothing_before_it_waits_too() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_death_does_not_show_through_the_link_that_is_held() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
@@ -161,31 +176,25 @@ async fn a_death_does_not_show_through_the_link_that_is_held() {
     lab.emptied().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn at_most_one_chunk_is_taken() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, BOTH, Heal::Deliver).await;
     let bytes = vec![7; 20_000_000];
     let write = tokio::time::timeout(QUIET, dialler.write_all(&bytes));
     assert!(write.await.is_err(), "somebody took it all");
-    let counters = soon("the proxies to read", async {
-        loop {
-            match lab.counters(1, 2) {
-                LinkCounters { read_bytes: 0, .. } => tokio::time::sleep(QUIET).await,
-                counters => return counters,
-            }
-        }
-    })
-    .await;
+    let counters = lab.counters(1, 2);
     assert!((1..=64 * 1024).contains(&counters.read_bytes), "{counters:?}");
     assert_eq!(counters.held_bytes, counters.read_bytes);
     assert_eq!(counters.waiting_bytes, counters.read_bytes);
     is_silent(&mut target).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_connection_hangs_until_the_heal() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
     let mut dialler = lab.dial(1, 2).await;
@@ -201,8 +210,9 @@ async fn a_new_connection_hangs_until_the_heal() {
     assert_eq!(&got, b"hello");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_caller_that_gave_up_is_not_connected_later() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
     reset(lab.dial(1, 2).await);
@@ -212,8 +222,9 @@ async fn a_caller_that_gave_up_is_not_connected_later() {
     lab.emptied().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cut_resets_both_ends_and_hung_callers_at_the_heal_and_not_before() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, BOTH, Heal::Cut).await;
@@ -232,8 +243,9 @@ async fn a_cut_resets_both_ends_and_hung_callers_at_the_heal_and_not_before() {
     crosses(&mut dialler, &mut target, b"fresh").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_heals_as_the_last_plan_that_held_it_says() {
+    simulate_time!();
     let lab = ProxyFixture::new(3).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, BOTH, Heal::Cut).await;
@@ -264,8 +276,9 @@ async fn a_cut_counts_even_if_the_link_is_held_again_at_once() {
     is_reset(&mut target).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_client_is_cut_off_by_its_connection() {
+    simulate_time!();
     let lab = ProxyFixture::new(1).await;
     let mut client = lab.dial_as_client(1).await;
     let mut target = lab.accept(1).await;

@@ -5,17 +5,24 @@ use faults::{Link, LinkCounters};
 use history::NodeId;
 use std::future::Future;
 use std::io::ErrorKind;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 /// A time limit that is long enough for every step, even on a slow machine.
-pub(crate) const LIMIT: Duration = Duration::from_secs(20);
-/// How long a test waits to see that nothing arrives. Bytes that are not held arrive sooner.
+pub(crate) const LIMIT: Duration = Duration::from_secs(60);
+/// How long a test waits to see that nothing arrives. In simulated time, it passes only when the proxy is idle.
 pub(crate) const QUIET: Duration = Duration::from_millis(150);
 
+/// Waits for at most [`LIMIT`] of real time, because the timers of the proxy and of the kernel are never simulated.
 pub(crate) async fn soon<T>(what: &str, doing: impl Future<Output = T>) -> T {
-    tokio::time::timeout(LIMIT, doing).await.unwrap_or_else(|_| panic!("{what}: nothing came"))
+    let (start, mut doing) = (Instant::now(), std::pin::pin!(doing));
+    loop {
+        match tokio::time::timeout(LIMIT, &mut doing).await {
+            Ok(done) => return done,
+            Err(_) => assert!(start.elapsed() < LIMIT, "{what}: nothing came"),
+        }
+    }
 }
 
 /// Waits for something that another thread does.

@@ -1,40 +1,26 @@
 //! Tests that thousands of connections, ended in every possible way, leak no descriptors.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, reset, until};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, reset, soon, until};
+use crate::simulated_time::is_alone;
 use faults::proxy::{Proxies, Upstream};
 use faults::{AcceptPolicy, Heal, Link, LinkRule, NetworkPlan, Random};
 use history::NodeId;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
 const ROUNDS: u64 = 60;
 const EACH: u64 = 50;
 
+/// Counts the open descriptors. A test must run alone for that.
 fn descriptors() -> usize {
     std::fs::read_dir("/proc/self/fd").unwrap().count()
 }
 
-/// Returns whether this process runs only the named test. If not, runs the test in such a process, because other tests
-/// would change the number of open descriptors.
-fn is_alone(test: &str) -> bool {
-    if std::env::var_os("ALONE").is_some() {
-        return true;
-    }
-    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-    let alone =
-        command.args(["--exact", &format!("leak::{test}"), "--nocapture"]).env("ALONE", "1");
-    let output = alone.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout);
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("1 passed"), "{said}{errors}");
-    false
-}
-
 #[tokio::test]
 async fn ten_thousand_connections_leave_nothing() {
-    if !is_alone("ten_thousand_connections_leave_nothing") {
+    if !is_alone() {
         return;
     }
     let lab = ProxyFixture::new(2).await;
@@ -106,7 +92,7 @@ async fn host(listener: TcpListener) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_descriptor_is_left_behind() {
-    if !is_alone("no_descriptor_is_left_behind") {
+    if !is_alone() {
         return;
     }
     let nodes = [NodeId(1), NodeId(2)];
@@ -117,8 +103,7 @@ async fn no_descriptor_is_left_behind() {
     proxies.set_upstream(nodes[1], upstream);
     tokio::spawn(host(listener));
     let address = proxies.peer_address(nodes[0], nodes[1]).unwrap();
-    visit(address, 0).await;
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    proxies.apply(NetworkPlan::default()).await.unwrap();
     let base = descriptors();
     let mut random = Random::new(9, 9);
     for round in 0..ROUNDS {
@@ -130,16 +115,14 @@ async fn no_descriptor_is_left_behind() {
         let visits: Vec<_> =
             (0..EACH).map(|i| tokio::spawn(visit(address, round * EACH + i))).collect();
         for visit in visits {
-            tokio::time::timeout(Duration::from_secs(10), visit).await.unwrap().unwrap();
+            soon("a visit", visit).await.unwrap();
         }
         proxies.apply(NetworkPlan::default()).await.unwrap();
     }
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while (proxies.connections() > 0 || descriptors() > base) && Instant::now() < deadline {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    assert_eq!((proxies.connections(), descriptors()), (0, base));
-    let counters = proxies.counters(Link::new(nodes[0], nodes[1])).unwrap();
-    assert_eq!((counters.dialled, counters.waiting_bytes), (ROUNDS * EACH + 1, 0));
+    let counters = || proxies.counters(link(1, 2)).unwrap();
+    until("every visit", || counters().dialled >= ROUNDS * EACH).await;
+    until("all to be closed", || (proxies.connections(), descriptors()) == (0, base)).await;
+    let counters = counters();
+    assert_eq!((counters.dialled, counters.waiting_bytes), (ROUNDS * EACH, 0));
     assert!(counters.hung > 0 && counters.refused > 0 && counters.reset > 0, "{counters:?}");
 }

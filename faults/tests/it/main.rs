@@ -35,5 +35,7 @@ mod schedule;
 mod shape;
 mod shards;
 mod shared;
+#[path = "../../../cluster/tests/it/simulated_time.rs"]
+mod simulated_time;
 mod transparency;
 mod upgrades;

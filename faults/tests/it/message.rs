@@ -2,7 +2,8 @@
 
 use crate::echo::{LINK, RelayedEcho};
 use crate::fake_environment::FakeEnvironment;
-use crate::lab::{QUIET, link, soon};
+use crate::lab::{QUIET, link, soon, until};
+use crate::simulated_time::{simulate_time, stand_still_until};
 use bytes::Bytes;
 use faults::message::{MessageCounts, MessageRule, Messages};
 use faults::proxy::Upstream;
@@ -35,15 +36,6 @@ fn numbered(count: u8) -> Vec<Bytes> {
     (0..count).map(|number| Bytes::copy_from_slice(&[number])).collect()
 }
 
-async fn until(what: &str, is: impl Fn() -> bool) {
-    soon(what, async {
-        while !is() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn calls_without_a_fault_arrive_as_they_were_made() {
     let stand = RelayedEcho::new().await;
@@ -72,8 +64,9 @@ async fn calls_without_a_fault_arrive_as_they_were_made() {
     assert!(stand.seen().ends_with(&messages), "in order");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_given_up_and_servers_that_go_are_noticed_on_the_other_side() {
+    simulate_time!();
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
     let hanging = tokio::time::timeout(QUIET, caller.unary(b"hang")).await;
@@ -87,8 +80,9 @@ async fn calls_given_up_and_servers_that_go_are_noticed_on_the_other_side() {
     assert!(soon("the end", answers.message()).await.is_err());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_request_is_not_executed_and_a_lost_reply_is() {
+    simulate_time!();
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
     begin(&stand, MessageRule { drop_request: 0.5, ..NOTHING });
@@ -152,19 +146,18 @@ async fn delays_reorder_what_is_sent_and_lose_nothing() {
     assert_eq!(seen, numbered(100));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_end_of_a_rule_sends_what_is_late_at_once() {
+    simulate_time!();
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
-    begin(&stand, MessageRule { delay_ms: [2000, 2000], drop_reply: 0.1, ..NOTHING });
+    begin(&stand, MessageRule { delay_ms: [3_600_000; 2], drop_reply: 0.1, ..NOTHING });
     let call = tokio::spawn(async move { caller.unary(b"late").await });
     until("the call", || stand.relays.end(9).is_empty()).await;
     tokio::time::sleep(QUIET).await;
     assert!(stand.seen().is_empty(), "it waits");
-    let from = std::time::Instant::now();
     end(&stand);
     assert!(soon("an answer", call).await.unwrap().is_ok());
-    assert!(from.elapsed() < Duration::from_millis(1500), "{:?}", from.elapsed());
 }
 
 #[tokio::test]
@@ -209,9 +202,9 @@ async fn a_held_link_holds_what_a_relay_kept_back() {
     let mut other = caller.clone();
     let late = tokio::spawn(async move { other.unary(b"late").await });
     let seen = stand.seen();
+    until("an attempt", || proxies.counters(link(1, 2)).unwrap().held_bytes > 0).await;
     tokio::time::sleep(QUIET * 2).await;
     assert_eq!(stand.seen(), seen, "neither late nor old messages cross");
-    assert!(proxies.counters(link(1, 2)).unwrap().held_bytes > 0, "they tried");
     let dialled = tokio::time::timeout(QUIET, async { stand.caller().await.unary(b"new").await });
     assert!(dialled.await.is_err(), "a new connection hangs");
     proxies.apply(NetworkPlan::default()).await.unwrap();
@@ -279,8 +272,9 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
     assert!(fault.left_out_of_all().is_some());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_caller_is_disconnected_without_a_drain_if_the_target_dies_during_a_call() {
+    simulate_time!();
     let listen = || tokio::net::TcpListener::bind("127.0.0.1:0");
     let (front, back) = (listen().await.unwrap(), listen().await.unwrap());
     let server = back.local_addr().unwrap();
@@ -296,13 +290,17 @@ async fn a_caller_is_disconnected_without_a_drain_if_the_target_dies_during_a_ca
     soon("an answer", answers.message()).await.unwrap();
     tokio::time::sleep(QUIET).await;
     cable.abort();
-    // Draining the connection would take a second.
-    let ended = tokio::time::timeout(Duration::from_millis(900), answers.message()).await;
+    tokio::time::sleep(QUIET).await;
+    // The relay flushes for a moment of real time. Draining the connection would take a second.
+    let noticed = std::time::Instant::now();
+    stand_still_until(|| noticed.elapsed() > QUIET);
+    let ended = tokio::time::timeout(QUIET, answers.message()).await;
     assert!(ended.unwrap().is_err());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_that_waits_for_a_lost_message_ends_with_the_rule() {
+    simulate_time!();
     for rule in
         [MessageRule { drop_request: 1.0, ..NOTHING }, MessageRule { drop_reply: 1.0, ..NOTHING }]
     {

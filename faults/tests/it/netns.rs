@@ -2,6 +2,7 @@
 //! peers, and nothing crosses a cut link. Each node is another instance of this test program, which enters its
 //! namespace and runs [`program`].
 
+use crate::lab::{QUIET, link, node, soon};
 use faults::netns::{Namespaces, address, probe};
 use faults::proxy::{Proxies, Upstream};
 use faults::{AcceptPolicy, Heal, Link, LinkCounters, LinkRule, NetworkPlan};
@@ -27,22 +28,8 @@ const NODE: &str = "NETNS_TEST_NODE";
 /// The prefix that distinguishes a program's output from the test runner's.
 const MARK: &str = "@ ";
 /// How long a program waits for the answer to a connection.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How long a test waits to see that nothing arrives. Bytes that are not held arrive sooner.
-const QUIET: Duration = Duration::from_millis(150);
+const PATIENCE: Duration = Duration::from_secs(60);
 const REQUEST: &[u8; 8] = b"who am I";
-
-async fn soon<T>(what: &str, doing: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, doing).await.unwrap_or_else(|_| panic!("{what}: nothing came"))
-}
-
-fn node(number: u16) -> NodeId {
-    NodeId(number)
-}
-
-fn link(from: u16, to: u16) -> Link {
-    Link::new(node(from), node(to))
-}
 
 fn place(node: NodeId) -> SocketAddr {
     SocketAddrV4::new(address(node), PORT).into()
@@ -200,7 +187,7 @@ async fn a_cut_between_namespaces_stops_every_byte() {
     let cut = [link(1, 2), link(2, 1)];
     let before = lab.proxies.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
     let program = lab.programs.get_mut(&1).unwrap();
-    let heard = program.ask(&format!("again {} 500", place(node(2))));
+    let heard = program.ask(&format!("again {} {}", place(node(2)), QUIET.as_millis()));
     assert_eq!(heard, "silent 1", "the connection that there was");
     assert_eq!(lab.call(1, 2, 2, QUIET), "silent 2");
     assert_eq!(lab.call(2, 1, 2, QUIET), "silent 2");
@@ -295,7 +282,7 @@ fn a_proxy_without_a_port_to_call_at_is_refused() {
 
 #[test]
 fn somebody_who_is_not_root_has_namespaces_too() {
-    let mut output = std::io::stderr().lock();
+    let mut output = std::io::stderr();
     if !nix::unistd::geteuid().is_root() {
         return writeln!(output, "skipped [root]: the test changes to another user").unwrap();
     }

@@ -3,6 +3,7 @@
 
 use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, soon, until};
 use crate::proof::ProxyEnvironment;
+use crate::simulated_time::{simulate_time, stand_still_until};
 use faults::{Heal, Link, NetworkPlan, Receipt};
 use history::NodeId;
 use serde_json::{Value, json};
@@ -32,6 +33,12 @@ async fn during(
     tokio::join!(wires.play(fault, heal, how), meanwhile).0
 }
 
+/// Prolongs the fault until the proxy's timers, which are real, have made something happen.
+async fn prolong(has_happened: impl FnMut() -> bool) {
+    sleep(ms(100)).await;
+    stand_still_until(has_happened);
+}
+
 /// Checks that a new connection works at once in both directions.
 async fn is_well(lab: &ProxyFixture, dialler: u16, target: u16) {
     let ConnectionEnds { mut dialler, mut target } = lab.pair(dialler, target).await;
@@ -39,12 +46,14 @@ async fn is_well(lab: &ProxyFixture, dialler: u16, target: u16) {
     crosses(&mut target, &mut dialler, b"back").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_is_proven_by_what_was_late() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
     let latency = || ("slow", None, json!({"latency_ms": 20, "jitter_ms": 5}));
-    let receipt = during(&wires, latency(), beat(&mut dialler)).await;
+    let late = prolong(|| wires.lab.counters(2, 1).slowed > 0);
+    let (receipt, ()) = tokio::join!(during(&wires, latency(), beat(&mut dialler)), late);
     assert!(receipt.effective, "{receipt:?}");
     soon("every beat", target.read_exact(&mut [0; 30 * 4])).await.unwrap();
     let receipt = during(&wires, latency(), async {}).await;
@@ -55,36 +64,48 @@ async fn slow_is_proven_by_what_was_late() {
     is_well(&wires.lab, 1, 2).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_flap_is_held_and_released_over_and_over() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
-    let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
+    let ConnectionEnds { dialler, mut target } = wires.lab.pair(2, 1).await;
     let flap = || ("flap", Some(Heal::Deliver), json!({"held_ms": 40, "free_ms": 20}));
-    let receipt = during(&wires, flap(), beat(&mut dialler)).await;
+    let (start, mut sent) = (std::time::Instant::now(), 0);
+    let counters = || wires.lab.counters(2, 1);
+    let tried = prolong(|| {
+        sent += dialler.try_write(b"beat").unwrap();
+        counters().flaps >= 3 && counters().held_bytes > 0
+    });
+    let receipt = during(&wires, flap(), tried).await;
     assert!(receipt.effective, "{receipt:?}");
     let flaps = receipt.evidence["wires"][0]["counters"]["flaps"].as_u64().unwrap();
-    assert!((2..=5).contains(&flaps), "300 ms are five periods: {flaps}");
-    let mut got = [0; 30 * 4];
+    let periods = start.elapsed().as_millis() as u64 / 60 + 1;
+    assert!((2..=periods).contains(&flaps), "{flaps} holds in {periods} periods");
+    let mut got = vec![0; sent];
     soon("every beat", target.read_exact(&mut got)).await.unwrap();
-    let idle = during(&wires, flap(), async {}).await;
+    let before = counters().flaps;
+    let idle = during(&wires, flap(), prolong(|| counters().flaps >= before + 3)).await;
     assert_eq!((idle.effective, &*idle.reason), (false, "nothing tried to cross a held link"));
     is_well(&wires.lab, 1, 2).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_flap_may_reset_at_each_release() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
     let how = json!({"held_ms": 40, "free_ms": 20});
     let meanwhile = async {
+        prolong(|| wires.lab.counters(2, 1).reset > 0).await;
         is_reset(&mut dialler).await;
         is_reset(&mut target).await;
     };
     during(&wires, ("flap", Some(Heal::Cut), how), meanwhile).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unreachable_counts_only_if_somebody_called_in_vain() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
     for accept in ["hang", "refuse", "reset"] {
         let how = |established: &str| {
@@ -113,8 +134,9 @@ async fn unreachable_counts_only_if_somebody_called_in_vain() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn clients_are_cut_off_and_peers_are_not() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(2).await;
     let mut client = wires.lab.dial_as_client(1).await;
     let mut node = wires.lab.accept(1).await;
@@ -132,8 +154,9 @@ async fn clients_are_cut_off_and_peers_are_not() {
     assert_eq!((idle.effective, &*idle.reason), (false, "no client tried"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_client_is_cut_off_and_others_are_not() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(1).await;
     let cut = || ("client-cut", Some(Heal::Deliver), json!({"whom": "one", "held": "answers"}));
     let none = during(&wires, cut(), async {}).await;

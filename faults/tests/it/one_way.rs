@@ -1,11 +1,13 @@
 //! Tests that a link is one direction between two nodes, on connections dialled by either node.
 
 use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_silent, link, soon, until};
+use crate::simulated_time::simulate_time;
 use faults::{Heal, NetworkPlan};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_one_way_cut_stops_one_way_whoever_dialled() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     // `one` is the end at n1, and `two` is the end at n2.
     let ConnectionEnds { dialler: one, target: two } = lab.pair(1, 2).await;

@@ -1,7 +1,7 @@
 //! Tests that a slow link has the requested pace, keeps the order, and is fast again as soon as it
 //! is healed.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, soon, until};
 use faults::{LinkCounters, LinkRule, NetworkPlan, Pace};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -85,15 +85,14 @@ async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
     soon("200,000 bytes", async { tokio::join!(transfer(first), transfer(second)) }).await;
     // Every piece has a transmission delay, even the first, so the total is half a second.
     assert!(begin.elapsed() >= ms(490), "{:?}", begin.elapsed());
-    slow(&lab, LinkRule { pace: Pace { bytes_per_second: 10_000, ..pace }, ..LinkRule::default() })
+    // Without the heal, these bytes would take longer than any test waits.
+    slow(&lab, LinkRule { pace: Pace { bytes_per_second: 200, ..pace }, ..LinkRule::default() })
         .await;
     first.dialler.write_all(&bytes[..50_000]).await.unwrap();
-    tokio::time::sleep(ms(30)).await;
+    until("bytes to wait", || lab.counters(1, 2).waiting_bytes > 0).await;
     lab.proxies.apply(NetworkPlan::default()).await.unwrap();
-    let healed = Instant::now();
     let mut got = vec![0; 50_000];
     soon("the rest", first.target.read_exact(&mut got)).await.unwrap();
-    assert!(healed.elapsed() < Duration::from_secs(4), "what waited must not be late any more");
 }
 
 #[tokio::test]
@@ -104,17 +103,14 @@ async fn slices_arrive_one_by_one() {
     slow(&lab, LinkRule { pace, ..LinkRule::default() }).await;
     let begin = Instant::now();
     dialler.write_all(&[9; 1000]).await.unwrap();
-    let (mut got, mut buffer) = (0, [0; 4096]);
-    let mut first = 0;
-    while got < 1000 {
-        let read = soon("a slice", target.read(&mut buffer)).await.unwrap();
-        first = if got == 0 { read } else { first };
-        got += read;
-    }
+    soon("all slices", target.read_exact(&mut [0; 1000])).await.unwrap();
     assert!(begin.elapsed() >= ms(9 * 15), "{:?}", begin.elapsed());
-    assert!(first < 1000, "it came at once");
     let counters = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters[&link(1, 2)];
     assert_eq!((counters.forwarded_bytes, counters.slowed), (1000, 9), "the first is in time");
+    let pace = Pace { slice_pause: Duration::from_secs(3600), ..pace };
+    slow(&lab, LinkRule { pace, ..LinkRule::default() }).await;
+    dialler.write_all(&[9; 1000]).await.unwrap();
+    assert_eq!(soon("a slice", target.read(&mut [0; 1000])).await.unwrap(), 100);
 }
 
 #[tokio::test]
@@ -133,10 +129,10 @@ async fn stalls_look_like_loss() {
 async fn what_a_slow_link_has_queued_is_delivered_when_it_ends() {
     let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
-    slow(&lab, LinkRule::delayed(Duration::from_secs(60))).await;
+    slow(&lab, LinkRule::delayed(Duration::from_secs(3600))).await;
     dialler.write_all(b"late").await.unwrap();
     dialler.shutdown().await.unwrap();
-    tokio::time::sleep(ms(30)).await;
+    until("bytes to wait", || lab.counters(1, 2).waiting_bytes > 0).await;
     lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let mut got = Vec::new();
     soon("the end", target.read_to_end(&mut got)).await.unwrap();

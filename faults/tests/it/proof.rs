@@ -1,6 +1,7 @@
 //! Tests that partitions through the real proxy prove their effect, or report that they had none.
 
 use crate::lab::{ConnectionEnds, ProxyFixture, node};
+use crate::simulated_time::simulate_time;
 use faults::{
     BoxFuture, Entry, Environment, EnvironmentError, Heal, Nemesis, Network, ObservedProcess,
     PartitionShape, Receipt, Schedule, Target, Trigger,
@@ -8,8 +9,9 @@ use faults::{
 use history::{Nanos, NodeId};
 use serde_json::Value;
 use std::future::pending;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::AsyncWriteExt;
+use tokio::time::Instant;
 
 /// An environment with a real proxy and nothing else.
 pub(crate) struct ProxyEnvironment {
@@ -86,8 +88,9 @@ async fn isolate(wires: &ProxyEnvironment) -> Receipt {
     wires.play("partition", Some(Heal::Deliver), Value::Null).await
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_partition_that_was_tried_is_effective() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, target: _kept } = wires.lab.pair(1, 2).await;
     let write = async {
@@ -103,8 +106,9 @@ async fn a_partition_that_was_tried_is_effective() {
     assert!(receipt.in_effect.unwrap() < receipt.healed.unwrap());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_caller_alone_is_a_try() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
     let dial = async {
         tokio::time::sleep(Duration::from_millis(150)).await;
@@ -114,8 +118,9 @@ async fn a_caller_alone_is_a_try() {
     assert!(receipt.effective, "{receipt:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_partition_that_nobody_tried_does_not_count() {
+    simulate_time!();
     let wires = ProxyEnvironment::new(3).await;
     let _idle = wires.lab.pair(1, 2).await;
     // Traffic on another link does not count as an attempt to cross a held link.

@@ -204,9 +204,7 @@ impl Ext4 {
         })
         .unwrap();
         drop(root);
-        // A process that another test has just forked may hold a file of the image until its exec.
-        self.run("(umount mounted || { sleep 1; umount mounted; }) && mount -o loop image mounted")
-            .unwrap();
+        self.run("umount mounted && mount -o loop image mounted").unwrap();
     }
 }
 

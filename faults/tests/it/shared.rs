@@ -2,26 +2,27 @@
 //! identifies who opened a connection.
 
 use crate::lab::{QUIET, crosses, is_reset, is_silent, link, node, soon};
+use crate::simulated_time::simulate_time;
 use faults::proxy::{AcceptedConnection, AddressBlock, Callers, Proxies, Upstream};
 use faults::{AcceptPolicy, BoxFuture, Heal, LinkCounters, LinkRule, NetworkPlan};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, SocketAddrV4};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 
 const PORT: u16 = 2380;
 
 /// A [`Callers`] that looks up the callers registered by the test. A lookup for an unknown connection waits until the
 /// test registers it.
 #[derive(Default)]
-struct KnownCallers(Mutex<BTreeMap<SocketAddrV4, Option<NodeId>>>);
+struct KnownCallers(watch::Sender<BTreeMap<SocketAddrV4, Option<NodeId>>>);
 
 impl KnownCallers {
     fn tell(&self, stream: &TcpStream, whose: Option<u16>) {
         let SocketAddr::V4(from) = stream.local_addr().unwrap() else { panic!("IPv6") };
-        self.0.lock().unwrap().insert(from, whose.map(NodeId));
+        self.0.send_modify(|known| known.extend([(from, whose.map(NodeId))]));
     }
 }
 
@@ -29,12 +30,8 @@ impl Callers for KnownCallers {
     fn who(&self, call: AcceptedConnection) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async move {
             assert_eq!(call.to.port(), PORT);
-            loop {
-                if let Some(known) = self.0.lock().unwrap().get(&call.from) {
-                    return *known;
-                }
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
+            let mut known = self.0.subscribe();
+            known.wait_for(|known| known.contains_key(&call.from)).await.unwrap()[&call.from]
         })
     }
 }
@@ -95,8 +92,9 @@ impl ProxyFixture {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
+    simulate_time!();
     let lab = ProxyFixture::new(3).await;
     assert_eq!(
         lab.proxies.peer_address(node(1), node(3)),
@@ -134,8 +132,9 @@ async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
     assert_eq!(lab.proxies.unknown_callers(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let mut slow = lab.call(2).await;
     tokio::io::AsyncWriteExt::write_all(&mut slow, b"slow").await.unwrap();
@@ -173,8 +172,9 @@ async fn a_node_that_calls_itself_is_never_cut_off() {
     assert_eq!(lab.counters(2, 1).dialled + lab.counters(1, 2).dialled, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_caller_is_treated_as_the_plan_says() {
+    simulate_time!();
     let lab = ProxyFixture::new(3).await;
     let treat = |accept| NetworkPlan {
         rules: [(link(1, 3), LinkRule::accepting(accept))].into(),

@@ -14,7 +14,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::nodes::{Answer, Nodes, read, stale_read, write};
+use super::nodes::{Answer, Folder, Nodes, read, stale_read, write};
+use crate::simulated_time::simulate_time;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -52,9 +53,10 @@ async fn follow(mut source: Source, file: &Path) -> Archive {
     Archive { stop, task }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_archive_survives_the_death_of_its_node_and_ends_with_all_acknowledged_writes() {
-    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), tempfile::tempdir().unwrap());
+    simulate_time!();
+    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), Folder::new());
     let file = folder.path().join("archive");
     put(&nodes, "before", "1").await;
     let leader = nodes.leader().await;
@@ -70,10 +72,11 @@ async fn an_archive_survives_the_death_of_its_node_and_ends_with_all_acknowledge
     assert_eq!((store.key_count(), store.digests().data), (3, nodes.states().await[0].data));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
+    simulate_time!();
     let nodes = Nodes::start_with(3, Bugs::NONE, |config| config.snapshot_tail = Some(0));
-    let (mut nodes, folder) = (nodes, tempfile::tempdir().unwrap());
+    let (mut nodes, folder) = (nodes, Folder::new());
     let file = folder.path().join("archive");
     put(&nodes, "k", "1").await;
     let archive = follow(source(&nodes, &[1]), &file).await;
@@ -94,9 +97,10 @@ async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
     assert_eq!(backup::load(&file, None).unwrap().read(b"k"), Some("1".into()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_archive_that_is_stopped_before_it_has_caught_up_says_so() {
-    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), tempfile::tempdir().unwrap());
+    simulate_time!();
+    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), Folder::new());
     let file = folder.path().join("archive");
     put(&nodes, "k", "1").await;
     let mut source = source(&nodes, &[1]);
@@ -115,10 +119,11 @@ async fn an_archive_that_is_stopped_before_it_has_caught_up_says_so() {
     assert!(link.is_symlink() && empty.join("node-1").is_dir());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn with_the_bug_archive_stops_early_an_archive_lacks_the_last_write() {
+    simulate_time!();
     let nodes = Nodes::start(1, Bugs::NONE.with_layer(LayerBug::ArchiveStopsEarly));
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     // The node may happen to send the write before the archive is stopped.
     for attempt in 0..200 {
         let key = format!("attempt-{attempt}");
@@ -134,10 +139,11 @@ async fn with_the_bug_archive_stops_early_an_archive_lacks_the_last_write() {
     panic!("every archive has the last write");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug() {
+    simulate_time!();
     for bugs in [Bugs::NONE, Bugs::NONE.with_layer(LayerBug::BackupFromAnyNode)] {
-        let (mut nodes, folder) = (Nodes::start(3, bugs), tempfile::tempdir().unwrap());
+        let (mut nodes, folder) = (Nodes::start(3, bugs), Folder::new());
         let file = folder.path().join("backup");
         nodes.stop(1);
         put(&nodes, "k", "1").await;
@@ -158,9 +164,10 @@ async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restored_cluster_and_an_old_node_beside_it_leave_each_other_alone() {
-    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), tempfile::tempdir().unwrap());
+    simulate_time!();
+    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), Folder::new());
     let file = folder.path().join("backup");
     put(&nodes, "k", "saved").await;
     backup::take(&source(&nodes, &[1]), &file, pending(), |_| {}).await.unwrap();
@@ -188,7 +195,9 @@ async fn a_restored_cluster_and_an_old_node_beside_it_leave_each_other_alone() {
     let old = nodes.status(3).await.unwrap();
     assert!(old.leader == 0 && (seen..restored.revision).contains(&old.last), "{old:?}");
     nodes.stop(3);
-    while matches!(client.execute(read("k")).await, Answer::Error(..)) {}
+    while matches!(client.execute(read("k")).await, Answer::Error(..)) {
+        sleep(Duration::from_millis(10)).await;
+    }
     for id in [1, 2] {
         assert_eq!(nodes.client(id).await.execute(stale_read("k")).await, Answer::value("saved"));
     }

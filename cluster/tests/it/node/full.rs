@@ -4,11 +4,12 @@
 use std::process::Command;
 use std::time::Duration;
 
-use cluster::proto::{ErrorCode, Reason};
+use cluster::proto::{ErrorCode, Reason, Request};
 use tokio::time::sleep;
 
 use super::nodes::processes::Processes;
 use super::nodes::{Answer, Client, read, write};
+use crate::simulated_time::is_alone;
 
 /// The file size limit in bytes. An existing segment can still be written, but no larger one can be
 /// created.
@@ -29,28 +30,28 @@ fn limit_files(process: u32, most: &str) -> bool {
     }
 }
 
-async fn connect(nodes: &Processes) -> Client {
-    for _ in 0..500 {
-        if let Some(client) = nodes.client(1).await {
-            return client;
+/// Repeats a request until the node answers as the leader. A node steps down if its log's thread
+/// waits too long for a core.
+async fn as_leader(client: &mut Client, request: Request) -> Answer {
+    for _ in 0..6000 {
+        match client.execute(request.clone()).await {
+            Answer::Error(ErrorCode::NotLeader, ..)
+            | Answer::Error(_, Reason::LeadershipLost, _) => {}
+            answer => return answer,
         }
-        sleep(Duration::from_millis(20)).await;
+        sleep(Duration::from_millis(10)).await;
     }
-    panic!("the node did not come up")
+    panic!("the node does not lead")
 }
 
 /// Retries a write until the node answers with `wanted`. Any other error fails the test.
 async fn write_until(client: &mut Client, wanted: &Answer, value: &str) -> u64 {
-    let no_leader = |answer: &Answer| matches!(answer, Answer::Error(ErrorCode::NotLeader, ..));
     for number in 0..3000 {
-        let answer = client.execute(write("k", value)).await;
+        let answer = as_leader(client, write("k", value)).await;
         if answer == *wanted {
             return number;
         }
-        assert!(
-            answer == Answer::Done || no_leader(&answer) || *wanted == Answer::Done,
-            "{answer:?}"
-        );
+        assert!(answer == Answer::Done || *wanted == Answer::Done, "{answer:?}");
         if answer != Answer::Done {
             sleep(Duration::from_millis(10)).await;
         }
@@ -60,14 +61,17 @@ async fn write_until(client: &mut Client, wanted: &Answer, value: &str) -> u64 {
 
 #[tokio::test]
 async fn a_node_whose_files_may_not_grow_refuses_writes_and_recovers() {
+    if !is_alone() {
+        return;
+    }
     let full = Answer::Error(ErrorCode::DefinitelyNotApplied, Reason::DiskFull, 0);
     let mut nodes = Processes::start(1);
-    let mut client = connect(&nodes).await;
+    let mut client = nodes.connect(1).await;
     write_until(&mut client, &Answer::Done, "first").await;
     nodes.kill_all();
     nodes.segment_size = 2 * FILE_SIZE_LIMIT;
     nodes.start_all();
-    let mut client = connect(&nodes).await;
+    let mut client = nodes.connect(1).await;
     write_until(&mut client, &Answer::Done, "second").await;
     let process = nodes.process_id(1);
     if !limit_files(process, &FILE_SIZE_LIMIT.to_string()) {
@@ -78,18 +82,12 @@ async fn a_node_whose_files_may_not_grow_refuses_writes_and_recovers() {
     }
     let written = write_until(&mut client, &full, &"x".repeat(100)).await;
     assert!(written > 10, "the first segment had room: {written}");
-    assert_eq!(client.execute(read("k")).await, Answer::value(&"x".repeat(100)));
+    assert_eq!(as_leader(&mut client, read("k")).await, Answer::value(&"x".repeat(100)));
 
     limit_files(process, "unlimited");
     write_until(&mut client, &Answer::Done, "third").await;
     nodes.kill_all();
     nodes.start_all();
-    let mut client = connect(&nodes).await;
-    for _ in 0..500 {
-        if client.execute(read("k")).await == Answer::value("third") {
-            return;
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
-    panic!("an acknowledged write is gone");
+    let mut client = nodes.connect(1).await;
+    assert_eq!(as_leader(&mut client, read("k")).await, Answer::value("third"));
 }

@@ -14,6 +14,7 @@ mod streams;
 
 use std::time::Duration;
 
+use crate::simulated_time::{simulate_time, stand_still_until};
 use cluster::bug::{Bug, Bugs};
 use cluster::bug_counters;
 use cluster::proto::{
@@ -21,8 +22,9 @@ use cluster::proto::{
 };
 use nodes::{Answer, ELECTION, Nodes, cas, delete, lease_read, read, stale_read, write};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_serves_redirects_forwards_and_survives_a_restart() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -63,8 +65,9 @@ async fn a_cluster_serves_redirects_forwards_and_survives_a_restart() {
     assert!(status.commit >= 10 && status.durable >= status.commit, "{}", status.commit);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_quorum_a_write_is_unknown_a_read_is_not_and_later_both_work() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -84,8 +87,9 @@ async fn without_a_quorum_a_write_is_unknown_a_read_is_not_and_later_both_work()
 }
 
 /// A stale read is served even without a quorum, and is marked as stale.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stale_read_says_so_and_needs_nobody() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -112,8 +116,9 @@ async fn a_stale_read_says_so_and_needs_nobody() {
 
 /// A recently confirmed leader serves reads from its lease. It does so only on request, only if
 /// leases are enabled, and not after the lease has expired.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lease_read_says_so_and_a_lease_ends() {
+    simulate_time!();
     let mut nodes =
         Nodes::start_with(3, Bugs::NONE, |config| config.lease_drift_ppm = Some(50_000));
     let leader = nodes.leader().await;
@@ -136,14 +141,17 @@ async fn a_lease_read_says_so_and_a_lease_ends() {
 
     let others: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
     others.iter().for_each(|id| nodes.stop(*id));
-    tokio::time::sleep(ELECTION).await;
+    // A lease is measured by the real clock.
+    let stopped = std::time::Instant::now();
+    stand_still_until(|| stopped.elapsed() > ELECTION);
     client.deadline_ms = 100;
     let failed = client.execute(lease_read("k")).await;
     assert!(matches!(failed, Answer::Error(..)), "{failed:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_leases_a_lease_read_is_a_read_like_any_other() {
+    simulate_time!();
     let nodes = Nodes::start(1, Bugs::NONE);
     let mut client = nodes.client(nodes.leader().await).await;
     for _ in 0..3 {
@@ -152,8 +160,9 @@ async fn without_leases_a_lease_read_is_a_read_like_any_other() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_value_over_the_limit_is_refused_with_its_size() {
+    simulate_time!();
     let nodes = Nodes::start(1, Bugs::NONE);
     let mut client = nodes.client(nodes.leader().await).await;
     let large = "x".repeat(cluster::node::VALUE_MAX + 1);
@@ -175,18 +184,14 @@ const ALWAYS_REACHED: [Bug; 9] = [
     Bug::Fig8,
 ];
 
-/// The clusters mostly wait, for an election or for a node to stop, so several run at once.
-#[test]
-fn with_each_bug_a_cluster_still_serves_and_counts() {
-    const AT_ONCE: usize = 5;
-    std::thread::scope(|scope| {
-        for bugs in Bug::ALL.chunks(Bug::ALL.len().div_ceil(AT_ONCE)) {
-            scope.spawn(move || bugs.iter().copied().for_each(serves_and_counts));
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn with_each_bug_a_cluster_still_serves_and_counts() {
+    simulate_time!();
+    for bug in Bug::ALL {
+        serves_and_counts(bug).await;
+    }
 }
 
-#[tokio::main(flavor = "current_thread")]
 async fn serves_and_counts(bug: Bug) {
     let nodes = Nodes::start_with(3, bug.into(), |config| {
         let of_snapshots = config.bugs.iter().any(|bug| bug.name().starts_with("snapshot-"));
@@ -209,8 +214,9 @@ async fn serves_and_counts(bug: Bug) {
 
 /// A node that was down catches up from a snapshot, and then leads with the state from the
 /// snapshot.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_was_down_comes_back_by_snapshot_and_may_lead() {
+    simulate_time!();
     const LAGGING: u64 = 3;
     let mut nodes = Nodes::start_with(3, Bugs::NONE, |config| {
         config.snapshot_entries = 40;
@@ -257,8 +263,9 @@ async fn a_follower_that_was_down_comes_back_by_snapshot_and_may_lead() {
 
 /// A follower that was sent a snapshot holds the same state as the other nodes, unless a bug leaves
 /// something out of snapshots.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_digests_show_whether_a_follower_holds_the_same_state() {
+    simulate_time!();
     const LATE: u64 = 3;
     for bugs in [Bugs::NONE, Bug::SnapshotDropsSessions.into()] {
         let mut nodes = Nodes::start_with(3, bugs, |config| config.snapshot_entries = 10);
@@ -285,8 +292,9 @@ async fn the_digests_show_whether_a_follower_holds_the_same_state() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_starts_again_from_snapshots_and_the_log_after_them() {
+    simulate_time!();
     let mut nodes = Nodes::start_with(3, Bugs::NONE, |config| config.snapshot_entries = 30);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -306,8 +314,9 @@ async fn a_cluster_starts_again_from_snapshots_and_the_log_after_them() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sessions_open_through_a_follower_too() {
+    simulate_time!();
     let nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let follower = nodes.ids().find(|id| *id != leader).unwrap();

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::bug::{Bug, Bugs, LayerBug};
@@ -12,10 +12,11 @@ use cluster::proto::{
     Operation, Range, Reason, ReleaseLock, RenewLease, Request, Transaction, TransactionResult,
     WatchRequest, WatchResponse, condition, operation, operation_result, request, response,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::Streaming;
 
 use super::nodes::{Answer, Client, Nodes, cas, read, request, write};
+use crate::simulated_time::simulate_time;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -96,8 +97,9 @@ fn values(changes: &[KeyChange]) -> Vec<&str> {
     changes.iter().map(|change| str::from_utf8(change.value.as_ref().unwrap()).unwrap()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lock_guards_writes_until_its_lease_ends() {
+    simulate_time!();
     let nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
@@ -148,8 +150,9 @@ async fn a_lock_guards_writes_until_its_lease_ends() {
 }
 
 /// The nodes take a snapshot every 20 entries, so most changes are no longer in their logs.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_is_resumed_on_another_node_after_a_restart() {
+    simulate_time!();
     let mut nodes = Nodes::start_with(3, Bugs::NONE, |config| config.snapshot_entries = 20);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -186,8 +189,9 @@ async fn a_watch_is_resumed_on_another_node_after_a_restart() {
     assert!(keys == ["a", "b"] && both.applied >= all[99].revision, "{both:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_that_would_have_a_gap_ends_with_the_oldest_revision() {
+    simulate_time!();
     let nodes = Nodes::start(1, Bugs::NONE);
     let mut client = nodes.client(nodes.leader().await).await;
     let large = "x".repeat(cluster::node::VALUE_MAX);
@@ -202,8 +206,9 @@ async fn a_watch_that_would_have_a_gap_ends_with_the_oldest_revision() {
 
 /// These files were written by version 0.1.0: a log in format 2, and a snapshot in
 /// format 1 that covers the first five operations of session 2.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_data_of_an_earlier_version_is_kept_and_goes_on() {
+    simulate_time!();
     const SESSION: u64 = 2;
     let mut nodes = Nodes::start(1, Bugs::NONE);
     nodes.stop(1);
@@ -232,8 +237,9 @@ async fn the_data_of_an_earlier_version_is_kept_and_goes_on() {
     assert_eq!(values(&changes), ["me", "2+"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn with_the_bug_watch_repeats_change_a_resumed_watch_reports_a_change_again() {
+    simulate_time!();
     for bugs in [Bugs::NONE, Bug::WatchRepeatsChange.into()] {
         let nodes = Nodes::start(1, bugs);
         let mut client = nodes.client(nodes.leader().await).await;
@@ -245,8 +251,9 @@ async fn with_the_bug_watch_repeats_change_a_resumed_watch_reports_a_change_agai
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn with_the_bug_range_from_any_node_a_follower_answers() {
+    simulate_time!();
     for bugs in [Bugs::NONE, Bug::RangeFromAnyNode.into()] {
         let nodes = Nodes::start(3, bugs);
         let leader = nodes.leader().await;
@@ -256,8 +263,9 @@ async fn with_the_bug_range_from_any_node_a_follower_answers() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn with_the_bug_skip_unchanged_write_a_repeated_write_is_not_logged() {
+    simulate_time!();
     for bugs in [Bugs::NONE, Bugs::NONE.with_layer(LayerBug::SkipUnchangedWrite)] {
         let nodes = Nodes::start(1, bugs);
         let mut client = nodes.client(nodes.leader().await).await;

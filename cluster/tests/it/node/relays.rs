@@ -10,11 +10,12 @@ use cluster::proto::{AddLearner, ReadKind, Request};
 use cluster::raft::NodeId;
 
 use crate::node::nodes::{Answer, Nodes, read, stale_read, write};
+use crate::simulated_time::simulate_time;
 
 fn start(bugs: Bugs) -> Nodes {
     let mut options = Options::default();
     options.relays = 2;
-    Nodes::start_with_options(5, bugs, options, |config| config.election = Duration::from_secs(1))
+    Nodes::start_with_options(5, bugs, options, |_| {})
 }
 
 /// Repeats a request until a node answers it without an error, and without forwarding it. `node` is
@@ -34,8 +35,9 @@ async fn served(
     panic!("{request:?} was never served");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn writes_go_on_without_the_relays_and_a_learner_reads_them() {
+    simulate_time!();
     let mut nodes = start(Bugs::NONE);
     let leader = nodes.leader().await;
     nodes.join(6);
@@ -58,8 +60,9 @@ async fn writes_go_on_without_the_relays_and_a_learner_reads_them() {
     assert!(states.iter().all(|state| state.data == states[0].data), "{states:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_relays_count_the_acknowledgements_that_they_forge() {
+    simulate_time!();
     let nodes = start(Bugs::NONE.with_layer(LayerBug::RelayAcksForOthers));
     let has_forged = |id: &NodeId| {
         let counts = bug_counters::read_layers(&nodes.bug_counters(*id)).expect("the counters");

@@ -22,6 +22,7 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
 use super::nodes::{Answer, Client, ELECTION, Nodes, cas, read, request, write};
+use crate::simulated_time::simulate_time;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
@@ -111,8 +112,9 @@ impl Patient {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn any_node_serves_all_shards_through_a_split_a_snapshot_and_a_restart() {
+    simulate_time!();
     let mut nodes = start(3, 2);
     let mut client = Patient::new(&nodes, 1).await;
     assert_eq!(client.execute(write("a", "1")).await, Answer::Done);
@@ -150,8 +152,9 @@ async fn any_node_serves_all_shards_through_a_split_a_snapshot_and_a_restart() {
     assert_eq!(Patient::new(&nodes, 3).await.everything().await, expected);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_shards_follow_the_members_and_keep_their_majorities() {
+    simulate_time!();
     let mut nodes = start(3, 4);
     Patient::new(&nodes, 1).await.append_to_both("x").await;
     nodes.join(4);
@@ -183,8 +186,9 @@ async fn the_shards_follow_the_members_and_keep_their_majorities() {
     assert_eq!(Patient::new(&nodes, 4).await.everything().await, ["c=x", "z=x"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_handover_does_not_begin_with_nodes_that_do_not_answer() {
+    simulate_time!();
     let mut nodes = start(5, 1);
     Patient::new(&nodes, 1).await.append_to_both("x").await;
     [4, 5].into_iter().for_each(|id| nodes.stop(id));
@@ -213,8 +217,9 @@ async fn start_error(data: &Path, shards: u32) -> String {
     served.await.unwrap_err().to_string()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_cannot_work_with_shards_is_refused() {
+    simulate_time!();
     let mut nodes = start(1, 2);
     let mut patient = Patient::new(&nodes, 1).await;
     for _ in 0..10 {
@@ -250,8 +255,9 @@ async fn what_cannot_work_with_shards_is_refused() {
 }
 
 /// The directory was written by a single node with two shards: a checkpoint, and a journal after it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_files_of_version_1_open_whole() {
+    simulate_time!();
     let mut nodes = start(1, 2);
     nodes.stop(1);
     nodes.replace_data(1, &Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/data-of-shards-1"));

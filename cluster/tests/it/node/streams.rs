@@ -19,6 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use super::nodes::{self, Client, Nodes, cas, delete, read, write};
+use crate::simulated_time::simulate_time;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// More calls than can be outstanding on a stream, so that the node must pause reading.
@@ -69,10 +70,10 @@ fn fits(id: u64, answer: Option<Answer>) -> bool {
 }
 
 /// Sends the calls to the leader, and to a follower that forwards all of them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_session_stream_answers_everything_once() {
-    // The burst of calls may delay heartbeats, and the test needs one leader throughout.
-    let nodes = Nodes::start_with(3, Bugs::NONE, |config| config.election = Duration::from_secs(1));
+    simulate_time!();
+    let nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
     let mut first = nodes.client(leader).await;
@@ -97,8 +98,9 @@ async fn a_session_stream_answers_everything_once() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_stream_too_many_is_refused_and_a_place_is_free_again() {
+    simulate_time!();
     let nodes = Nodes::start(1, Bugs::NONE);
     let mut client = nodes.client(nodes.leader().await).await;
     let mut streams = Vec::new();
@@ -123,8 +125,9 @@ async fn one_stream_too_many_is_refused_and_a_place_is_free_again() {
 
 /// If a client does not read its answers, the node stops reading its calls, and other clients are
 /// not delayed. The stream ends when the client disconnects.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
+    simulate_time!();
     let nodes = Nodes::start(1, Bugs::NONE);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;

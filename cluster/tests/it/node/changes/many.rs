@@ -21,6 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::node::nodes::processes::Processes;
 use crate::node::nodes::{Answer, Client, read, write};
+use crate::simulated_time::is_alone;
 
 /// The maximum time without an acknowledged write.
 const WRITE_GAP_MAX: Duration = Duration::from_secs(10);
@@ -179,6 +180,9 @@ async fn check(nodes: &Processes, members: &[u64], load: &Load) {
 
 #[tokio::test]
 async fn members_come_and_go_under_load_and_nothing_is_lost() {
+    if !is_alone() {
+        return;
+    }
     let rounds = std::env::var("CHANGES").map_or(12, |text| text.parse().unwrap()) / 4;
     let mut nodes = Processes::prepare(3);
     nodes.snapshot_entries = 500;

@@ -2,22 +2,24 @@
 
 mod many;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::bug::Bugs;
 use cluster::node::NodeError;
 use cluster::proto::change_request::Change;
 use cluster::proto::{AddLearner, ErrorCode, Reason, Role, Voters};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::node::nodes::{Answer, ELECTION, Nodes, read, write};
+use crate::simulated_time::simulate_time;
 
 fn learner(nodes: &Nodes, id: u64) -> Change {
     Change::AddLearner(AddLearner { id, address: nodes.peer_address(id) })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn leadership_moves_on_request_and_writes_go_on() {
+    simulate_time!();
     let nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let target = nodes.ids().find(|id| *id != leader).unwrap();
@@ -40,8 +42,9 @@ async fn leadership_moves_on_request_and_writes_go_on() {
 
 /// Shutting a leader down does not cost the cluster an election timeout: another node leads by the
 /// time it has stopped. Without the transfer, there would be no leader for that long.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_is_stopped_hands_its_leadership_over() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     for _ in 0..3 {
         let leader = nodes.leader().await;
@@ -61,8 +64,9 @@ async fn a_leader_that_is_stopped_hands_its_leadership_over() {
 
 /// Node 3 fails for good. Node 4 joins without knowing the members, replaces node 3, and survives a
 /// restart of all nodes.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_node_is_replaced_by_one_that_joins() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let mut leader = nodes.leader().await;
     if leader == 3 {
@@ -110,8 +114,9 @@ async fn a_dead_node_is_replaced_by_one_that_joins() {
 }
 
 /// Five membership changes in sequence. The last one removes the leader.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_grows_shrinks_and_removes_its_leader() {
+    simulate_time!();
     let mut nodes = Nodes::start(1, Bugs::NONE);
     assert_eq!(nodes.leader().await, 1);
     for id in 2..=3 {
@@ -144,8 +149,9 @@ async fn a_cluster_grows_shrinks_and_removes_its_leader() {
 
 /// A follower loses its data directory and is restarted. The other nodes ignore its messages and
 /// tell it to stop.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wiped_node_is_refused() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -179,8 +185,9 @@ async fn a_wiped_node_is_refused() {
 
 /// One member is down, so the wiped node is one of the two that remain. It must not help to elect a
 /// leader.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wiped_node_elects_nobody() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -214,8 +221,9 @@ async fn a_wiped_node_elects_nobody() {
 
 /// A node that was removed while it was down requests votes after its restart. It is notified and
 /// stops.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_missed_its_removal_is_told_and_ends() {
+    simulate_time!();
     let mut nodes = Nodes::start(3, Bugs::NONE);
     let leader = nodes.leader().await;
     let removed = nodes.ids().find(|id| *id != leader).unwrap();

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 use cluster::raft::NodeId;
 
@@ -13,12 +14,15 @@ use cluster::raft::NodeId;
 pub(crate) type Addresses = BTreeMap<NodeId, (SocketAddr, SocketAddr)>;
 
 /// Finds free addresses for the nodes 1 to `count`.
+///
+/// The addresses stay free while their node is down: the host belongs to this process, no port is
+/// returned twice, and the ports are below those that the kernel chooses.
 pub(crate) fn addresses(count: NodeId) -> Addresses {
-    let port = || TcpListener::bind("127.0.0.1:0").unwrap();
-    // Keep all listeners open until every address is known, so that all ports are different.
-    let ports: Vec<_> = (1..=count).map(|id| (id, port(), port())).collect();
-    let address = |listener: &TcpListener| listener.local_addr().unwrap();
-    ports.iter().map(|(id, p, c)| (*id, (address(p), address(c)))).collect()
+    static PORTS: AtomicU16 = AtomicU16::new(10_000);
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    let next = || SocketAddr::from(([127, 1 + high, middle, low], PORTS.fetch_add(1, Relaxed)));
+    let free = || (0..100).map(|_| next()).find(|at| TcpListener::bind(at).is_ok()).unwrap();
+    (1..=count).map(|id| (id, (free(), free()))).collect()
 }
 
 /// Re-executes this program, with the child's settings in an environment variable.

@@ -1,14 +1,14 @@
-//! Runs nodes on threads of this process, with a client that returns typed answers.
+//! Runs nodes on threads of this process, in simulated time, with a client that returns typed answers.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
-mod child;
+pub(crate) mod child;
+mod folder;
 pub(crate) mod processes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -30,14 +30,16 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// The shortest election timeout. Most tests need one leader throughout, also on a busy machine.
-pub(crate) const ELECTION: Duration = Duration::from_millis(700);
+use crate::simulated_time;
+pub(crate) use folder::Folder;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The shortest election timeout.
+pub(crate) const ELECTION: Duration = Duration::from_millis(300);
 
 /// A cluster whose nodes run on threads of this process. Dropping it stops all nodes.
 pub(crate) struct Nodes {
-    directory: tempfile::TempDir,
-    ip: Ipv4Addr,
+    directory: Folder,
     addresses: BTreeMap<NodeId, (SocketAddr, SocketAddr)>,
     running: BTreeMap<NodeId, RunningNode>,
     /// The initial members. All other nodes join later.
@@ -50,19 +52,6 @@ pub(crate) struct Nodes {
 struct RunningNode {
     stop: oneshot::Sender<()>,
     thread: JoinHandle<Result<(), NodeError>>,
-}
-
-/// Returns a loopback address that no other test uses, so that the ports of a stopped node stay free.
-fn own_ip() -> Ipv4Addr {
-    static CLUSTERS: AtomicU8 = AtomicU8::new(0);
-    let [.., high, low] = std::process::id().to_be_bytes();
-    Ipv4Addr::new(127, 1 + CLUSTERS.fetch_add(1, Ordering::Relaxed) % 254, high, low)
-}
-
-/// Returns a temporary folder, in memory if possible. A sync on a disk can wait for the writes of other programs, and a
-/// leader whose disk stalls steps down.
-pub(crate) fn folder_in_memory() -> tempfile::TempDir {
-    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
 impl Nodes {
@@ -83,33 +72,23 @@ impl Nodes {
         adjust: fn(&mut Config),
     ) -> Nodes {
         cluster::log::silence();
-        let ip = own_ip();
-        let port = || TcpListener::bind((ip, 0)).unwrap();
-        let listeners: Vec<_> = (1..=count).map(|id| (id, port(), port())).collect();
-        let address = |listener: &TcpListener| listener.local_addr().unwrap();
-        let addresses = listeners.iter().map(|(id, p, c)| (*id, (address(p), address(c))));
         let mut nodes = Nodes {
-            addresses: addresses.collect(),
-            directory: folder_in_memory(),
+            addresses: child::addresses(count),
+            directory: Folder::new(),
             running: BTreeMap::new(),
             founders: (1..=count).collect(),
-            ip,
             bugs,
             options,
             adjust,
         };
-        for (id, peer, client) in listeners {
-            nodes.run(id, peer, client);
-        }
+        nodes.ids().for_each(|id| nodes.run(id));
         nodes
     }
 
     /// Starts a new node that waits until a leader contacts it.
     pub(crate) fn join(&mut self, id: NodeId) {
-        let port = || TcpListener::bind((self.ip, 0)).unwrap();
-        let (peer, client) = (port(), port());
-        self.addresses.insert(id, (peer.local_addr().unwrap(), client.local_addr().unwrap()));
-        self.run(id, peer, client);
+        self.addresses.insert(id, child::addresses(1)[&1]);
+        self.run(id);
     }
 
     /// Requests a membership change, and returns the error if there is one.
@@ -197,8 +176,7 @@ impl Nodes {
 
     /// Restarts a stopped node with its old data and addresses.
     pub(crate) fn start_again(&mut self, id: NodeId) {
-        let (peer, client) = self.addresses[&id];
-        self.run(id, listen_again(peer), listen_again(client));
+        self.run(id);
     }
 
     /// Like [`Nodes::start_again`], but tells the node to join instead of naming the initial
@@ -213,7 +191,8 @@ impl Nodes {
         self.ids().for_each(|id| self.start_again(id));
     }
 
-    fn run(&mut self, id: NodeId, peer: TcpListener, client: TcpListener) {
+    fn run(&mut self, id: NodeId) {
+        let (peer, client) = self.addresses[&id];
         let mut config = Config::new(id, self.directory.path().join(format!("data-{id}")));
         config.join = !self.founders.contains(&id);
         let founders = self.addresses.iter().filter(|(other, _)| self.founders.contains(other));
@@ -230,12 +209,11 @@ impl Nodes {
         let options = self.options.clone();
         let thread = std::thread::spawn(move || {
             let disk = Arc::new(Directory::open(&config.data)?);
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(async {
-                let (peer, client) = (register(peer)?, register(client)?);
+            block_on(async {
+                let listeners = Listeners::bind(peer, client).await?;
                 let announce = move |_: &Listening| ready.send(()).map_err(std::io::Error::other);
                 let stop = async { drop(stopped.await) };
-                serve_with(config, options, disk, Listeners { peer, client }, announce, stop).await
+                serve_with(config, options, disk, listeners, announce, stop).await
             })
         });
         is_ready.recv_timeout(TIMEOUT).unwrap();
@@ -257,6 +235,8 @@ impl Nodes {
                 }
                 let agreed = |id: &&NodeId| votes.get(id) == Some(&self.running.len());
                 if let Some(leader) = claims.iter().find(agreed) {
+                    // Time passes only when the leader has committed its first entry.
+                    sleep(Duration::from_millis(10)).await;
                     return *leader;
                 }
                 sleep(Duration::from_millis(10)).await;
@@ -438,20 +418,9 @@ fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-/// Listens at an address that was just given up. A child that another test has forked may hold it for a moment.
-pub(crate) fn listen_again(address: SocketAddr) -> TcpListener {
-    let deadline = std::time::Instant::now() + TIMEOUT;
-    loop {
-        match TcpListener::bind(address) {
-            Ok(listener) => return listener,
-            Err(error) => assert!(std::time::Instant::now() < deadline, "{address}: {error}"),
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
-/// Hands a listener to the current runtime.
-pub(crate) fn register(listener: TcpListener) -> std::io::Result<tokio::net::TcpListener> {
-    listener.set_nonblocking(true)?;
-    tokio::net::TcpListener::from_std(listener)
+/// Runs a future on a new runtime, in simulated time.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+pub(crate) async fn block_on<T>(future: impl Future<Output = T>) -> T {
+    simulated_time::follow();
+    future.await
 }

@@ -1,22 +1,25 @@
 //! Runs nodes as real processes, for tests that kill them. Each node re-executes this test binary.
+//!
+//! These nodes run in real time, so a leader may change at any moment. Their tests run alone in a
+//! process, because a child that another test has just forked could hold one of their ports.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Child;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::node::{self, Config};
 use cluster::raft::NodeId;
 
-use super::Client;
 use super::child::{self, Addresses};
+use super::{Client, Folder, TIMEOUT};
 
 const SETTINGS: &str = "CLUSTER_TEST_NODE";
 
 /// A cluster whose nodes are child processes. Dropping it kills them.
 pub(crate) struct Processes {
-    directory: tempfile::TempDir,
+    directory: Folder,
     addresses: Addresses,
     running: BTreeMap<NodeId, Child>,
     /// The number of initial members. All other nodes join later.
@@ -37,7 +40,7 @@ impl Processes {
     /// Prepares a cluster without starting its nodes.
     pub(crate) fn prepare(count: NodeId) -> Processes {
         Processes {
-            directory: tempfile::tempdir().unwrap(),
+            directory: Folder::new(),
             addresses: child::addresses(count),
             running: BTreeMap::new(),
             founders: count,
@@ -103,6 +106,18 @@ impl Processes {
     pub(crate) async fn client(&self, id: NodeId) -> Option<Client> {
         Client::connect(self.addresses[&id].1).await
     }
+
+    /// Waits until a node listens, and returns a client of it.
+    pub(crate) async fn connect(&self, id: NodeId) -> Client {
+        let start = Instant::now();
+        loop {
+            if let Some(client) = self.client(id).await {
+                return client;
+            }
+            assert!(start.elapsed() < TIMEOUT, "node {id} did not come up");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
 }
 
 impl Drop for Processes {
@@ -122,8 +137,8 @@ pub(crate) fn run_as_node() {
     let mut config = Config::new(id.parse().unwrap(), Path::new(data));
     config.listen_peer = peer.parse().unwrap();
     config.listen_client = client.parse().unwrap();
-    config.heartbeat = Duration::from_millis(50);
-    config.election = Duration::from_millis(150);
+    config.heartbeat = Duration::from_millis(20);
+    config.election = Duration::from_millis(80);
     config.segment_size = size.parse().unwrap();
     config.snapshot_entries = entries.parse().unwrap();
     config.join = join.parse().unwrap();

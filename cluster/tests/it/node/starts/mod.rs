@@ -13,6 +13,7 @@ use cluster::proto::change_request::Change;
 use tokio::time::sleep;
 
 use crate::node::nodes::{Answer, read, write};
+use crate::simulated_time::simulate_time;
 use testbed::{ELECTION, Testbed, attempt, until};
 
 /// Long enough for several elections, and for every node to call every other one.
@@ -35,8 +36,9 @@ fn downgrade(testbed: &Testbed, name: &str, id: u64) {
     drop(std::fs::remove_file(testbed.data(name, id).join("founders")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_founder_that_forgets_its_peers_is_refused_also_after_an_upgrade() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     found(&mut testbed, "a").await;
     testbed.stop_all().await;
@@ -54,8 +56,9 @@ async fn a_founder_that_forgets_its_peers_is_refused_also_after_an_upgrade() {
     assert!(extra.is_err(), "the upgrade has stored the founders");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_address_may_change() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     found(&mut testbed, "a").await;
     testbed.stop_all().await;
@@ -73,8 +76,9 @@ async fn every_address_may_change() {
 }
 
 /// With two founders of its own, node 1 would need only one vote.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_founder_that_disagrees_on_its_first_start_takes_no_part() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     testbed.start(1, testbed.config("a", 1, &[2])).await.unwrap();
     testbed.start_founders("a", &[2, 3]).await;
@@ -90,8 +94,9 @@ async fn a_founder_that_disagrees_on_its_first_start_takes_no_part() {
     testbed.stop_all().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_node_does_not_found_a_cluster_alone_where_another_cluster_calls_it() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     testbed.start_founders("a", &[2]).await;
     testbed.start(1, patient(testbed.config("a", 1, &[]))).await.unwrap();
@@ -101,8 +106,9 @@ async fn a_new_node_does_not_found_a_cluster_alone_where_another_cluster_calls_i
 }
 
 /// The node at place 3 is one of another cluster with the same ids and addresses.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_of_a_cluster_with_the_same_ids_and_addresses_keeps_its_data() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     found(&mut testbed, "b").await;
     testbed.stop_all().await;
@@ -121,8 +127,9 @@ async fn a_node_of_a_cluster_with_the_same_ids_and_addresses_keeps_its_data() {
 }
 
 /// Node 3 follows node 1, but at the address that it has for node 1, another cluster's node 1 leads.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_is_not_forwarded_to_the_leader_of_another_cluster() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     testbed.start(5, testbed.config("b", 1, &[])).await.unwrap();
     testbed.execute(5, write("owner", "b")).await;
@@ -138,8 +145,9 @@ async fn a_write_is_not_forwarded_to_the_leader_of_another_cluster() {
 }
 
 /// The directories of nodes 1 and 2 were deleted to begin anew, but node 3 was left running.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_left_of_an_old_cluster_does_not_disturb_a_new_one() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     found(&mut testbed, "old").await;
     testbed.stop(1).await.unwrap();
@@ -154,8 +162,9 @@ async fn a_node_that_is_left_of_an_old_cluster_does_not_disturb_a_new_one() {
 }
 
 /// Only node 1 holds the write. Node 3 has never run, and meets the empty node 2 first.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_late_founder_forms_no_majority_with_one_that_lost_its_data() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     testbed.start_founders("a", &[1, 2]).await;
     testbed.execute(1, write("k", "1")).await;
@@ -172,8 +181,9 @@ async fn a_late_founder_forms_no_majority_with_one_that_lost_its_data() {
     assert_eq!(testbed.execute(3, read("k")).await, Answer::value("1"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_joined_stays_in_its_cluster_whatever_its_flags() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     found(&mut testbed, "a").await;
     testbed.start(4, Config { join: true, ..testbed.config("a", 4, &[]) }).await.unwrap();
@@ -189,8 +199,9 @@ async fn a_node_that_joined_stays_in_its_cluster_whatever_its_flags() {
 }
 
 /// Node 3 takes snapshots before it knows any configuration. They must name the founders.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_founder_whose_first_start_said_join_learns_the_founders() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     testbed.start_founders("a", &[1, 2]).await;
     let joins = Config { join: true, snapshot_entries: 1, ..testbed.config("a", 3, &[]) };
@@ -204,8 +215,9 @@ async fn a_founder_whose_first_start_said_join_learns_the_founders() {
 }
 
 /// Nothing shows that the operator wanted shards, so the two founders without the flag prevail.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_forgotten_shards_flag_can_be_added_until_a_key_is_stored() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     testbed.start_with(1, testbed.founder("a", 1), 2).await.unwrap();
     testbed.start_founders("a", &[2, 3]).await;

@@ -32,8 +32,9 @@ use tokio::time::sleep;
 use super::advice::{Flags, SHARDS, remove_first};
 use super::testbed::{ELECTION, Testbed, attempt, try_start, until};
 use super::{downgrade, found, patient};
-use crate::node::nodes::{Answer, read, request, write};
+use crate::node::nodes::{Answer, block_on, read, request, write};
 use crate::print_uncaptured;
+use crate::simulated_time::is_alone;
 
 /// The name of the cluster under test.
 const OWN: &str = "own";
@@ -45,8 +46,6 @@ const ALONE: &str = "alone";
 const RESTORED: &str = "restored";
 /// How many steps a sequence has. A step restarts one node, or all. The fourth node takes half.
 const STEPS: usize = 8;
-/// How many sequences run at the same time. They mostly wait.
-const AT_ONCE: u64 = 4;
 
 /// How the cluster under test was founded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -494,21 +493,16 @@ async fn sequence(seed: u64) -> Counts {
 
 #[test]
 fn wrong_starts_lose_no_write_and_stop_no_healthy_node() {
+    if !is_alone() {
+        return;
+    }
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    let (first, count): (u64, u64) = (setting("SEQUENCE", 0), setting("SEQUENCES", AT_ONCE));
-    let (next, results) = (AtomicU64::new(first), Mutex::new(Vec::new()));
-    let work = || {
-        let seeds = std::iter::repeat_with(|| next.fetch_add(1, SeqCst));
-        for seed in seeds.take_while(|seed| *seed < first + count) {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let thread = std::thread::Builder::new().name(format!("SEQUENCE={seed}"));
-            let run = thread.spawn(move || runtime.unwrap().block_on(sequence(seed)));
-            let result = run.unwrap().join().map_err(|_| seed);
-            results.lock().unwrap().push(result);
-        }
+    let (first, count): (u64, u64) = (setting("SEQUENCE", 0), setting("SEQUENCES", 4));
+    let run = |seed| {
+        let thread = std::thread::Builder::new().name(format!("SEQUENCE={seed}"));
+        thread.spawn(move || block_on(sequence(seed))).unwrap().join().map_err(|_| seed)
     };
-    std::thread::scope(|scope| (0..AT_ONCE).for_each(|_| drop(scope.spawn(work))));
-    let results = results.into_inner().unwrap();
+    let results: Vec<_> = (first..first + count).map(run).collect();
     let failed: Vec<u64> =
         results.iter().filter_map(|result| result.as_ref().err().copied()).collect();
     assert!(failed.is_empty(), "{} of {count} sequences failed: {failed:?}", failed.len());

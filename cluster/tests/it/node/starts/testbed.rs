@@ -5,12 +5,11 @@
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use cluster::node::{Config, Listeners, NodeError, Options, serve_with};
 use cluster::proto::admin_client::AdminClient;
@@ -22,9 +21,9 @@ use cluster::proto::{
 use cluster::raft::NodeId;
 use cluster::wal::Directory;
 use tokio::sync::oneshot;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::node::nodes::{Answer, Client, folder_in_memory, listen_again, register};
+use crate::node::nodes::{Answer, Client, Folder, block_on, child};
 
 /// The time limit of every wait.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -36,7 +35,7 @@ pub(super) type Place = u64;
 
 /// Five places, and the nodes that run on them. Dropping it stops all nodes.
 pub(super) struct Testbed {
-    directory: tempfile::TempDir,
+    directory: Folder,
     /// The peer address and the client address of each place.
     addresses: BTreeMap<Place, (SocketAddr, SocketAddr)>,
     running: BTreeMap<Place, RunningNode>,
@@ -52,18 +51,10 @@ struct RunningNode {
 
 impl Testbed {
     pub(super) fn new() -> Testbed {
-        static TESTBEDS: AtomicU8 = AtomicU8::new(0);
         cluster::log::silence();
-        // On a loopback address of its own, no other test takes the port of a stopped node.
-        let [.., high, low] = std::process::id().to_be_bytes();
-        let host =
-            Ipv4Addr::new(127, high | 128, low, TESTBEDS.fetch_add(1, Ordering::Relaxed) % 250 + 1);
-        let port = || TcpListener::bind((host, 0)).unwrap();
-        let ports: Vec<_> = (1..=5).map(|place| (place, port(), port())).collect();
-        let address = |listener: &TcpListener| listener.local_addr().unwrap();
         Testbed {
-            directory: folder_in_memory(),
-            addresses: ports.iter().map(|(at, p, c)| (*at, (address(p), address(c)))).collect(),
+            directory: Folder::new(),
+            addresses: child::addresses(5),
             running: BTreeMap::new(),
             snapshot_entries: 0,
             shards: 0,
@@ -112,13 +103,11 @@ impl Testbed {
         shards: u32,
     ) -> Result<(), NodeError> {
         let (peer, client) = self.addresses[&place];
-        let (peer, client) = (listen_again(peer), listen_again(client));
         let (stop, stopped) = oneshot::channel::<()>();
         let (ready, is_ready) = oneshot::channel();
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(async {
-                let listeners = Listeners { peer: register(peer)?, client: register(client)? };
+            block_on(async {
+                let listeners = Listeners::bind(peer, client).await.unwrap();
                 let announce = move || ready.send(()).map_err(|()| std::io::Error::other("gone"));
                 serve(config, shards, listeners, announce, stopped).await
             })

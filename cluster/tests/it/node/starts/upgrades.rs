@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use super::testbed::Testbed;
 use super::{SEVERAL_ELECTIONS, downgrade, patient};
 use crate::node::nodes::{Answer, read, write};
+use crate::simulated_time::simulate_time;
 
 /// Returns the older directories of founders 1 and 2. Node 1 has led, and founder 3 has never run.
 async fn two_of_three() -> Testbed {
@@ -32,8 +33,9 @@ async fn refusal(testbed: &mut Testbed, config: Config) -> String {
     testbed.start(config.id, config).await.unwrap_err().to_string()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_ran_alone_does_not_follow_a_leader_that_is_unsure_of_the_founders() {
+    simulate_time!();
     let mut testbed = two_of_three().await;
     testbed.start(3, testbed.config("a", 3, &[])).await.unwrap();
     testbed.execute(3, write("owner", "alone")).await;
@@ -44,8 +46,9 @@ async fn a_node_that_ran_alone_does_not_follow_a_leader_that_is_unsure_of_the_fo
     testbed.stop_all().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_an_upgrade_omits_is_not_forgotten_by_others_and_can_be_restored() {
+    simulate_time!();
     let mut testbed = two_of_three().await;
     testbed.start(1, testbed.config("a", 1, &[2])).await.unwrap();
     testbed.start(2, patient(testbed.founder("a", 2))).await.unwrap();
@@ -60,8 +63,9 @@ async fn a_peer_that_an_upgrade_omits_is_not_forgotten_by_others_and_can_be_rest
     assert_eq!(testbed.execute(3, read("k")).await, Answer::value("1"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_directory_without_identity_survives_wrong_starts() {
+    simulate_time!();
     let mut testbed = two_of_three().await;
     (1..=2).for_each(|id| remove_identity(&testbed, id));
     let other_id = Config { data: testbed.data("a", 1), ..testbed.config("a", 4, &[]) };
@@ -79,8 +83,9 @@ async fn a_directory_without_identity_survives_wrong_starts() {
     assert_eq!(testbed.execute(3, read("owner")).await, Answer::value("a"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_sole_founder_without_identity_opens_also_after_a_start_with_peers() {
+    simulate_time!();
     let mut testbed = Testbed::new();
     let alone = testbed.config("a", 1, &[]);
     testbed.start(1, alone.clone()).await.unwrap();
