@@ -43,6 +43,9 @@ pub mod raft;
 mod relay;
 mod released;
 pub mod shard;
+#[cfg(test)]
+#[path = "../tests/it/simulated_time.rs"]
+mod simulated_time;
 pub mod simulator;
 pub mod snapshot;
 pub mod wal;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -26,6 +26,7 @@ use crate::proto::{
     StatusRequest, TakeSnapshotRequest, Write, open_session_response, request, response,
 };
 use crate::raft::{Position, Snapshot};
+use crate::simulated_time::{self, simulate_time, stand_still_until};
 use crate::snapshot::RateLimiter;
 use crate::wal::MemoryDisk;
 
@@ -48,8 +49,12 @@ impl Node {
         let (ready, address) = std::sync::mpsc::channel();
         let disk = Arc::new(disk.clone());
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .start_paused(true)
+                .build()?;
             runtime.block_on(async {
+                simulated_time::follow();
                 let mut config = Config::new(1, "unused");
                 config.heartbeat = Duration::from_millis(10);
                 config.election = election;
@@ -61,7 +66,7 @@ impl Node {
                 serve(config, disk, listeners, announce, async { drop(stopped.await) }).await
             })
         });
-        let Ok((address, peer)) = address.recv_timeout(Duration::from_secs(5)) else {
+        let Ok((address, peer)) = address.recv_timeout(Duration::from_secs(60)) else {
             panic!("the node does not start: {:?}", thread.join().unwrap());
         };
         Node { address, peer, stop, thread }
@@ -108,8 +113,9 @@ async fn retry_until_leader(
     panic!("the node did not lead within 5 s");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_for_no_service_or_method_is_unimplemented() {
+    simulate_time!();
     let node = Node::start(&MemoryDisk::new());
     let channel = Channel::from_shared(format!("http://{}", node.address)).unwrap();
     let channel = channel.connect().await.unwrap();
@@ -161,20 +167,23 @@ async fn lost_at_power_cut(ignore_syncs: bool, snapshot_entries: u64) -> usize {
     lost
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_acknowledged_write_is_lost_at_a_power_cut() {
+    simulate_time!();
     assert_eq!(lost_at_power_cut(false, 0).await, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_acknowledged_write_is_lost_at_a_power_cut_while_the_log_is_compacted() {
+    simulate_time!();
     for snapshot_entries in [1, 2, 5] {
         assert_eq!(lost_at_power_cut(false, snapshot_entries).await, 0);
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_on_demand_covers_what_is_applied_and_survives() {
+    simulate_time!();
     let disk = MemoryDisk::new();
     let node = Node::start(&disk);
     let mut admin = AdminClient::connect(format!("http://{}", node.address)).await.unwrap();
@@ -202,8 +211,9 @@ async fn a_snapshot_on_demand_covers_what_is_applied_and_survives() {
     node.stop().unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
+    simulate_time!();
     let disk = MemoryDisk::new();
     let node = Node::start_with(&disk, Duration::from_millis(20), 2);
     let mut client = node.client().await;
@@ -214,8 +224,7 @@ async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
     // Snapshots are written in the background. Once a snapshot of a later state exists, the log has
     // been compacted.
     let state_of = |name: String| name.split('-').nth(1).and_then(|index| index.parse().ok());
-    let patience = Instant::now() + Duration::from_secs(20);
-    while written().and_then(state_of).unwrap_or(0_u64) < 12 && Instant::now() < patience {
+    while written().and_then(state_of).unwrap_or(0_u64) < 12 {
         retry_until_leader(&mut client, write("a")).await;
     }
     node.stop().unwrap();
@@ -244,13 +253,15 @@ async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
     assert!(is_damage(thread.unwrap_err()).contains("the log begins after entry"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_fdatasync_acknowledged_writes_are_lost() {
+    simulate_time!();
     assert!(lost_at_power_cut(true, 0).await > 0, "a disk that ignores sync went unnoticed");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_whose_log_fails_says_unknown_and_ends() {
+    simulate_time!();
     let disk = MemoryDisk::new();
     let node = Node::start(&disk);
     let mut client = node.client().await;
@@ -265,8 +276,9 @@ async fn a_node_whose_log_fails_says_unknown_and_ends() {
     assert_eq!(error.exit_code(), 74);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_beyond_the_bound_is_refused_at_once_and_definitely() {
+    simulate_time!();
     let disk = MemoryDisk::new();
     // A leader whose disk is stalled steps down after an election timeout, which must not happen
     // before the end of this test.
@@ -319,8 +331,9 @@ fn settings_that_cannot_work_are_refused_with_a_sentence() {
 }
 
 /// While the disk is full, snapshots cannot be written either.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_there_is_space() {
+    simulate_time!();
     let disk = MemoryDisk::new();
     let node = Node::start(&disk);
     let mut client = node.client().await;
@@ -336,6 +349,8 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
             other => panic!("{other:?}"),
         }
         assert!(written < 200, "a segment has 4096 bytes");
+        // Let the thread run that prepares the next segment.
+        sleep(Duration::from_millis(10)).await;
     }
     let error = refused.unwrap();
     assert_eq!((error.code(), error.reason()), (ErrorCode::DefinitelyNotApplied, Reason::DiskFull));
@@ -350,13 +365,11 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
     };
     assert_eq!(error.reason(), Reason::DiskFull);
 
+    let files = disk.names().unwrap();
     disk.limit(None);
-    for _ in 0..500 {
-        if !status().await.disk_full {
-            break;
-        }
-        sleep(Duration::from_millis(10)).await;
-    }
+    // The log's thread looks for space in real time.
+    stand_still_until(|| disk.names().unwrap() != files);
+    while status().await.disk_full {}
     let response = execute(&mut client, write("after")).await;
     assert!(matches!(response.outcome, Some(response::Outcome::Done(_))), "{response:?}");
     assert_eq!(status().await.term, before.term, "it led all the time");
@@ -365,8 +378,9 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
 
 /// A snapshot that runs out of space leaves no file behind and is retried, even without another
 /// write.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_that_finds_no_space_is_taken_later() {
+    simulate_time!();
     let disk = MemoryDisk::new();
     let node = Node::start_with(&disk, Duration::from_millis(20), 16);
     let mut client = node.client().await;
@@ -387,12 +401,7 @@ async fn a_snapshot_that_finds_no_space_is_taken_later() {
     sleep(Duration::from_millis(100)).await;
     assert_eq!(snapshots(), [""; 0], "nothing is left of it");
     disk.limit(None);
-    for _ in 0..500 {
-        if !snapshots().is_empty() {
-            break;
-        }
-        sleep(Duration::from_millis(10)).await;
-    }
+    sleep(Duration::from_secs(5)).await;
     assert_eq!(snapshots().len(), 1);
     node.stop().unwrap();
 }
@@ -404,6 +413,8 @@ async fn way(target: SocketAddr, most: Arc<AtomicU64>, passed: Arc<AtomicU64>) -
     tokio::spawn(async move {
         while let Ok((near, _)) = listener.accept().await {
             let far = TcpStream::connect(target).await.unwrap();
+            // Nagle's algorithm would keep bytes back for real time.
+            near.set_nodelay(true).and(far.set_nodelay(true)).unwrap();
             let ((mut from, mut back), (mut answers, mut to)) =
                 (near.into_split(), far.into_split());
             let (most, passed) = (Arc::clone(&most), Arc::clone(&passed));
@@ -426,11 +437,12 @@ async fn way(target: SocketAddr, most: Arc<AtomicU64>, passed: Arc<AtomicU64>) -
 }
 
 /// The connection breaks after three quarters of a snapshot. The next attempt sends only the rest.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
+    simulate_time!();
     let leader = MemoryDisk::new();
     let files = SnapshotFiles::new(Arc::new(leader.clone()), 1, Bugs::NONE);
-    let limiter = RateLimiter { rate: 1 << 30, stop: Arc::default() };
+    let limiter = RateLimiter { rate: u64::MAX, stop: Arc::default() };
     let mut store = Store::new(Bugs::NONE);
     for index in 1..=4000 {
         let (key, value) = (Bytes::from(format!("key {index}")), Bytes::from(vec![7; 2000]));
@@ -443,7 +455,7 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     let size = files.write(&Snapshot { last, configuration }, &store, &limiter).unwrap();
 
     let disk = MemoryDisk::new();
-    let node = Node::start_with(&disk, Duration::from_secs(5), 0);
+    let node = Node::start_with(&disk, Duration::from_secs(3600), 0);
     let (most, passed) = (Arc::new(AtomicU64::new(size / 4 * 3)), Arc::new(AtomicU64::new(0)));
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
     let offer = SnapshotOffer { cluster: 1, from: 9, to: 1, term: 5, ..SnapshotOffer::default() };

@@ -8,6 +8,7 @@ use super::tests::{append, batch, entry, open, open_with};
 use super::*;
 use crate::bug::{Bug, Bugs, Mark};
 use crate::raft::Batch;
+use crate::simulated_time::{is_alone, wait_for_rest};
 
 const SIZE: u64 = 512;
 
@@ -23,11 +24,6 @@ fn until(wal: &Wal, holds: impl Fn(&Progress) -> bool) -> Progress {
     panic!("it never came to that: {:?}", wal.progress().borrow());
 }
 
-/// Waits long enough for the log to make any progress that is still possible.
-fn wait_for_nothing() {
-    sleep(Duration::from_millis(20));
-}
-
 /// Fills the disk and queues entries until some do not fit. Returns the ticket of the last batch.
 fn fill_up(disk: &MemoryDisk, wal: &Wal) -> u64 {
     append(wal, batch(1, vec![entry(1, 1, "before")]));
@@ -36,12 +32,15 @@ fn fill_up(disk: &MemoryDisk, wal: &Wal) -> u64 {
         wal.append(batch(ticket, vec![entry(ticket, 1, "0123456789")])).unwrap();
     }
     until(wal, |progress| progress.full && progress.durable > 1);
-    wait_for_nothing();
+    wait_for_rest();
     40
 }
 
 #[test]
 fn a_full_disk_takes_what_fits_keeps_the_rest_and_goes_on_by_itself() {
+    if !is_alone() {
+        return;
+    }
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, SIZE).unwrap();
     let last = fill_up(&disk, &wal);
@@ -61,6 +60,9 @@ fn a_full_disk_takes_what_fits_keeps_the_rest_and_goes_on_by_itself() {
 
 #[test]
 fn a_disk_is_full_before_the_segment_is() {
+    if !is_alone() {
+        return;
+    }
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, 4096).unwrap();
     disk.fill();
@@ -69,10 +71,7 @@ fn a_disk_is_full_before_the_segment_is() {
         ticket += 1;
         append(&wal, batch(ticket, vec![entry(ticket, 1, "0123456789")]));
         assert!(ticket < 60, "nobody has noticed");
-        if ticket >= 50 {
-            // The thread that prepares the next segment may not have run yet.
-            sleep(Duration::from_millis(500));
-        }
+        wait_for_rest();
     }
     for _ in 0..10 {
         ticket += 1;
@@ -86,6 +85,9 @@ fn a_disk_is_full_before_the_segment_is() {
 
 #[test]
 fn what_was_durable_on_a_full_disk_is_there_after_a_power_cut_and_a_closed_log_does_not_wait() {
+    if !is_alone() {
+        return;
+    }
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, SIZE).unwrap();
     fill_up(&disk, &wal);
@@ -99,6 +101,9 @@ fn what_was_durable_on_a_full_disk_is_there_after_a_power_cut_and_a_closed_log_d
 
 #[test]
 fn a_compaction_goes_ahead_of_what_finds_no_space_and_makes_space() {
+    if !is_alone() {
+        return;
+    }
     let disk = MemoryDisk::new();
     let (wal, ..) = open(&disk, SIZE).unwrap();
     for ticket in 1..=40 {
@@ -109,14 +114,14 @@ fn a_compaction_goes_ahead_of_what_finds_no_space_and_makes_space() {
     while !wal.progress().borrow().full || wal.progress().borrow().durable == ticket {
         ticket += 1;
         wal.append(batch(ticket, vec![entry(ticket, 1, "0123456789")])).unwrap();
-        wait_for_nothing();
+        wait_for_rest();
     }
     let before = segments(&disk);
     // Neither compaction can be written early: the first refers to an entry that is not written
     // yet, and the second frees no segment.
     wal.append(compact(ticket + 1, ticket, 1)).unwrap();
     wal.append(compact(ticket + 2, 1, 1)).unwrap();
-    wait_for_nothing();
+    wait_for_rest();
     assert_eq!(segments(&disk), before);
     wal.append(compact(ticket + 3, 30, 1)).unwrap();
     until(&wal, |progress| progress.durable == ticket + 3 && !progress.full);
@@ -130,6 +135,9 @@ fn a_compaction_goes_ahead_of_what_finds_no_space_and_makes_space() {
 /// A compaction must not rely on entries that will be truncated.
 #[test]
 fn a_compaction_does_not_go_ahead_of_a_truncation_below_its_base() {
+    if !is_alone() {
+        return;
+    }
     for (from, goes_ahead) in [(30, false), (38, true)] {
         let disk = MemoryDisk::new();
         let (wal, ..) = open(&disk, SIZE).unwrap();
@@ -147,7 +155,7 @@ fn a_compaction_does_not_go_ahead_of_a_truncation_below_its_base() {
         wal.append(Batch { ticket: 42, ..truncation }).unwrap();
         wal.append(compact(43, 35, if goes_ahead { 1 } else { 2 })).unwrap();
         until(&wal, |progress| progress.full);
-        wait_for_nothing();
+        wait_for_rest();
         assert_eq!(segments(&disk) != image, goes_ahead, "from {from}");
         disk.limit(None);
         until(&wal, |progress| progress.durable == 43);

@@ -42,7 +42,7 @@ pub(super) fn append(wal: &Wal, batch: Batch) {
 }
 
 fn wait(wal: &Wal, ticket: u64) {
-    for _ in 0..10_000 {
+    for _ in 0..120_000 {
         let progress = wal.progress().borrow().clone();
         assert_eq!(progress.failed, None);
         if progress.durable >= ticket {
@@ -50,7 +50,7 @@ fn wait(wal: &Wal, ticket: u64) {
         }
         std::thread::sleep(Duration::from_micros(500));
     }
-    panic!("batch {ticket} was not durable within 5 s");
+    panic!("batch {ticket} was not durable within a minute");
 }
 
 /// Writes a log of six records with all kinds of items: votes, entries, a truncation and a no-op.

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{self, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::Driver;
@@ -82,7 +82,7 @@ pub(crate) struct Snapshots {
     /// The entries and bytes applied since the last snapshot.
     since: (u64, u64),
     /// When to retry a failed snapshot write.
-    retry: Option<Instant>,
+    retry: Option<time::Instant>,
     /// The decoded state of a received snapshot, while the core processes it.
     arrived: Option<Box<Store>>,
     /// Requests for a snapshot that has not been started yet.
@@ -140,13 +140,13 @@ impl Snapshots {
 
     fn is_due(&self) -> bool {
         let enough = self.since.0 >= self.every.0 || self.since.1 >= self.every.1;
-        let due = self.retry.map_or(enough, |retry| Instant::now() >= retry);
+        let due = self.retry.map_or(enough, |retry| time::Instant::now() >= retry);
         (due || !self.new_requests.is_empty()) && !self.status.writing
     }
 
     /// Returns when to retry a failed snapshot write.
-    pub(crate) fn next_try(&self) -> Option<tokio::time::Instant> {
-        self.retry.map(tokio::time::Instant::from_std)
+    pub(crate) fn next_try(&self) -> Option<time::Instant> {
+        self.retry
     }
 
     /// Starts to write a snapshot. The result arrives as [`SnapshotEvent::Written`].
@@ -289,7 +289,7 @@ impl Driver {
                     }
                     Err(error) => {
                         warning!("cannot take a snapshot, so the log keeps growing: {error}");
-                        self.snapshots.retry = Some(Instant::now() + took.max(RETRY_PAUSE));
+                        self.snapshots.retry = Some(time::Instant::now() + took.max(RETRY_PAUSE));
                         Ok(())
                     }
                 }

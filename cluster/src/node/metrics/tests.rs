@@ -23,6 +23,7 @@ use crate::proto::{
     change_request, request, session_request,
 };
 use crate::raft::Limits;
+use crate::simulated_time::{self, simulate_time};
 use crate::wal::MemoryDisk;
 
 /// How long a test waits for something that must happen.
@@ -55,8 +56,12 @@ impl Node {
         let (disk, (stop, stopped)) = (MemoryDisk::new(), oneshot::channel::<()>());
         let (shared, (ready, addresses)) = (Arc::new(disk.clone()), mpsc::channel());
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .start_paused(true)
+                .build();
             runtime.unwrap().block_on(async {
+                simulated_time::follow();
                 let listeners = Listeners::bind(config.listen_peer, config.listen_client).await;
                 let ready = |at: &Listening| ready.send(*at).map_err(std::io::Error::other);
                 let stop = async { drop(stopped.await) };
@@ -67,7 +72,7 @@ impl Node {
         Node { addresses, disk, running: Some((stop, thread)) }
     }
 
-    /// Starts a cluster of one node. A long election timeout keeps it from stepping down on a busy machine.
+    /// Starts a cluster of one node. A long election timeout keeps it from stepping down while its disk hangs.
     async fn leader() -> Node {
         let node = Node::start(1, |config| {
             config.election = Duration::from_millis(1500);
@@ -125,8 +130,9 @@ fn write(key_size: usize) -> Request {
     Request { operation: Some(request::Operation::Write(write)), ..Request::default() }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_and_state_are_reported_and_documented() {
+    simulate_time!();
     let node = Node::leader().await;
     let read = request::Operation::Read(Read { key: Bytes::from_static(b"k"), consistency: 0 });
     let requests =
@@ -163,8 +169,9 @@ async fn requests_and_state_are_reported_and_documented() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_sync_is_reported_while_it_hangs() {
+    simulate_time!();
     let node = Node::leader().await;
     node.disk.stall(true);
     node.execute(Request { deadline_ms: 50, ..write(1) }).await;
@@ -179,8 +186,9 @@ async fn a_sync_is_reported_while_it_hangs() {
     assert!(value(&text, "log_sync_duration_seconds_count").unwrap() > fast, "{text}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_disk_that_hangs_holds_one_thread_and_no_scrape() {
+    simulate_time!();
     let (release, released) = mpsc::channel::<()>();
     let (released, calls) = (Mutex::new(released), Arc::new(AtomicUsize::new(0)));
     let (counted, measured) =
@@ -197,8 +205,9 @@ async fn a_disk_that_hangs_holds_one_thread_and_no_scrape() {
     timeout(PATIENCE, async { while probe.usage().await != measured {} }).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_is_ready_only_as_a_member_that_has_caught_up() {
+    simulate_time!();
     let (leader, learner) = (Node::leader().await, Node::start(2, |config| config.join = true));
     let answer = learner.get("/ready").await;
     assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("2 is not a member"), "{answer}");
@@ -222,8 +231,9 @@ async fn a_node_is_ready_only_as_a_member_that_has_caught_up() {
     learner.until("/ready", |answer| answer.starts_with("HTTP/1.1 200")).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_a_majority_is_not_ready() {
+    simulate_time!();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let node = Node::start(1, |config| config.peers = [(2, silent.local_addr().unwrap())].into());
     assert!(node.get("/ready").await.ends_with("not ready: node 1 knows no leader\n"));
@@ -233,17 +243,18 @@ async fn a_node_without_a_majority_is_not_ready() {
     assert_eq!(value(&text, "leader_changes_total"), Some(0.0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn wrong_requests_are_refused_and_silent_callers_are_dropped() {
+    simulate_time!();
     let node = Node::start(1, |_| {});
     assert!(node.get("/").await.starts_with("HTTP/1.1 404"));
     assert!(node.send("POST /ready HTTP/1.1\r\n\r\n").await.starts_with("HTTP/1.1 405"));
-    let (mut silent, start) = (Vec::new(), Instant::now());
+    let (mut silent, start) = (Vec::new(), tokio::time::Instant::now());
     for _ in 0..CONNECTIONS_MAX {
         silent.push(TcpStream::connect(node.http()).await.unwrap());
     }
     assert!(node.get("/metrics").await.starts_with("HTTP/1.1 200"));
-    assert!(start.elapsed() > Duration::from_secs(3), "a place was free before any time limit");
+    assert!(start.elapsed() >= Duration::from_secs(3), "a place was free before any time limit");
 }
 
 #[test]
