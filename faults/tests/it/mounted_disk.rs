@@ -332,8 +332,8 @@ fcntl.flock(file, fcntl.LOCK_EX)
 assert libc.flock(os.open('a', os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB) == -1
 fcntl.lockf(file, fcntl.LOCK_EX)
 os.mkdir('many')
-for number in range(3000):
-    open(f'many/{number:040}', 'w')
+for number in range(750):
+    open(f'many/{number:0240}', 'w')
 for entry in os.scandir('many'):
     os.unlink(entry)
 os.rmdir('many')
