@@ -2,7 +2,7 @@
 //! as effective.
 
 use crate::fake_environment::FakeEnvironment;
-use faults::{Entry, Nemesis, Receipt, Schedule, Target, Trigger};
+use faults::{Cause, Entry, Nemesis, Receipt, Schedule, Target, Trigger};
 use history::NodeId;
 use serde_json::{Value, json};
 use std::future::pending;
@@ -140,5 +140,31 @@ async fn a_removed_node_that_cannot_be_killed_counts_only_if_it_has_ended() {
         stage.seen.lock().unwrap().down.extend(has_ended.then_some(NodeId(2)));
         let receipt = one_with(&stage, "membership", Target::Leader, json!({})).await;
         assert_eq!(receipt.effective, has_ended, "{}", receipt.reason);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_is_stuck_only_if_the_last_attempt_to_heal_timed_out() {
+    let entry = Entry {
+        id: 1,
+        fault: "membership".to_owned(),
+        trigger: Trigger::At { time: Duration::ZERO },
+        duration: Duration::ZERO,
+        target: Target::One,
+        same_as: None,
+        shape: None,
+        heal: None,
+        how: Value::Null,
+        seed: 3,
+    };
+    let (stage, schedule) = (FakeEnvironment::new(5), Schedule { entries: vec![entry] });
+    for (verb, times, cause) in [
+        ("admit", 2, None),
+        ("admit", 3, Some(Cause::MembersUnchanged)),
+        ("replace", 3, Some(Cause::Other)),
+    ] {
+        stage.fail(verb, times);
+        let played = Nemesis::play(&schedule, &stage, pending()).await;
+        assert_eq!(played.receipts[0].cause(), cause, "{played:?}");
     }
 }

@@ -36,6 +36,7 @@ pub(crate) struct FakeState {
     pub(crate) out: BTreeSet<NodeId>,
     lives: BTreeMap<NodeId, u32>,
     changes: u64,
+    timeouts: usize,
     counters: BTreeMap<Link, LinkCounters>,
     /// The counters of each disk. Each disk fault increments a counter once, unless `idle_disks` is set.
     figures: BTreeMap<NodeId, DiskCounters>,
@@ -110,6 +111,7 @@ impl FakeEnvironment {
         match seen.failures.get_mut(verb) {
             Some(left) if *left > 0 => {
                 *left -= 1;
+                seen.timeouts += usize::from(verb == "admit");
                 Err(EnvironmentError(format!("{verb} fails here")))
             }
             _ => Ok(()),
@@ -244,6 +246,11 @@ impl Administration for FakeEnvironment {
         let seen = self.seen.lock().unwrap();
         let process = ObservedProcess { node, pid: seen.pids[&node], state: ProcessState::Gone };
         seen.down.contains(&node).then_some(process)
+    }
+
+    /// Every failure of `admit` stands for a timeout.
+    fn timed_out_changes(&self, _nodes: &[NodeId]) -> Option<usize> {
+        Some(self.seen.lock().unwrap().timeouts)
     }
 
     fn add_learner(&self, node: NodeId) -> BoxFuture<'_, Result<(), EnvironmentError>> {

@@ -86,6 +86,7 @@ async fn a_flap_is_held_and_released_over_and_over() {
     let before = counters().flaps;
     let idle = during(&wires, flap(), prolong(|| counters().flaps >= before + 3)).await;
     assert_eq!((idle.effective, &*idle.reason), (false, "nothing tried to cross a held link"));
+    assert_eq!(idle.evidence["cause"], "no-traffic");
     is_well(&wires.lab, 1, 2).await;
 }
 
@@ -120,6 +121,7 @@ async fn unreachable_counts_only_if_somebody_called_in_vain() {
         .await;
         let nobody = "no connection attempt was observed";
         assert_eq!((kept.effective, &*kept.reason), (false, nobody), "{accept}");
+        assert_eq!(kept.evidence["cause"], "no-traffic");
         let call = async {
             is_reset(&mut dialler).await;
             let port = wires.lab.proxies.peer_address(NodeId(2), NodeId(1)).unwrap();
@@ -152,6 +154,7 @@ async fn clients_are_cut_off_and_peers_are_not() {
     soon("what was held", node.read_exact(&mut got)).await.unwrap();
     let idle = during(&wires, cut(), async {}).await;
     assert_eq!((idle.effective, &*idle.reason), (false, "no client tried"));
+    assert_eq!(idle.evidence["cause"], "other");
 }
 
 #[tokio::test(start_paused = true)]

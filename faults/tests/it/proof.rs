@@ -129,4 +129,5 @@ async fn a_partition_that_nobody_tried_does_not_count() {
     let receipt = isolate(&wires).await;
     assert!(!receipt.effective);
     assert_eq!(receipt.reason, "nothing tried to cross a held link");
+    assert_eq!(receipt.evidence["cause"], "no-traffic");
 }
