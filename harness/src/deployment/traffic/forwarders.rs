@@ -184,10 +184,11 @@ mod tests {
     use super::{ForwardTarget, Forwarders, MAX_CONNECTIONS};
     use faults::netns::{self, Namespaces};
     use history::NodeId;
+    use nix::poll::{PollFd, PollFlags, ppoll};
     use nix::sys::socket::{Backlog, SockaddrIn, bind, listen};
     use std::io::{ErrorKind, Read, Write};
     use std::net::{SocketAddr, SocketAddrV4, TcpListener, TcpStream};
-    use std::os::fd::AsRawFd;
+    use std::os::fd::{AsFd, AsRawFd};
     use std::sync::Arc;
     use std::time::{Duration, Instant};
 
@@ -228,23 +229,19 @@ mod tests {
         stream
     }
 
-    /// Accepts connections until none arrives for [`QUIET`].
-    fn arrivals(node: &TcpListener) -> Vec<TcpStream> {
-        let mut come = Vec::new();
-        let mut last = Instant::now();
-        while last.elapsed() < QUIET {
-            match node.accept() {
-                Ok((stream, _)) => {
-                    last = Instant::now();
-                    come.push(stream);
-                }
-                Err(error) => {
-                    assert_eq!(error.kind(), ErrorKind::WouldBlock);
-                    std::thread::sleep(Duration::from_millis(2));
-                }
-            }
-        }
-        come
+    /// Accepts `count` connections.
+    fn arrivals(node: &TcpListener, count: usize) -> Vec<TcpStream> {
+        let accept = |number| {
+            assert!(is_called(node, PATIENCE), "only {number} of {count} calls came");
+            node.accept().unwrap().0
+        };
+        (0..count).map(accept).collect()
+    }
+
+    fn is_called(node: &TcpListener, within: Duration) -> bool {
+        ppoll(&mut [PollFd::new(node.as_fd(), PollFlags::POLLIN)], Some(within.into()), None)
+            .unwrap()
+            > 0
     }
 
     #[test]
@@ -252,7 +249,7 @@ mod tests {
         let Some((namespaces, forwarders, at)) = lab() else { return };
         let node = node(&namespaces);
         let mut caller = call(at);
-        let mut inside = arrivals(&node).pop().unwrap();
+        let mut inside = arrivals(&node, 1).pop().unwrap();
         inside.set_nonblocking(false).unwrap();
         inside.set_read_timeout(Some(PATIENCE)).unwrap();
         let mut heard = [0; 5];
@@ -283,18 +280,14 @@ mod tests {
         let Some((namespaces, _forwarders, at)) = lab() else { return };
         let node = node(&namespaces);
         let mut callers: Vec<TcpStream> = (0..MAX_CONNECTIONS + 6).map(|_| call(at)).collect();
-        let mut inside = arrivals(&node);
-        assert_eq!(inside.len(), MAX_CONNECTIONS);
+        let mut inside = arrivals(&node, MAX_CONNECTIONS);
+        assert!(!is_called(&node, QUIET));
         // Four callers close their connections, but the node never does, as if it were paused.
         drop(callers.drain(..4));
-        let end = Instant::now() + PATIENCE;
-        let mut come = 0;
-        while come < 4 && Instant::now() < end {
-            come += arrivals(&node).len();
-        }
-        assert_eq!(come, 4, "of the six who wait");
+        inside.extend(arrivals(&node, 4));
+        assert!(!is_called(&node, QUIET), "two of the six keep waiting");
         // The node closes the other connections.
         inside.clear();
-        assert_eq!(arrivals(&node).len(), 2, "the last two");
+        arrivals(&node, 2);
     }
 }

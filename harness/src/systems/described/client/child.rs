@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long to wait for the exit status of a process that has closed its pipe.
-const END_LIMIT: Duration = Duration::from_millis(200);
+const END_LIMIT: Duration = Duration::from_secs(1);
 /// How often to check whether the process has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How many trailing bytes of standard error to keep.

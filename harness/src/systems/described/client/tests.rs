@@ -98,11 +98,7 @@ async fn a_client_that_keeps_to_it_is_asked_again_and_again() {
     assert!(unknown("cut")(&client.call(&write(3), PATIENCE).await));
     let read = KvOperation::Read { key: "k".to_owned() };
     assert_eq!(client.call(&read, PATIENCE).await, Ok(KvAnswer::Value(Some(7))));
-    let begin = Instant::now();
-    while notes.said.lock().as_slice() != b"hello\n" {
-        assert!(begin.elapsed() < PATIENCE, "nothing in the log");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until("the log", || notes.said.lock().as_slice() == b"hello\n").await;
     drop(client);
     assert_eq!(notes.findings(), Vec::<String>::new());
     assert_eq!(*notes.answers.lock(), 4, "each is an answer, whatever it says");
@@ -116,15 +112,9 @@ async fn a_client_is_told_whom_to_ask() {
     assert_eq!(client.node(), Some(NodeId(1)));
     assert_eq!(client.call(&write(3), PATIENCE).await, Ok(KvAnswer::Done));
     assert_eq!(client.node(), Some(NodeId(2)), "the client followed a redirect");
-    let begin = Instant::now();
-    let said = loop {
-        let said = String::from_utf8(notes.said.lock().clone()).unwrap();
-        if said.lines().count() == 2 {
-            break said;
-        }
-        assert!(begin.elapsed() < PATIENCE, "{said}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    };
+    let said = || String::from_utf8(notes.said.lock().clone()).unwrap();
+    until("two lines", || said().matches('\n').count() == 2).await;
+    let said = said();
     for part in [r#""type":"init""#, r#""node":"n1""#, r#""n2":"127.0.0.1:9""#, r#""f":"write""#] {
         assert!(said.contains(part), "{part} in {said}");
     }
@@ -188,28 +178,31 @@ async fn silence_ends_with_the_deadline_and_so_does_the_process() {
     let line = format!("echo $$ > {}; {first}; sleep 1000", file.display());
     let (mut client, notes) = client(&line, Route::Leader);
     assert_eq!(client.call(&write(1), PATIENCE).await, Ok(KvAnswer::Done));
-    let begin = Instant::now();
-    let ended = client.call(&write(1), Duration::from_secs(1)).await;
-    assert!(unknown("client-silent")(&ended), "{ended:?}");
-    assert!(begin.elapsed() < Duration::from_secs(14), "{:?}", begin.elapsed());
+    assert_silent(&mut client, &write(1)).await;
     assert!(notes.findings()[0].starts_with("it did not answer before the deadline; it was asked"));
     let pid: u32 = std::fs::read_to_string(file).unwrap().trim().parse().unwrap();
     assert_gone(pid).await;
 }
 
+/// Returns a client that has answered one operation and then written a line. Its next process answers the second one.
+async fn after_an_extra_line(folder: &Path) -> (ChildClient, Arc<Notes>) {
+    let line = format!(
+        r#"cd {}; read init; read q; [ -e go ] && {{ echo '{{"id":2,"type":"ok"}}'; read end; }}
+        echo '{{"id":1,"type":"ok"}}'; while [ ! -e go ]; do sleep 0.01; done; echo more; : > written; read end"#,
+        folder.display()
+    );
+    let (mut client, notes) = client(&line, Route::Leader);
+    assert_eq!(client.call(&write(1), PATIENCE).await, Ok(KvAnswer::Done));
+    std::fs::write(folder.join("go"), "").unwrap();
+    until("the line", || folder.join("written").exists()).await;
+    (client, notes)
+}
+
 /// Unsolicited output is reported, at the latest when the process is shut down.
 #[tokio::test]
 async fn a_line_between_two_operations_costs_none_of_them() {
-    let again = r#"read init; read q; echo '{"id":1,"type":"ok"}'; sleep 0.3; echo more; read q;
-        echo '{"id":2,"type":"ok"}'; read end"#;
-    let fresh = r#"read init; read q; echo '{"id":2,"type":"ok"}'; read end"#;
     let folder = tempfile::tempdir().unwrap();
-    let flag = folder.path().join("done");
-    let path = flag.display();
-    let line = format!("if [ -e {path} ]; then {fresh}; else : > {path}; {again}; fi");
-    let (mut client, notes) = client(&line, Route::Leader);
-    assert_eq!(client.call(&write(1), PATIENCE).await, Ok(KvAnswer::Done));
-    tokio::time::sleep(Duration::from_millis(900)).await;
+    let (mut client, notes) = after_an_extra_line(folder.path()).await;
     assert_eq!(client.call(&write(2), PATIENCE).await, Ok(KvAnswer::Done));
     let told = "it wrote `more` after operation 1 was answered, although it was asked nothing";
     assert_eq!(notes.findings(), [told]);
@@ -217,10 +210,8 @@ async fn a_line_between_two_operations_costs_none_of_them() {
 
 #[tokio::test]
 async fn a_line_after_the_last_operation_is_found_too() {
-    let line = r#"read init; read q; echo '{"id":1,"type":"ok"}'; sleep 0.2; echo more; read end"#;
-    let (mut client, notes) = client(line, Route::Leader);
-    assert_eq!(client.call(&write(1), PATIENCE).await, Ok(KvAnswer::Done));
-    tokio::time::sleep(Duration::from_millis(900)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let (client, notes) = after_an_extra_line(folder.path()).await;
     drop(client);
     assert_eq!(notes.findings().len(), 1);
 }
@@ -243,10 +234,12 @@ async fn a_client_that_takes_its_time_to_start_is_waited_for_by_no_operation() {
     let wait = format!("while [ ! -e {} ]; do sleep 0.05; done", flag.display());
     let line = format!("{wait}; {}", answering(&[r#"{"id":1,"type":"ok"}\n"#]));
     let (mut client, notes) = client(&line, Route::Leader);
+    tokio::time::pause();
     for _ in 0..2 {
         let error = client.call(&write(1), Duration::from_millis(200)).await.unwrap_err();
         assert_eq!((error.class, error.code), (ErrorClass::Definite, "client-not-ready"));
     }
+    tokio::time::resume();
     std::fs::write(flag, "").unwrap();
     assert_eq!(client.call(&write(1), PATIENCE).await, Ok(KvAnswer::Done));
     assert_eq!(notes.findings(), Vec::<String>::new());
@@ -263,7 +256,10 @@ async fn once_a_process_has_said_ready_every_process_is_waited_for() {
     );
     let (mut waiting, notes) = client(&line, Route::Leader);
     notes.said_ready();
+    until("the first line", || waiting.conversation.as_ref().unwrap().process.has_read()).await;
+    tokio::time::pause();
     assert!(tokio::time::timeout(Duration::from_millis(500), waiting.ready()).await.is_err());
+    tokio::time::resume();
     std::fs::write(flag, "").unwrap();
     waiting.ready().await;
     assert_eq!(waiting.call(&write(1), PATIENCE).await, Ok(KvAnswer::Done));
@@ -307,10 +303,8 @@ async fn a_late_answer_is_skipped_and_only_an_info_costs_the_process() {
             path = flag.display()
         );
         let (mut client, notes) = client(&line, Route::Leader);
-        while !flag.with_extension("waits").exists() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        assert!(unknown("client-silent")(&client.call(&write(1), Duration::from_millis(50)).await));
+        until("the start", || flag.with_extension("waits").exists()).await;
+        assert_silent(&mut client, &write(1)).await;
         assert!(client.is_reusable());
         std::fs::write(flag, "").unwrap();
         client.ready().await;
@@ -335,9 +329,8 @@ async fn a_client_that_ends_before_it_is_asked_did_nothing() {
 async fn a_client_that_does_not_read_is_given_up_in_time() {
     let (mut client, _notes) = client("read init; sleep 1000", Route::Leader);
     let long = KvOperation::Write { key: "k".repeat(1 << 20), value: 1 };
-    let begin = Instant::now();
-    assert!(unknown("client-silent")(&client.call(&long, Duration::from_secs(4)).await));
-    assert!(begin.elapsed() < Duration::from_secs(14), "{:?}", begin.elapsed());
+    client.ready().await;
+    assert_silent(&mut client, &long).await;
 }
 
 #[tokio::test]
@@ -366,9 +359,22 @@ async fn assert_gone(pid: u32) {
         let stat = std::fs::read_to_string(stat).unwrap_or_default();
         !stat.is_empty() && !stat.contains(") Z ")
     };
+    until("the end of the process", || !is_there(&stat)).await;
+}
+
+/// Checks in paused time that an operation ends with its deadline.
+async fn assert_silent(client: &mut ChildClient, operation: &KvOperation) {
+    let deadline = Duration::from_secs(1);
+    tokio::time::pause();
+    let ended = tokio::time::timeout(2 * deadline, client.call(operation, deadline)).await.unwrap();
+    tokio::time::resume();
+    assert!(unknown("client-silent")(&ended), "{ended:?}");
+}
+
+async fn until(awaited: &str, has_come: impl Fn() -> bool) {
     let begin = Instant::now();
-    while is_there(&stat) {
-        assert!(begin.elapsed() < PATIENCE, "{pid} is still there");
+    while !has_come() {
+        assert!(begin.elapsed() < PATIENCE, "waited in vain for {awaited}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -31,6 +31,17 @@ impl Script {
         std::fs::write(self.folder.path().join(name), "").unwrap();
     }
 
+    /// Keeps asking for `time`, which passes at once.
+    async fn skip(&self, time: Duration) {
+        tokio::time::pause();
+        let end = Instant::now() + time;
+        while Instant::now() < end {
+            self.until("").await;
+            tokio::time::sleep(TICK).await;
+        }
+        tokio::time::resume();
+    }
+
     /// Asks until the role or the error contains `part`. Like the observer, it does not keep its probes.
     async fn until(&self, part: &str) {
         let begin = Instant::now();
@@ -69,7 +80,11 @@ fn a_digest_belongs_to_an_index() {
 
 #[tokio::test]
 async fn a_command_that_ends_may_be_slow_and_may_print_several_lines() {
-    Script::new(r#"sleep 1.2; printf '{\n"role":\n"leader"}'"#).until("is leader").await;
+    let script = Script::new(r#"wait_for go :; printf '{\n"role":\n"leader"}'"#);
+    script.skip(SILENCE_LIMIT + PERIOD).await;
+    script.until("has not answered yet").await;
+    script.touch("go");
+    script.until("is leader").await;
 }
 
 #[tokio::test]
@@ -96,8 +111,9 @@ async fn one_process_reports_each_change_and_leaves_no_role_when_it_ends() {
 
 #[tokio::test]
 async fn a_silent_process_is_replaced_and_its_role_expires() {
-    let script = Script::new(&format!("[ -e once ] || {LEADER}; : > once; sleep 1000"));
+    let script = Script::new(&format!("[ -e once ] || {{ : > once; {LEADER}; }}; sleep 1000"));
     script.until("is leader").await;
+    script.skip(MAX_AGE).await;
     script.until("printed nothing").await;
     while script.starts() < 2 {
         script.until("printed nothing").await;

@@ -66,6 +66,8 @@ impl<B: Send + 'static> UnaryService<()> for Answers<B> {
     fn call(&mut self, _: tonic::Request<()>) -> Self::Future {
         let answer = self.0.take();
         Box::pin(async move {
+            // In paused time, a call would otherwise end at the moment at which it began.
+            tokio::time::sleep(Duration::from_millis(1)).await;
             match answer {
                 Some(answer) => answer.map(tonic::Response::new),
                 None => std::future::pending().await,
@@ -174,6 +176,7 @@ struct Members3 {
 
 /// Starts three members that share a script, and creates the settings for a client.
 fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
+    crate::systems::step_paused_time();
     let script =
         Arc::new(Mutex::new(Script { lines: lines.to_vec().into(), leader, ..Script::default() }));
     let mut addresses = BTreeMap::new();
@@ -184,7 +187,9 @@ fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
         addresses.insert(node, listener.local_addr().unwrap());
         let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener).unwrap());
         let fake = Fake { member, script: Arc::clone(&script) };
-        tokio::spawn(Server::builder().serve_with_incoming(fake, incoming));
+        tokio::spawn(
+            Server::builder().serve_with_incoming(fake, incoming.with_nodelay(Some(true))),
+        );
     }
     let recorder = Recorder::start(tempfile::tempfile().unwrap(), &HistoryHeader::new("kv"));
     let file = tempfile::tempfile().unwrap();
@@ -239,7 +244,7 @@ fn cas() -> KvOperation {
 
 const ONE: Route = Route::Node(NodeId(1));
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn answers_are_answers_and_their_revisions_are_told() {
     let lines = [
         Line::Value(Some("3"), 5),
@@ -257,6 +262,7 @@ async fn answers_are_answers_and_their_revisions_are_told() {
         (read(), "Value(None)"),
     ] {
         assert_eq!(members.ends(&operation).await, end);
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let told = members.told();
     let short: Vec<_> = told.iter().map(|t| (t.f.as_str(), t.revision, t.wrote)).collect();
@@ -266,7 +272,7 @@ async fn answers_are_answers_and_their_revisions_are_told() {
     assert!(told.windows(2).all(|two| two[0].end < two[1].begin));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_effect_is_tried_again_only_after_what_certainly_did_nothing() {
     let again = [Line::Word("etcdserver: too many requests"), Line::Done(6)];
     let first = members(ONE, 2, &again);
@@ -289,7 +295,7 @@ async fn an_effect_is_tried_again_only_after_what_certainly_did_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn refusals_alone_are_a_failure_and_a_read_is_asked_again_after_anything() {
     let refused = vec![Line::Word("etcdserver: too many requests"); 40];
     assert_eq!(members(ONE, 2, &refused).ends(&write()).await, "fail overloaded");
@@ -299,14 +305,23 @@ async fn refusals_alone_are_a_failure_and_a_read_is_asked_again_after_anything()
     let lines =
         [Line::Silence, Line::Word("etcdserver: leader changed"), Line::Value(Some("1"), 9)];
     let members = members(ONE, 2, &lines);
-    assert_eq!(members.ends(&read()).await, "Value(Some(1))");
+    let operation = read();
+    let (end, second_call) = tokio::join!(
+        members.ends(&operation),
+        timeout(DEADLINE, async {
+            while members.calls().len() < 2 {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            members.revisions.now()
+        })
+    );
+    assert_eq!(end, "Value(Some(1))");
     let told = members.told();
     assert_eq!((told.len(), told[0].revision), (1, 9));
-    let waited = told[0].end.0 - told[0].begin.0;
-    assert!(waited < 300_000_000, "the time of the attempt that was answered: {waited} ns");
+    assert!(told[0].begin > second_call.unwrap(), "the time of the attempt that was answered");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_retries_a_refused_write_has_failed_and_a_read_is_still_asked_again() {
     let refused = Line::Word("etcdserver: too many requests");
     for (operation, end, calls) in
@@ -320,14 +335,14 @@ async fn without_retries_a_refused_write_has_failed_and_a_read_is_still_asked_ag
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_value_that_nobody_wrote_is_described() {
     let members = members(ONE, 2, &[Line::Value(Some("seven"), 9)]);
     let error = members.client().call(&read(), DEADLINE).await.unwrap_err();
     assert_eq!((error.code, error.message.as_str()), ("protocol", "the value \"seven\""));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_that_follows_goes_to_the_leader_and_away_from_one_that_is_silent() {
     let lines = [Line::Done(2), Line::Silence, Line::Value(Some("1"), 2)];
     let members = members(Route::Leader, 3, &lines);
@@ -340,7 +355,7 @@ async fn a_client_that_follows_goes_to_the_leader_and_away_from_one_that_is_sile
     assert_eq!(nobody.ends(&write()).await, "Done", "any member passes it on");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renewal_counts_only_if_the_log_confirms_it() {
     let ended = Line::Word("etcdserver: requested lease not found");
     for (lines, expected) in [

@@ -24,6 +24,7 @@ enum Does {
 }
 
 async fn play(stream: TcpStream, does: Does) {
+    stream.set_nodelay(true).expect("a client");
     let mut stream = BufReader::new(stream);
     if matches!(does, Does::Nothing) {
         return std::future::pending().await;
@@ -57,6 +58,7 @@ async fn play(stream: TcpStream, does: Does) {
 /// Starts a bridge that plays one entry of the script on each connection, and creates a client that
 /// is pinned to it.
 async fn client(script: &'static [Does]) -> MaelstromClient {
+    crate::systems::step_paused_time();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     tokio::spawn(async move {
@@ -82,7 +84,7 @@ async fn read(
     client.call(&operation, DEADLINE).await.map_err(|error| (error.class, error.code))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_is_known_by_its_number() {
     static SCRIPT: [Does; 1] = [Does::Answers(&[
         r#"{"type":"read_ok","in_reply_to":0,"value":1}"#,
@@ -100,7 +102,7 @@ async fn an_answer_is_known_by_its_number() {
     assert_eq!(client.node(), Some(NodeId(1)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_what_was_never_sent_is_certain_not_to_have_happened() {
     static SILENT: [Does; 1] = [Does::Nothing];
     assert_eq!(read(&mut client(&SILENT).await).await, Err((Definite, "unreached")));
@@ -113,7 +115,7 @@ async fn only_what_was_never_sent_is_certain_not_to_have_happened() {
 }
 
 /// In the workload `broadcast`, every connection sends `topology` before the first request.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn neighbours_are_told_first_and_an_error_keeps_its_class() {
     static SCRIPT: [Does; 2] = [
         Does::InTurn(

@@ -62,12 +62,16 @@ impl Kv for ScriptedNode {
 
 /// Starts a node with a script, and creates a client that is pinned to it.
 fn client(script: &[Outcome]) -> (ReferenceClient, ScriptedNode) {
+    crate::systems::step_paused_time();
     let node = ScriptedNode(Arc::new(Mutex::new(script.to_vec().into())));
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let addresses = BTreeMap::from([(NodeId(1), listener.local_addr().unwrap())]);
     let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener).unwrap());
-    tokio::spawn(Server::builder().serve_with_incoming(KvServer::new(node.clone()), incoming));
+    tokio::spawn(
+        Server::builder()
+            .serve_with_incoming(KvServer::new(node.clone()), incoming.with_nodelay(Some(true))),
+    );
     let settings = ClientSettings {
         route: Route::Node(NodeId(1)),
         addresses,
@@ -96,7 +100,7 @@ fn write() -> KvOperation {
     KvOperation::Write { key: "k".to_owned(), value: 4 }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_attempt_hides_a_refusal_and_without_retries_it_is_the_outcome() {
     let script = [refusal(), Outcome::Done(Done {})];
     let (mut retrying, _) = client(&script);
@@ -108,7 +112,7 @@ async fn another_attempt_hides_a_refusal_and_without_retries_it_is_the_outcome()
     assert_eq!(node.0.lock().len(), 1, "a second attempt was made");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_retries_a_read_is_still_asked_again() {
     let (mut client, _) = client(&[refusal(), value("3")]);
     client.stop_retrying();
@@ -117,7 +121,7 @@ async fn without_retries_a_read_is_still_asked_again() {
 
 /// A node's refusal of a write might not arrive until just before the deadline. A client that makes
 /// a single attempt therefore waits until the deadline.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_single_attempt_waits_until_the_deadline() {
     let (mut client, _node) = client(&[]);
     client.stop_retrying();
@@ -127,7 +131,7 @@ async fn a_single_attempt_waits_until_the_deadline() {
     assert!(start.elapsed() >= DEADLINE - Duration::from_millis(100), "{:?}", start.elapsed());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_of_the_wrong_kind_is_described() {
     for (operation, answer, description) in [
         (read(), value("seven"), "the value \"seven\""),
