@@ -2,11 +2,14 @@
 //!
 //! The commands of a system's file run under a subreaper instead (`described`), because they may leave processes behind.
 
+use nix::poll::{PollFd, PollFlags, ppoll};
 use std::io::{self, Read, Write};
-use std::process::{Command, ExitStatus, Stdio};
+use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+/// How often a child is looked at if the kernel cannot report its exit, as before Linux 5.3.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long the output may stay open after the program has ended.
 const OUTPUT_LIMIT: Duration = Duration::from_secs(5);
@@ -45,7 +48,6 @@ pub(crate) fn run_with_input(
     input: Option<Vec<u8>>,
     limit: Duration,
 ) -> io::Result<CallOutput> {
-    let end = Instant::now() + limit;
     let stdin = match input {
         Some(input) => {
             let (reader, mut writer) = io::pipe()?;
@@ -61,19 +63,49 @@ pub(crate) fn run_with_input(
     command.stdin(Stdio::null());
     let mut child = child?;
     let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
-    while Instant::now() < end {
+    let late =
+        || io::Error::new(io::ErrorKind::TimedOut, format!("no answer in {} s", limit.as_secs()));
+    let status = wait_or_kill(&mut child, limit)?.ok_or_else(late)?;
+    let stdout = stdout.recv_timeout(OUTPUT_LIMIT);
+    let stdout = stdout.map_err(|_| io::Error::other("its output does not end"))?;
+    let stderr = stderr.recv_timeout(OUTPUT_LIMIT).unwrap_or_default();
+    Ok(CallOutput { status, stdout, stderr })
+}
+
+/// Waits until `child` exits. After `limit`, kills it and returns `None`.
+pub(crate) fn wait_or_kill(child: &mut Child, limit: Duration) -> io::Result<Option<ExitStatus>> {
+    let (end, exit) = (Instant::now() + limit, ExitWatch::new(child));
+    loop {
         if let Some(status) = child.try_wait()? {
-            let stdout = stdout.recv_timeout(OUTPUT_LIMIT);
-            let stdout = stdout.map_err(|_| io::Error::other("its output does not end"))?;
-            let stderr = stderr.recv_timeout(OUTPUT_LIMIT).unwrap_or_default();
-            return Ok(CallOutput { status, stdout, stderr });
+            return Ok(Some(status));
         }
-        std::thread::sleep(POLL_INTERVAL);
+        let Some(left) = end.checked_duration_since(Instant::now()) else { break };
+        exit.wait(left, &[]);
     }
     // Errors are ignored, because the process may have ended by itself just now.
     let _ = child.kill();
     let _ = child.wait();
-    Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer in {} s", limit.as_secs())))
+    Ok(None)
+}
+
+/// Wakes a thread when a child exits.
+pub(super) struct ExitWatch(Option<OwnedFd>);
+
+impl ExitWatch {
+    pub(super) fn new(child: &Child) -> Self {
+        // SAFETY: the call takes no pointer.
+        let descriptor = unsafe { libc::syscall(libc::SYS_pidfd_open, child.id(), 0) } as RawFd;
+        // SAFETY: the descriptor is new, so nothing else owns it.
+        Self((descriptor >= 0).then(|| unsafe { OwnedFd::from_raw_fd(descriptor) }))
+    }
+
+    /// Sleeps until the child has exited, one of `pipes` can be read, or `limit` has passed. It may return earlier.
+    pub(super) fn wait(&self, limit: Duration, pipes: &[BorrowedFd<'_>]) {
+        let limit = if self.0.is_some() { limit } else { limit.min(POLL_INTERVAL) };
+        let sources = self.0.iter().map(AsFd::as_fd).chain(pipes.iter().map(AsFd::as_fd));
+        let mut sources = Vec::from_iter(sources.map(|one| PollFd::new(one, PollFlags::POLLIN)));
+        let _ = ppoll(&mut sources, Some(limit.into()), None);
+    }
 }
 
 /// Reads a pipe to its end on a thread of its own.

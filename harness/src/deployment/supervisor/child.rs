@@ -10,6 +10,7 @@ use super::message::{NamespacePaths, Spawn, Surroundings};
 use super::stop_schedule::StopSchedule;
 use super::tree::{NODE_VARIABLE, NodeMarks};
 use super::workplace;
+use crate::systems::call::wait_or_kill;
 use crate::systems::{OWN_PROGRAM, READY_FD, Workplace};
 use crate::values::secrets::Secrets;
 use faults::netns::NamespaceHandle;
@@ -24,7 +25,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The maximum length of the ready line, in bytes.
 const READY_LINE_LIMIT_BYTES: usize = 4096;
@@ -127,16 +128,7 @@ pub(super) fn run_own(args: &[String], limit: Duration) -> bool {
     let mut command = Command::new(OWN_PROGRAM);
     command.arg0(own_name()).args(args);
     let Ok(mut process) = command.spawn() else { return false };
-    let deadline = Instant::now() + limit;
-    while Instant::now() < deadline {
-        match process.try_wait() {
-            Ok(None) => std::thread::sleep(Duration::from_millis(5)),
-            ended => return matches!(ended, Ok(Some(status)) if status.success()),
-        }
-    }
-    let _ = process.kill();
-    let _ = process.wait();
-    false
+    matches!(wait_or_kill(&mut process, limit), Ok(Some(status)) if status.success())
 }
 
 /// Returns the supervisor's `argv[0]`. Helpers from the same executable need it too; see [`super::EMBEDDED_NAME`].

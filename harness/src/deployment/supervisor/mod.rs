@@ -46,6 +46,7 @@ pub use message::{NamespacePaths, NodeSignal, Spawn};
 pub(super) use tree::NodeMarks;
 
 use crate::systems::OWN_PROGRAM;
+use crate::systems::call::wait_or_kill;
 use crate::values::exit::{Exit, Failure};
 use crate::values::secrets::Secrets;
 use faults::CpuShare;
@@ -438,22 +439,17 @@ impl Supervisor {
         };
         // An error means that the socket is already closed, which is the goal.
         let _ = self.socket.shutdown(std::net::Shutdown::Both);
-        let mut deadline = Instant::now() + EXIT_LIMIT;
+        let mut limit = EXIT_LIMIT;
         if self.has_last_command.load(Ordering::Relaxed) {
-            deadline += LAST_COMMAND_LIMIT;
+            limit += LAST_COMMAND_LIMIT;
         }
-        while Instant::now() < deadline {
-            match process.try_wait() {
-                Ok(Some(status)) if status.success() => return Ok(()),
-                Ok(Some(status)) => return Err(SupervisorError::LeftRunning(status.to_string())),
-                Ok(None) => std::thread::sleep(Duration::from_millis(1)),
-                Err(error) => return Err(SupervisorError::LeftRunning(error.to_string())),
-            }
-        }
-        // The nodes die with the supervisor (`PR_SET_PDEATHSIG`).
-        let _ = process.kill();
-        let _ = process.wait();
-        Err(SupervisorError::LeftRunning("it did not exit".to_owned()))
+        Err(SupervisorError::LeftRunning(match wait_or_kill(&mut process, limit) {
+            Ok(Some(status)) if status.success() => return Ok(()),
+            Ok(Some(status)) => status.to_string(),
+            // The nodes die with the supervisor (`PR_SET_PDEATHSIG`).
+            Ok(None) => "it did not exit".to_owned(),
+            Err(error) => error.to_string(),
+        }))
     }
 }
 

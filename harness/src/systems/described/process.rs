@@ -8,6 +8,7 @@
 use super::subreaper;
 use crate::records::fatal_error;
 use crate::systems::NodeCommand;
+use crate::systems::call::ExitWatch;
 use faults::netns::NamespaceHandle;
 use nix::poll::{PollFd, PollFlags, poll};
 use std::cell::RefCell;
@@ -24,8 +25,10 @@ const OUTPUT_LIMIT_BYTES: usize = 64 * 1024;
 const QUOTED_LINES: usize = 3;
 /// The maximum length of a quoted line, in characters.
 const QUOTED_LENGTH: usize = 300;
-/// How often to check whether a command has exited, in milliseconds.
-const POLL_INTERVAL_MS: u8 = 5;
+/// The least time between two reads of a command's output. This slows a flood down.
+const READ_PAUSE: Duration = Duration::from_millis(5);
+/// How long a silent command is left alone before the caller is asked whether to end it.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A command, and where it runs.
 #[derive(Clone, Debug)]
@@ -257,6 +260,7 @@ fn watch(
 ) -> std::io::Result<Ending> {
     let pipes = child.stdout.take().zip(child.stderr.take());
     let (mut stdout, mut stderr) = pipes.ok_or_else(|| std::io::Error::other("no pipe"))?;
+    let exit = ExitWatch::new(child);
     loop {
         // Check the status before reading, so that output written just before the exit is not
         // missed.
@@ -269,7 +273,9 @@ fn watch(
         if is_over(output) {
             return Ok(Ending::Cancelled);
         }
-        std::thread::sleep(Duration::from_millis(POLL_INTERVAL_MS.into()));
+        let next_read = Instant::now() + READ_PAUSE;
+        exit.wait(CANCEL_INTERVAL, &[stdout.as_fd(), stderr.as_fd()]);
+        exit.wait(next_read.saturating_duration_since(Instant::now()), &[]);
     }
 }
 
@@ -292,6 +298,8 @@ mod tests {
     fn a_command_is_run_to_its_end() {
         assert_eq!(run(&sh("echo a; echo b"), PATIENCE), Ok("a\nb\n".to_owned()));
         assert_eq!(run(&sh("exit 3"), PATIENCE), Err("failed (exit status: 3)".to_owned()));
+        let hangs = run(&sh("sleep 1000"), Duration::from_millis(10)).unwrap_err();
+        assert_eq!(hangs, "did not end within 0.01 s");
         let absent = NodeCommand { program: PathBuf::from("/absent"), ..sh("").command }.into();
         assert!(run(&absent, PATIENCE).unwrap_err().starts_with("cannot be started: "));
         assert!(run(&sh("yes"), PATIENCE).unwrap_err().starts_with("printed more than"));
@@ -351,8 +359,8 @@ mod tests {
         assert!(crashed.starts_with("failed (signal: 11"), "{crashed}");
         assert!(!is_there(number_in(&file)), "after its crash");
         std::fs::remove_file(&file).unwrap();
-        let hangs = run(&sh(&format!("{left}; sleep 1000")), Duration::from_secs(4)).unwrap_err();
-        assert_eq!(hangs, "did not end within 4 s");
+        let has_left = || std::fs::metadata(&file).is_ok_and(|file| file.len() > 0);
+        assert!(run_until(&sh(&format!("{left}; sleep 1000")), &has_left).is_cancelled());
         assert!(!is_there(number_in(&file)), "after its time");
     }
 
