@@ -90,6 +90,13 @@ impl ActiveRules {
         drop(self.changes().wait_for(|_| self.of(link).is_none()).await);
     }
 
+    /// Waits until a rule asks for replays.
+    pub(super) async fn await_replays(&self) {
+        let has_replays = |_: &u64| self.active.lock().values().any(|active| active.rule.replay);
+        // This cannot fail, because `self` keeps the sender alive.
+        drop(self.changes().wait_for(has_replays).await);
+    }
+
     /// Returns a receiver that is notified when a rule begins or ends.
     pub(super) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()

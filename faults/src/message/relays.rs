@@ -153,9 +153,11 @@ async fn listen(relay: Arc<RelayLink>, port: tokio::net::TcpListener, permits: A
 
 /// Replays old messages at random times, on each link whose rule asks for it.
 async fn replay(relays: &[Arc<RelayLink>]) {
+    let Some(rules) = relays.first().map(|relay| &relay.rules) else { return };
     let mut ticks = interval(REPLAY_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for moment in 0.. {
+        rules.await_replays().await;
         ticks.tick().await;
         for relay in relays {
             let Some(active) = relay.rules.of(relay.link).filter(|active| active.rule.replay)
