@@ -26,7 +26,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -94,6 +94,9 @@ pub struct ClusterView {
     last_error: Mutex<Option<String>>,
     /// When [`ClusterView::watch_leader_changes`] was last called.
     last_watched: Mutex<Option<Instant>>,
+    /// Notified when the poll interval becomes shorter.
+    hurried: Notify,
+    started: Instant,
     safety: Mutex<SafetyMonitor>,
     has_violation: AtomicBool,
 }
@@ -114,6 +117,8 @@ impl ClusterView {
             changes: Mutex::default(),
             last_error: Mutex::default(),
             last_watched: Mutex::default(),
+            hurried: Notify::new(),
+            started: Instant::now(),
             safety: Mutex::default(),
             has_violation: AtomicBool::new(false),
         }
@@ -166,7 +171,10 @@ impl ClusterView {
     /// this keeps being called.
     #[must_use]
     pub fn watch_leader_changes(&self) -> u64 {
-        *self.last_watched.lock() = Some(Instant::now());
+        let before = self.last_watched.lock().replace(Instant::now());
+        if before.is_none_or(|before| before.elapsed() >= WATCH_DURATION) {
+            self.hurried.notify_waiters();
+        }
         self.leader_changes()
     }
 
@@ -179,6 +187,19 @@ impl ClusterView {
     /// Records that the answers of the nodes prove a violation. Returns true for the first violation.
     pub(crate) fn record_violation(&self) -> bool {
         !self.has_violation.swap(true, Ordering::Relaxed)
+    }
+
+    /// Waits until a node that was last `asked` then is due again. All nodes are due at the same times, so that their
+    /// requests share the wake-ups of the threads on their way.
+    async fn await_turn(&self, asked: Instant) {
+        loop {
+            let (hurried, period) = (self.hurried.notified(), self.period());
+            let late_ns = (asked - self.started).as_nanos() % period.as_nanos();
+            let due = asked + period - Duration::from_nanos(late_ns as u64);
+            if tokio::time::timeout_at(due, hurried).await.is_err() {
+                return;
+            }
+        }
     }
 
     fn period(&self) -> Duration {
@@ -229,7 +250,11 @@ impl ClusterView {
             changes.count += u64::from(changes.last.is_some());
             changes.last = Some(leader);
         }
-        self.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+        let is_new =
+            self.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+        if is_new && leader.is_none() {
+            self.hurried.notify_waiters();
+        }
     }
 }
 
@@ -310,14 +335,7 @@ impl NodePoller {
             };
             self.journal.note_progress(self.node, status.as_ref().map(progress));
             self.write(status);
-            // Sleep in short steps, because the period may become shorter meanwhile.
-            loop {
-                let left = (asked + self.view.period()).saturating_duration_since(Instant::now());
-                if left.is_zero() {
-                    break;
-                }
-                tokio::time::sleep(left.min(PERIOD_WATCHED)).await;
-            }
+            self.view.await_turn(asked).await;
         }
     }
 
@@ -403,6 +421,22 @@ mod tests {
         assert_eq!((view.watch_leader_changes(), view.period()), (0, PERIOD_WATCHED));
         tokio::time::advance(WATCH_DURATION).await;
         assert_eq!(view.period(), PERIOD);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_fault_or_a_lost_leader_shortens_a_pause_that_has_begun() {
+        for period in [PERIOD, PERIOD_WATCHED, PERIOD_LEADERLESS] {
+            let (view, status) = (ClusterView::new(), NodeStatus::of(Role::Leader, 3));
+            view.update(NodeId(1), Some(&status));
+            tokio::join!(view.await_turn(view.started), async {
+                tokio::time::sleep(PERIOD_WATCHED / 2).await;
+                view.update(NodeId(1), (period != PERIOD_LEADERLESS).then_some(&status));
+                if period == PERIOD_WATCHED {
+                    assert_eq!(view.watch_leader_changes(), 0);
+                }
+            });
+            assert_eq!(view.started.elapsed(), period);
+        }
     }
 
     #[test]

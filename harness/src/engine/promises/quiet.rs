@@ -7,10 +7,11 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
-/// How often requests and faults are looked at.
+/// How often the faults are looked at, from a request until they have resumed.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How many requests may wait. The command of a further one fails after its time limit.
 const MAX_WAITING: usize = 10_000;
@@ -22,6 +23,7 @@ const RESUME_LIMIT: Duration = Duration::from_secs(3);
 pub(in crate::engine) struct QuietPeriods {
     state: Mutex<QuietState>,
     is_quiet: watch::Sender<bool>,
+    requested: watch::Sender<()>,
 }
 
 #[derive(Default)]
@@ -37,12 +39,18 @@ struct QuietState {
 impl QuietPeriods {
     /// Grants requests in the background, until this is dropped. `has_faults` returns whether a fault is in effect.
     pub(super) fn serve(self: &Arc<Self>, has_faults: impl Fn() -> bool + Send + 'static) {
-        let weak = Arc::downgrade(self);
+        let (weak, mut requested) = (Arc::downgrade(self), self.requested.subscribe());
         tokio::spawn(async move {
             while let Some(periods) = weak.upgrade() {
                 periods.step(Instant::now(), has_faults());
+                let is_idle = periods.have_faults_resumed();
                 drop(periods);
-                tokio::time::sleep(POLL_INTERVAL).await;
+                if is_idle {
+                    // After an error, the periods are gone and the loop ends.
+                    let _ = requested.changed().await;
+                } else {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
             }
         });
     }
@@ -57,6 +65,7 @@ impl QuietPeriods {
         if state.waiting.len() < MAX_WAITING {
             state.waiting.push((ticket, length));
             state.askers.extend(execution);
+            self.requested.send_replace(());
         }
     }
 
@@ -91,6 +100,23 @@ impl QuietPeriods {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn faults_are_looked_at_only_after_a_request() {
+        let (periods, looks) = (Arc::<QuietPeriods>::default(), Arc::new(Mutex::new(0)));
+        let counted = Arc::clone(&looks);
+        periods.serve(move || {
+            *counted.lock() += 1;
+            false
+        });
+        tokio::time::sleep(RESUME_LIMIT).await;
+        assert_eq!(*looks.lock(), 1);
+        periods.request(PathBuf::new(), RESUME_LIMIT, None);
+        for is_quiet in [true, false] {
+            tokio::time::sleep(RESUME_LIMIT * 2 / 3).await;
+            assert_eq!(*periods.flag().borrow(), is_quiet);
+        }
+    }
 
     #[test]
     fn a_period_begins_with_the_heal_and_is_merged_with_a_shorter_one() {
