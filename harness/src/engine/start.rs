@@ -84,7 +84,8 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
     journal.observe(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
-    let collector = super::promises::collect(&settings, folder, Arc::clone(&recorder));
+    let collector =
+        super::promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
     let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
     sampler.iter().for_each(|sampler| sampler.include(deployment.clone()));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));

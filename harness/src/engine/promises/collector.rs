@@ -5,6 +5,7 @@
 use super::quiet::QuietPeriods;
 use super::sdk::{self, Line};
 use crate::deployment::assertions::{LINE_LIMIT_BYTES, LibraryWatch, Tail};
+use crate::records::logs::{FileWatch, WatchThread};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::records::{AssertionKind, Stated, Statement};
 use crate::values::text::label;
@@ -15,9 +16,10 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
-/// How often the files are read. The recorded time of an assertion is late by up to this much.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The least time between two reads of the files. The recorded time of an assertion is late by up to this much.
+const PAUSE: Duration = Duration::from_millis(20);
 /// How many violations of one assertion are recorded.
 const MAX_VIOLATIONS: u32 = 3;
 /// How many different assertions and outcomes are recorded.
@@ -36,9 +38,11 @@ pub(super) struct Source {
 
 /// The reader of all files of assertions in a run.
 pub(in crate::engine) struct Collector {
-    state: Mutex<CollectorState>,
+    state: Arc<Mutex<CollectorState>>,
     pub(in crate::engine) quiet: Arc<QuietPeriods>,
     library: Option<LibraryWatch>,
+    /// `None` in simulated time, where no process writes.
+    reader: Option<WatchThread>,
 }
 
 struct CollectorState {
@@ -57,14 +61,15 @@ struct Output {
     quiet_periods: u32,
     /// The names of the sources that have evaluated an assertion.
     evaluators: BTreeSet<String>,
-    has_violation: bool,
-    is_set_up: bool,
+    has_violation: watch::Sender<bool>,
+    is_set_up: watch::Sender<bool>,
 }
 
 impl Collector {
     /// Starts to read in the background, until the collector is dropped. It records to `path`.
-    pub(super) fn start(recorder: Arc<Recorder>, path: PathBuf) -> Arc<Self> {
+    pub(super) fn start(recorder: Arc<Recorder>, path: PathBuf) -> std::io::Result<Arc<Self>> {
         let quiet = Arc::<QuietPeriods>::default();
+        let is_real = !recorder.clock().is_simulated();
         let output = Output {
             recorder,
             path,
@@ -74,25 +79,25 @@ impl Collector {
             quiet: Arc::clone(&quiet),
             quiet_periods: 0,
             evaluators: BTreeSet::new(),
-            has_violation: false,
-            is_set_up: false,
+            has_violation: watch::Sender::new(false),
+            is_set_up: watch::Sender::new(false),
         };
-        let state = Mutex::new(CollectorState { files: BTreeMap::new(), output });
-        let collector = Arc::new(Self { state, quiet, library: LibraryWatch::start() });
-        let weak = Arc::downgrade(&collector);
-        tokio::spawn(async move {
-            while let Some(collector) = weak.upgrade() {
-                // Reading cannot panic, and `finish` reads the rest in any case.
-                let _ = tokio::task::spawn_blocking(move || collector.read()).await;
-                tokio::time::sleep(POLL_INTERVAL).await;
+        let state = Arc::new(Mutex::new(CollectorState { files: BTreeMap::new(), output }));
+        let followed = Arc::clone(&state);
+        let follow = move |mut watch: FileWatch| {
+            while watch.wait(false, || followed.lock().files.keys().cloned().collect()) {
+                followed.lock().read();
             }
-        });
-        collector
+        };
+        let reader =
+            is_real.then(|| FileWatch::new(PAUSE).spawn("assertions", follow)).transpose()?;
+        Ok(Arc::new(Self { state, quiet, library: LibraryWatch::start(), reader }))
     }
 
     /// Reads this file from now on.
     pub(super) fn watch(&self, path: PathBuf, source: Source) {
         self.state.lock().files.insert(path.clone(), (source, Tail::new(path)));
+        self.reader.iter().for_each(WatchThread::search_again);
     }
 
     /// Reads the rest of a program's file, and removes it. `is_whole` says that the program ended by itself.
@@ -143,16 +148,16 @@ impl Collector {
 
     /// Completes once an assertion has been broken.
     pub(in crate::engine) async fn violation(self: Arc<Self>) {
-        while !self.state.try_lock().is_some_and(|state| state.output.has_violation) {
-            tokio::time::sleep(POLL_INTERVAL / 3).await;
-        }
+        let mut flag = self.state.lock().output.has_violation.subscribe();
+        // This cannot fail, because `self` keeps the sender alive.
+        drop(flag.wait_for(|is_set| *is_set).await);
     }
 
     /// Completes once something has said that the set-up is complete.
     pub(super) async fn setup_complete(&self) {
-        while !self.state.lock().output.is_set_up {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let mut flag = self.state.lock().output.is_set_up.subscribe();
+        // This cannot fail, because `self` keeps the sender alive.
+        drop(flag.wait_for(|is_set| *is_set).await);
     }
 
     /// Returns the first write error, if any. Statements after it are missing.
@@ -162,9 +167,11 @@ impl Collector {
             Err(why) => Some(why.clone()),
         }
     }
+}
 
-    fn read(&self) {
-        let CollectorState { files, output } = &mut *self.state.lock();
+impl CollectorState {
+    fn read(&mut self) {
+        let Self { files, output } = self;
         for (path, (source, tail)) in files {
             tail.read(&mut |line| output.add_line(source, path, line));
         }
@@ -179,7 +186,7 @@ impl Output {
         }
         let assertion = match sdk::parse(line, self.recorder.secrets()) {
             Ok(Line::Assertion(assertion)) => assertion,
-            Ok(Line::SetupComplete) => return self.is_set_up = true,
+            Ok(Line::SetupComplete) => return self.is_set_up.send_modify(|is_set| *is_set = true),
             Ok(Line::Quiet { length, ticket, execution }) => {
                 self.quiet.request(
                     path.with_file_name(format!("quiet-{ticket}")),
@@ -202,7 +209,7 @@ impl Output {
             self.evaluators.insert(source.name.clone());
         }
         let key = (assertion.id.clone(), assertion.kind, assertion.holds);
-        let is_first_violation = assertion.is_broken() && !self.has_violation;
+        let is_first_violation = assertion.is_broken() && !*self.has_violation.borrow();
         if self.counts.len() >= MAX_ASSERTIONS
             && !self.counts.contains_key(&key)
             && !is_first_violation
@@ -213,7 +220,9 @@ impl Output {
         let count = self.counts.entry(key).or_default();
         if *count < if assertion.is_broken() { MAX_VIOLATIONS } else { 1 } {
             *count += 1;
-            self.has_violation |= assertion.is_broken();
+            if is_first_violation {
+                self.has_violation.send_replace(true);
+            }
             self.record(source, Stated::Assertion(assertion));
         }
     }

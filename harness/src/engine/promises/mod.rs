@@ -57,14 +57,14 @@ pub(super) fn collect(
     settings: &StartSettings,
     folder: &RunFolder,
     recorder: Arc<Recorder>,
-) -> Arc<Collector> {
-    let collector = Collector::start(recorder, folder.assertions());
+) -> std::io::Result<Arc<Collector>> {
+    let collector = Collector::start(recorder, folder.assertions())?;
     for (name, node, file) in assertions::writers(settings, folder) {
         for file in assertions::files(file) {
             collector.watch(file, Source { name: name.clone(), node });
         }
     }
-    collector
+    Ok(collector)
 }
 
 /// The user's programs of one run. There may be none.

@@ -5,14 +5,18 @@
 //! in nanoseconds, the log was this many bytes long. [`LogReader`] gives each line the first time at which its first
 //! byte was there. A stamp is therefore not early, as long as the log is only appended to. The log of a node on
 //! another host is a [`StampedLog`] instead: its bytes arrive with the time at which that host saw them.
+//!
+//! [`FileWatch`] wakes the stamper, and the other threads that follow growing files.
 
 mod reader;
 mod stamper;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 pub(crate) use reader::{LogLine, LogReader};
 pub(crate) use stamper::{StampedLog, Stamper};
+pub(crate) use watch::{FileWatch, Inotify, WatchThread};
 
 use std::path::PathBuf;
 

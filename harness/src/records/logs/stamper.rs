@@ -1,19 +1,16 @@
 //! The thread that notes when the logs of a run grow.
 
-use super::LogFile;
-use crate::records::{OwnedThread, RunFolder};
+use super::{FileWatch, LogFile, WatchThread};
+use crate::records::RunFolder;
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-/// How often the length of each log is read.
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// After how many polls the folder is searched for the logs of new containers.
-const POLLS_PER_SEARCH: u64 = 100;
+/// The least time between two stamps of a log.
+const PAUSE: Duration = Duration::from_millis(1);
 /// How many stamps a log may have at the start of the run.
 pub(super) const INITIAL_STAMPS: u64 = 10_000;
 /// A log may have one more stamp after each such time. This bounds the index of a log that never stops growing.
@@ -21,8 +18,7 @@ pub(super) const NANOS_PER_STAMP: u64 = 10_000_000;
 
 /// Stamps all logs of a run until it is dropped, and then everything that was written so far.
 pub(crate) struct Stamper {
-    _stop: Sender<()>,
-    _thread: OwnedThread,
+    _thread: WatchThread,
 }
 
 impl Stamper {
@@ -32,25 +28,23 @@ impl Stamper {
         skipped: Vec<PathBuf>,
         now: impl Fn() -> Nanos + Send + 'static,
     ) -> io::Result<Self> {
-        let (stop, stopped) = channel();
-        let watch = move || {
-            let mut indexes: BTreeMap<PathBuf, Index> = BTreeMap::new();
-            let mut is_last = false;
-            for poll in 0_u64.. {
-                if is_last || poll.is_multiple_of(POLLS_PER_SEARCH) {
-                    for log in folder.logs().into_iter().filter(|log| !skipped.contains(&log.path))
-                    {
-                        indexes.entry(log.path.clone()).or_insert_with(|| Index::new(log));
-                    }
-                }
-                indexes.values_mut().for_each(|index| index.poll(&now, is_last));
-                if is_last {
-                    break;
-                }
-                is_last = stopped.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout);
+        let search = move |indexes: &mut BTreeMap<PathBuf, Index>| {
+            for log in folder.logs().into_iter().filter(|log| !skipped.contains(&log.path)) {
+                indexes.entry(log.path.clone()).or_insert_with(|| Index::new(log));
             }
+            let folders = [folder.root().join("nodes"), folder.containers()];
+            Vec::from_iter(indexes.keys().cloned().chain(folders))
         };
-        Ok(Self { _stop: stop, _thread: OwnedThread::spawn("log-stamps", watch)? })
+        let stamp = move |mut watch: FileWatch| {
+            let mut indexes: BTreeMap<PathBuf, Index> = BTreeMap::new();
+            while watch.wait(indexes.values().any(|index| index.is_behind), || search(&mut indexes))
+            {
+                indexes.values_mut().for_each(|index| index.poll(&now, false));
+            }
+            search(&mut indexes);
+            indexes.values_mut().for_each(|index| index.poll(&now, true));
+        };
+        Ok(Self { _thread: FileWatch::new(PAUSE).spawn("log-stamps", stamp)? })
     }
 }
 
@@ -91,22 +85,26 @@ pub(super) struct Index {
     /// The length of the log in the last stamp.
     length: u64,
     stamps: u64,
+    /// Whether the last poll has put a stamp off.
+    is_behind: bool,
 }
 
 impl Index {
     pub(super) fn new(log: LogFile) -> Self {
-        Self { log, file: None, length: 0, stamps: 0 }
+        Self { log, file: None, length: 0, stamps: 0, is_behind: false }
     }
 
     /// Writes a stamp if the length of the log has changed. Unless the poll `is_last`, the stamp may be put off.
     pub(super) fn poll(&mut self, now: &impl Fn() -> Nanos, is_last: bool) {
+        self.is_behind = false;
         let Ok(length) = fs::metadata(&self.log.path).map(|file| file.len()) else { return };
         if length == self.length {
             return;
         }
         // The clock is read after the length, so that the stamp is not early.
         let time = now();
-        if is_last || self.stamps < INITIAL_STAMPS + time.0 / NANOS_PER_STAMP {
+        self.is_behind = !is_last && self.stamps >= INITIAL_STAMPS + time.0 / NANOS_PER_STAMP;
+        if !self.is_behind {
             (self.length, self.stamps) = (length, self.stamps + 1);
             // No check reads a stamp, and readers show lines without one.
             let _ = self.write(time);

@@ -1,12 +1,13 @@
-//! Tests of stamps, with a clock that the test sets.
+//! Tests of stamps, with a clock that the test sets, and of the watch on files.
 
 use super::stamper::{INITIAL_STAMPS, Index, NANOS_PER_STAMP};
-use super::{LogFile, LogReader, Stamper};
+use super::{FileWatch, Inotify, LogFile, LogReader, Stamper};
 use crate::records::RunFolder;
 use crate::values::seed::Seed;
 use history::{Nanos, NodeId};
 use std::fs::{self, File};
 use std::io::Write;
+use std::time::Duration;
 
 fn append(log: &LogFile, text: &str) {
     let mut file = File::options().create(true).append(true).open(&log.path).unwrap();
@@ -83,4 +84,37 @@ fn every_log_of_a_run_is_found_and_stamped() {
     let names: Vec<&str> = logs.iter().map(|log| log.name.as_str()).collect();
     assert_eq!(names, ["n2", "n10", "proxy-1", "setup", "clients"]);
     logs.iter().for_each(|log| assert_eq!(lines(log), ["7 up 2"]));
+}
+
+/// The quiet limit is longer than the test's patience, so only an event or the fallback can show a change.
+#[test]
+fn a_file_is_followed_from_before_its_creation_with_and_without_inotify() {
+    const PATIENCE: Duration = Duration::from_secs(30);
+    for inotify in [Inotify::new(), None] {
+        let folder = tempfile::tempdir().unwrap();
+        let log = LogFile { name: "n1".to_owned(), path: folder.path().join("a/b/log") };
+        let mut watch = FileWatch::with(inotify, Duration::from_millis(1));
+        watch.quiet_limit = 2 * PATIENCE;
+        let (path, (sender, texts)) = (log.path.clone(), std::sync::mpsc::channel());
+        let follow = move |mut watch: FileWatch| {
+            let mut last = None;
+            while watch.wait(false, || vec![path.clone()]) {
+                let text = fs::read_to_string(&path).unwrap_or_default();
+                if last.replace(text.clone()).as_ref() != Some(&text) {
+                    sender.send(text).unwrap();
+                }
+            }
+        };
+        let _thread = watch.spawn("test", follow).unwrap();
+        let await_text = |text: &str| while texts.recv_timeout(PATIENCE).unwrap() != text {};
+        for _ in 0..3 {
+            await_text("");
+            fs::create_dir_all(folder.path().join("a/b")).unwrap();
+            for length in 1..=4 {
+                append(&log, "x");
+                await_text(&"x".repeat(length));
+            }
+            fs::remove_dir_all(folder.path().join("a")).unwrap();
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use crate::deployment::assertions::{self, LibraryWatch, Tail};
 use crate::deployment::hosts::protocol::{self, CHUNK_BYTES, FromAgent, OutputFile, Pipe};
+use crate::records::logs::FileWatch;
 use crate::records::recorder::ring::machine_time;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -13,8 +14,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often the length of each file is read.
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The least time between two looks at the files.
+const PAUSE: Duration = Duration::from_millis(1);
 /// How much of one file is sent at a time, so that a flood of output does not hold up the other logs.
 const TURN_BYTES: u64 = 1 << 20;
 /// For how long the backlog of a log may hold up the news of an exit. The supervisor's replies wait behind that news,
@@ -55,8 +56,11 @@ impl Tails {
         files: impl Iterator<Item = (NodeId, PathBuf, PathBuf)>,
         outbox: Arc<Outbox>,
     ) -> io::Result<Arc<Self>> {
-        let follow = |(node, log, sdk_file)| {
-            let tails = Mutex::new(assertions::files(sdk_file).map(Tail::new));
+        let mut paths = Vec::new();
+        let follow = |(node, log, sdk_file): (NodeId, PathBuf, PathBuf)| {
+            let files = assertions::files(sdk_file);
+            paths.extend(files.iter().chain([&log]).cloned());
+            let tails = Mutex::new(files.map(Tail::new));
             ((node, (log, Mutex::new(0))), (node, tails))
         };
         let (logs, assertions) = files.map(follow).unzip();
@@ -66,8 +70,11 @@ impl Tails {
         let followed = Arc::clone(&tails);
         std::thread::Builder::new().name("tails".to_owned()).spawn(move || {
             let send_lines = |node: &NodeId| followed.send_assertions(*node, Tail::read).is_ok();
-            while followed.send(None).is_ok() && followed.assertions.keys().all(send_lines) {
-                std::thread::sleep(POLL_INTERVAL);
+            let mut watch = FileWatch::new(PAUSE);
+            while let Ok(has_more) = followed.send(None)
+                && followed.assertions.keys().all(send_lines)
+            {
+                watch.wait(has_more, || paths.clone());
             }
         })?;
         Ok(tails)
