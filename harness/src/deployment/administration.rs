@@ -11,7 +11,6 @@ use super::evidence::sighting;
 use super::launcher::NodeSignal;
 use super::process_log::Intent;
 use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
-use crate::records::MEMBERS_UNCHANGED;
 use crate::systems::{Administrator, AdministratorView, Change, INCARNATIONS};
 use faults::{
     Administration, BoxFuture, EnvironmentError, Handover, Member, Members, ObservedProcess,
@@ -227,6 +226,7 @@ impl<W: RunObserver> RealEnvironment<W> {
     /// satisfies `reached`. `next` chooses each change.
     async fn change_members(
         &self,
+        nodes: &[NodeId],
         limit: Duration,
         reached: impl Fn(&Members) -> bool + Send,
         next: impl Fn(&Members) -> Option<Change> + Send,
@@ -261,7 +261,8 @@ impl<W: RunObserver> RealEnvironment<W> {
             };
             if Instant::now() >= end {
                 let seconds = limit.as_secs();
-                return Err(failed(format!("{MEMBERS_UNCHANGED} in {seconds} s: {why}")));
+                self.timed_out.lock().extend(nodes);
+                return Err(failed(format!("the members did not change in {seconds} s: {why}")));
             }
             sleep(PAUSE).await;
         }
@@ -282,7 +283,7 @@ impl<W: RunObserver> RealEnvironment<W> {
                 Change::Add { member, address }
             })
         };
-        self.change_members(ADMIT_LIMIT, has_joined, next).await
+        self.change_members(&[node], ADMIT_LIMIT, has_joined, next).await
     }
 
     /// Adds a new member, starts it and promotes it; the next new member must find no learner.
@@ -370,7 +371,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
                 removal(members, &leaving)
             };
             let has_left = |members: &Members| removal(members, &leaving).is_none();
-            let left = self.change_members(REMOVE_LIMIT, has_left, next).await;
+            let left = self.change_members(nodes, REMOVE_LIMIT, has_left, next).await;
             for &node in nodes {
                 match left {
                     Ok(_) => self.deployment.mark_removed(node),
@@ -404,6 +405,10 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
 
     fn admit(&self, node: NodeId) -> BoxFuture<'_, Result<Members, EnvironmentError>> {
         Box::pin(self.join(node, true))
+    }
+
+    fn timed_out_changes(&self, nodes: &[NodeId]) -> Option<usize> {
+        Some(self.timed_out.lock().iter().filter(|node| nodes.contains(node)).count())
     }
 
     fn transfer(&self, to: NodeId) -> BoxFuture<'_, Result<Handover, EnvironmentError>> {

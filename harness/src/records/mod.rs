@@ -49,8 +49,6 @@ pub(crate) const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 pub(crate) const SURVIVED_PANIC: &str = "a panic that its process survived";
 /// Separates what a client did wrong from the request that it was given.
 pub(crate) const WHEN_ASKED: &str = "; it was asked ";
-/// The prefix of the error for a membership change that timed out.
-pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
 /// The error code of an operation that a node refused with a code that the client does not know. The outcome is
 /// unknown, but the node did answer.
 pub(crate) const UNKNOWN_ERROR: &str = "unknown-error";

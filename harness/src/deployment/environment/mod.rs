@@ -80,6 +80,8 @@ pub struct RealEnvironment<W> {
     /// The latest observed membership. Holding the lock during a membership change serializes
     /// changes.
     pub(super) latest_members: tokio::sync::Mutex<Members>,
+    /// The nodes of each membership change that timed out.
+    pub(super) timed_out: parking_lot::Mutex<Vec<NodeId>>,
     restores: parking_lot::Mutex<RestoreLog>,
     quiet: Option<watch::Receiver<bool>>,
     timed_faults: Vec<faults::Entry>,
@@ -92,7 +94,7 @@ impl<W: RunObserver> RealEnvironment<W> {
     #[must_use]
     pub fn new(deployment: Deployment, observer: W) -> Self {
         let administrator = (deployment.tested_system().profile().administrator)().map(Arc::from);
-        let (latest_members, restores) = Default::default();
+        let (latest_members, timed_out, restores) = Default::default();
         let kinds = deployment.tested_system().profile().nodes.kinds.iter();
         let kinds = kinds.map(|one| one.kind.clone()).collect();
         Self {
@@ -103,6 +105,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             kinds,
             administrator,
             latest_members,
+            timed_out,
             restores,
             quiet: None,
             timed_faults: Vec::new(),
