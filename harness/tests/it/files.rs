@@ -87,7 +87,7 @@ fn output_flags_mean_the_same_everywhere() {
     };
     assert_eq!(help("run"), help("check"));
     assert_eq!(help("run"), help("simulate"));
-    for words in ["check good.jsonl", "simulate --seed 1 --nodes 3 --seconds 60"] {
+    for words in ["check good.jsonl", "simulate --seed 1 --nodes 3 --seconds 10"] {
         let (loud, quiet) = (place.harness(words), place.harness(&format!("{words} -q")));
         assert_eq!((quiet.stderr.as_str(), loud.code), ("", quiet.code));
         assert_eq!(loud.stdout.is_empty(), quiet.stdout.is_empty(), "it silences stderr only");

@@ -6,8 +6,9 @@ use serde_json::Value;
 #[test]
 fn a_correct_cluster_is_valid_and_a_seed_fixes_every_byte() {
     let place = Place::new();
+    // This time makes two episodes. The long simulations are tests of `cluster`.
     let [text, json] = ["", " --json"].map(|flags| {
-        let words = format!("simulate --seed 1 --nodes 3 --seconds 600{flags}");
+        let words = format!("simulate --seed 1 --nodes 3 --seconds 120{flags}");
         let first = place.harness(&words);
         // A slow machine also shows its progress.
         let is_quiet = first.stderr.lines().all(|line| line.contains("Simulating"));
@@ -56,7 +57,7 @@ fn relays_change_the_run_and_their_bug_is_found() {
 fn shards_are_valid_with_all_their_events_and_a_bug_brings_its_own_shards() {
     let place = Place::new();
     for (flags, code, said) in [
-        ("--seconds 600 --shards 3", 0, "splits and moves"),
+        ("--seconds 120 --shards 3", 0, "splits and moves"),
         ("--seconds 6000 --bug read-passes-prepare", 1, "--shards 4"),
     ] {
         let left = place.harness(&format!("simulate --seed 1 {flags}"));
@@ -79,10 +80,12 @@ fn a_run_without_all_its_witnesses_is_unknown() {
 #[test]
 fn a_history_that_is_not_linearizable_is_invalid() {
     for bug in ["cas-at-leader", "retry-double-apply", "retry-forgets-answer"] {
-        let left = Place::new()
-            .harness(&format!("simulate --seed 1 --nodes 3 --seconds 600 --bug {bug} --json"));
+        // A short episode shrinks much faster than a long one. The seed fixes its result.
+        let words = format!("simulate --nodes 3 --seconds 10 --bug {bug} --json --seed");
+        let mut episodes = (1..=60).map(|seed| Place::new().harness(&format!("{words} {seed}")));
+        let left = episodes.find(|left| left.code == 1).expect(bug);
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
-        assert_eq!((left.code, &document["checks"][0]["verdict"]), (1, &"invalid".into()), "{bug}");
+        assert_eq!(document["checks"][0]["verdict"], "invalid", "{bug}");
     }
 }
 

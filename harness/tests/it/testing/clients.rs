@@ -45,19 +45,21 @@ impl<F: FnMut(&Invocation) -> Result<Answer> + 'static> Client for Function<F> {
     }
 }
 
+/// Returns whether a file of the run in `results` contains `text`.
+fn has_recorded(results: &std::path::Path, file: &str, text: &str) -> bool {
+    let files = entries(results).into_iter().map(|run| run.join(file));
+    files.flat_map(std::fs::read_to_string).any(|content| content.contains(text))
+}
+
 /// The operations do happen, so calling any of them failed would make the store look wrong.
 #[test]
 fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
     let (results, calls) = (Folder::new(), Arc::new(AtomicUsize::new(0)));
     let test = store().results(results.path()).attempt(Duration::from_secs(1));
     let root = results.path().to_owned();
-    let has_timeout = move || {
-        let read = |run: std::path::PathBuf| std::fs::read_to_string(run.join("history.jsonl"));
-        entries(&root).into_iter().flat_map(read).any(|history| history.contains("timeout"))
-    };
     // However short the work is, the run repeats writes until every node has served one.
     let test = test.client(move |address| {
-        let has_timeout = has_timeout.clone();
+        let root = root.clone();
         let (mut connection, calls) = (connect(address)?, Arc::clone(&calls));
         Ok(Function(move |op: &Invocation| {
             let answer = connection.invoke(op);
@@ -66,7 +68,7 @@ fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
                 // `panic!` may print a backtrace, which can take longer than the attempt.
                 Some(2) => std::panic::resume_unwind(Box::new("a planted panic")),
                 Some(3) => return Ok(Answer::Mismatch),
-                Some(4) => assert!(comes_true(&has_timeout)),
+                Some(4) => assert!(comes_true(|| has_recorded(&root, "history.jsonl", "timeout"))),
                 _ => {}
             }
             answer
@@ -112,23 +114,29 @@ fn clients_that_hang_do_not_pile_up() {
     let (gate, opened) = (Arc::new(std::sync::RwLock::new(())), Arc::new(AtomicUsize::new(0)));
     let (shared, count) = (Arc::clone(&gate), Arc::clone(&opened));
     let closed = gate.write().unwrap();
-    let connect = move |_| {
+    let open = move |address: std::net::SocketAddr| {
         count.fetch_add(1, Ordering::Relaxed);
         let gate = Arc::clone(&shared);
         Ok(Function(move |op: &Invocation| match (op.key.as_deref(), op.f) {
             // The work begins only after a first write and read.
             (Some("recovery-n0"), "read") => Ok(Answer::Value("1".parse()?)),
             (Some("recovery-n0"), _) => Ok(Answer::Done),
-            _ => Ok(gate.read().map(|_| Answer::Done).unwrap()),
+            _ if gate.try_read().is_ok() => connect(address)?.invoke(op),
+            _ => gate.read().map(|_| Err("released".into())).unwrap(),
         }))
     };
     let results = Folder::new();
-    let test = store().client(connect).clients(40).rate(2_000).attempt(Duration::from_millis(50));
-    let outcome = test.time(Duration::from_secs(1)).results(results.path()).run();
+    let test = store().client(open).clients(40).rate(2_000).attempt(Duration::from_millis(50));
+    let test = test.time(Duration::from_secs(1)).results(results.path());
+    let run = std::thread::spawn(|| test.run());
+    // The clients hang only during the work, or the run would wait for its whole recovery limit.
+    assert!(comes_true(|| has_recorded(results.path(), "cluster.jsonl", "\"settle\"")));
+    let opened = opened.load(Ordering::Relaxed);
     drop(closed);
+    let outcome = run.join().unwrap();
     assert_ne!(outcome.verdict(), Verdict::Valid);
     // A thread that starts after its timeout ends at once, so the number of connections is no upper bound.
     let log = std::fs::read_to_string(outcome.folder().unwrap().join("clients.log")).unwrap();
     let is_limited = log.contains("200 clients still wait for answers");
-    assert!(is_limited || opened.load(Ordering::Relaxed) < 250, "{outcome}");
+    assert!(is_limited || opened < 250, "{outcome}");
 }
