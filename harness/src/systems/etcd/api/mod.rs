@@ -9,6 +9,7 @@
 
 mod kv;
 mod lease;
+mod socket;
 mod watch;
 
 pub use kv::*;
@@ -111,8 +112,7 @@ pub fn channel(address: SocketAddr, connect_limit: Duration) -> Channel {
     Endpoint::from_shared(format!("http://{address}"))
         .expect("a socket address is a valid authority")
         .connect_timeout(connect_limit)
-        .tcp_nodelay(true)
-        .connect_lazy()
+        .connect_with_connector_lazy(socket::Connector(address))
 }
 
 /// A client of one member.
