@@ -195,7 +195,7 @@ fn execute_in(
         .map_err(|e| Failure::environment(e.to_string()))
         .inspect_err(|failure| write_error(folder, failure))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
+        .worker_threads(worker_threads(host, plan))
         .enable_all()
         .build()
         .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
@@ -209,6 +209,15 @@ fn execute_in(
     // leave no thread behind.
     runtime.shutdown_timeout(if host.is_test() { EMBEDDED_SHUTDOWN_LIMIT } else { Duration::ZERO });
     ended
+}
+
+/// Returns the size of the runtime. Under a light load, two threads mostly wake each other. But a user's client may
+/// block its thread, and so do the start of a client program and a change of clocks.
+fn worker_threads(host: &Host, plan: &Plan) -> usize {
+    const LIGHT_RATE_PER_SECOND: u32 = 200;
+    let is_light = (1..=LIGHT_RATE_PER_SECOND).contains(&plan.rate_per_second);
+    let may_block = host.is_test() || plan.has_client_program() || plan.has_clock_faults();
+    if is_light && !may_block { 1 } else { 2 }
 }
 
 /// Writes the plan, and the verdict that remains if the harness is killed.

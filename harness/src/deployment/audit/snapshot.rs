@@ -11,7 +11,7 @@ use faults::netns::Namespaces;
 use history::NodeId;
 use nix::sys::stat::{fstat, stat};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::io::{self, Read};
 
 /// How many ancestors of a process to check at most.
 const MAX_ANCESTORS: usize = 64;
@@ -221,7 +221,8 @@ fn find_node_processes(
         let network = network_of(&pid.to_string()).ok().flatten()?;
         node_networks.iter().find(|(_, own)| **own == network).map(|(node, _)| *node)
     };
-    let others = processes.iter().filter(|one| u32::try_from(one.pid) != Ok(std::process::id()));
+    let own = std::process::id().cast_signed();
+    let others = processes.iter().filter(|one| one.pid != own);
     let node_process = |one: &ProcessInfo| {
         let pid = one.pid;
         let node = by_kin(pid).or_else(|| by_network(pid))?;
@@ -233,10 +234,11 @@ fn find_node_processes(
 /// Returns the descendants of this process that do not descend from the supervisor.
 fn helpers(processes: &[ProcessInfo], supervisor: Option<i32>) -> BTreeSet<i32> {
     let parents: BTreeMap<i32, i32> = processes.iter().map(|one| (one.pid, one.parent)).collect();
+    let own = std::process::id().cast_signed();
     let is_helper = |pid: &i32| {
         let ancestors = std::iter::successors(parents.get(pid), |one| parents.get(one));
         let mut below = ancestors.take(MAX_ANCESTORS).take_while(|one| Some(**one) != supervisor);
-        below.any(|one| u32::try_from(*one) == Ok(std::process::id()))
+        below.any(|one| *one == own)
     };
     parents.keys().copied().filter(is_helper).collect()
 }
@@ -265,7 +267,10 @@ fn all_processes() -> Result<Vec<ProcessInfo>, String> {
 }
 
 fn process_info(pid: i32) -> Option<ProcessInfo> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    // This runs for every process of the machine, and `read_to_string` would take several system calls.
+    let mut stat = [0; 1024];
+    let count = std::fs::File::open(format!("/proc/{pid}/stat")).ok()?.read(&mut stat).ok()?;
+    let stat = String::from_utf8_lossy(&stat[..count]);
     // The name of a process may contain any characters and ends at the last parenthesis. After it
     // come the state, the parent and the group; the start time is the 20th of these fields.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(1);
