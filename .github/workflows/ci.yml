@@ -33,4 +33,8 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       # The runner is an ordinary user with sudo, so the checks that need root are listed as skipped. The night runs them.
       - name: Whole of CI
+        timeout-minutes: 50
         run: .ci/run
+      - if: failure()
+        uses: ./.github/upload-kept
+        with: { name: ci }

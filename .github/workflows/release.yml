@@ -25,6 +25,9 @@ jobs:
         with:
           name: ${{ matrix.runner }}
           path: target/package/*.tar.gz*
+      - if: failure()
+        uses: ./.github/upload-kept
+        with: { name: "${{ matrix.runner }}" }
   publish:
     if: github.event_name == 'push'
     needs: package
@@ -34,7 +37,7 @@ jobs:
       contents: write
     steps:
       - uses: actions/download-artifact@v4
-        with: { merge-multiple: true }
+        with: { pattern: "ubuntu-*", merge-multiple: true }
       - env:
           GH_TOKEN: ${{ github.token }}
         run: |
