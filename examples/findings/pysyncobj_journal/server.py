@@ -4,6 +4,7 @@ import os
 import socket
 import sys
 import threading
+import time
 from contextlib import suppress
 
 from pysyncobj import SyncObj, SyncObjConf, SyncObjException
@@ -30,6 +31,15 @@ def serve(client: socket.socket) -> None:
             client.sendall(json.dumps({"type": "ok", "value": value}).encode() + b"\n")
 
 
+def keep_writing() -> None:
+    """Gives the harness a disk operation to strike between the rename of the dump and the trimming of the mapped journal."""
+    with open(f"{folder}/heartbeat", "wb", buffering=0) as file:
+        while True:
+            file.write(b".")
+            time.sleep(0.002)
+
+
+threading.Thread(target=keep_writing, daemon=True).start()
 listener = socket.create_server(("", 7001))
 while True:
     threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
