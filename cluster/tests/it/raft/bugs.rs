@@ -7,6 +7,8 @@
 //!
 //! For bugs that violate no guarantee of the core, the table names the test that finds them.
 
+#![allow(clippy::print_stderr, reason = "the test runner captures it")]
+
 use cluster::bug::Bug;
 use cluster::simulator::Promise::{
     DurableQuorum, ElectionSafety, LeaderCompleteness, LinearizableRead, LocksKept, LogMatching,
@@ -128,15 +130,31 @@ const FOUND_ELSEWHERE: [(Bug, &str); 14] = [
 const WATCHES: &str = "src/kv/tests/watches.rs: simulated clients use no watches";
 const TRANSACTIONS: &str = "src/kv/tests/transactions.rs: all nodes have the same wrong state";
 
+/// The episodes that are known to reveal rare bugs. They only save time: if a change of the simulator
+/// makes one useless, the rest of the budget follows, and `--nocapture` shows the new number.
+const TRIED_FIRST: &[(Bug, u64)] = &[
+    (Bug::JointNewOnly, 7),
+    (Bug::JointStuck, 8),
+    (Bug::RemovedDisrupts, 6),
+    (Bug::SingleChangeNoCommit, 84),
+    (Bug::SnapshotKeepsConfig, 116),
+    (Bug::SnapshotNotRetried, 66),
+    (Bug::ElectByIndex, 10),
+    (Bug::VoteLostOnRestart, 6),
+];
+
 /// Simulates episodes until the bug is found, and checks the violation.
 fn find_bug(Row(bug, nodes, budget, expected): &Row) {
     let mut simulated = 0;
-    for plan in episodes(1, *nodes, *budget, (*bug).into()) {
+    let mut plans: Vec<Plan> = episodes(1, *nodes, *budget, (*bug).into()).collect();
+    plans.sort_by_key(|plan| !TRIED_FIRST.contains(&(*bug, plan.episode)));
+    for plan in plans {
         let outcome = simulate(&plan);
         simulated += outcome.simulated;
         let Some(Violation { promise, text, .. }) = outcome.violation else { continue };
         assert!(outcome.triggered > 0, "{bug}: no effect without a cause: {promise}: {text}");
         assert!(expected.contains(&promise), "{bug} breaks {promise}: {text}");
+        eprintln!("{bug}: episode {}", plan.episode);
         return;
     }
     panic!("{bug} is not found in {} simulated seconds", simulated / SECOND);
