@@ -27,7 +27,7 @@ fn keys_are_written_read_and_watched() {
         ("get a", 1, "a does not exist"),
         ("list", 0, "b = 2 "),
         ("status", 0, "leader"),
-        ("bench --clients 2 --time 10ms", 0, "\ntransaction  reference"),
+        ("bench --clients 2 --time 100ms", 0, "\ntransaction  reference"),
     ] {
         let left = place.harness(&format!("{client} {words}"));
         assert!(
@@ -76,7 +76,7 @@ fn every_answer_and_every_error_is_one_line_of_json() {
     for (words, field, expected) in [
         ("watch a --from 1", "value", odd),
         ("lock door --ttl 10m", "state", "held"),
-        ("bench --clients 1 --time 10ms", "operation", "write"),
+        ("bench --clients 1 --time 100ms", "operation", "write"),
     ] {
         let line = Background::start(&place, &format!("{client} --json {words}")).line();
         assert_eq!(serde_json::from_str::<Value>(&line).unwrap()[field], expected);

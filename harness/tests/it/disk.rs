@@ -187,7 +187,7 @@ fn an_ordinary_user_gets_disk_faults() {
 }
 
 /// With many keys, some lost value is read before it is overwritten.
-const STORE_RUN: &str = "run --system tiny.toml --nodes 3 --clients 6 --keys 100 --rate 200 --min-time 1s --seed 5 --schedule schedule.json";
+const STORE_RUN: &str = "run --system tiny.toml --nodes 3 --clients 6 --keys 100 --rate 200 --min-time 1s --seed 5 --schedule loss.toml";
 const SYNCFS: &str = "__import__('ctypes').CDLL(None).syncfs(log.fileno())";
 
 /// Writes the files of [`STORE_RUN`], for a store that makes this call before it acknowledges a write.
@@ -197,8 +197,10 @@ fn write_store(place: &Place, sync: &str) {
     place.file("tiny.toml", example("tiny.toml") + "durable = true\n");
     place.file("tiny_client.py", example("tiny_client.py"));
     place.file("tiny_node.py", example("tiny_node.py").replace("os.fsync(log.fileno())", sync));
-    let loss = json!({ "slow_ms": 400, "torn": "nothing" });
-    place.file("schedule.json", schedule(&[entry(1, "power-loss", 1000, "all", loss)]));
+    // At this moment, even a store that syncs has something to lose.
+    let loss = "entry = [{ on = 'healthy', after = '500ms', fault = 'power-loss', target = 'all', for = '100ms', \
+                moment = 'after write log', within = '500ms', how.torn = 'nothing' }]";
+    place.file("loss.toml", loss);
 }
 
 /// The two stores differ only in one call, and both get a power loss of all nodes.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The flags of a run that fails within moments, without any fault.
-const FAILING: &str = "--bug cas-at-leader --nodes 3 --keys 1 --rate 2000 --time 60s --fail-fast";
+const FAILING: &str = "--bug follower-read --nodes 3 --keys 1 --time 60s --fail-fast";
 
 fn document(left: &Left) -> Value {
     serde_json::from_str(&left.stdout).unwrap_or_else(|_| panic!("{left:?}"))
@@ -86,7 +86,8 @@ fn the_command_that_shrink_prints_fails_again() {
     // Every read is wrong, so every trial fails.
     let node = place.read("tiny_node.py").replace(r#""value": values.get(key)"#, r#""value": -7"#);
     place.file("tiny_node.py", node);
-    let words = "run --system tiny.toml --nodes 1 --clients 2 --faults kill --fail-fast";
+    place.file("tiny.toml", place.read("tiny.toml") + "nodes = 1\n");
+    let words = "run --system tiny.toml --clients 2 --faults kill --fail-fast";
     assert_eq!(place.harness(words).code, 1);
     let shrunk = document(&place.harness("shrink results/latest --budget 1s --jobs 4 --json"));
     assert_eq!(shrunk["faults"], 0);

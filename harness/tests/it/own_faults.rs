@@ -72,7 +72,8 @@ fn a_wiped_node_is_prepared_again_and_the_loss_of_the_only_copy_is_found() {
 
 #[test]
 fn a_fault_whose_heal_fails_is_not_called_healed() {
-    let fault = "{ loses_node = false, limit = '200ms', inject = 'true', evidence = 'true', heal = 'false' }";
+    let fault =
+        "{ loses_node = false, limit = '1s', inject = 'true', evidence = 'true', heal = 'false' }";
     let Some(place) = place_with(&format!("start = 'SERVE'\nfaults.jam = {fault}")) else { return };
     place.file("my.toml", schedule(&[(200, "jam", "n2")]));
     let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml"));

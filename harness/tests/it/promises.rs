@@ -99,8 +99,8 @@ fn nodes_state_assertions_and_a_check_follows_a_built_in_workload() {
          client = ['{harness}', 'client', 'answer']\nprograms.check = ['{{here}}/check']\n"
     );
     place.file("my.toml", file);
-    let left =
-        place.harness("run --system my.toml --faults none --min-time 100ms --clients 2 --rate 50");
+    // With `--min-time`, the run would go on for the `sometimes` that never holds.
+    let left = place.harness("run --system my.toml --faults none --time 1s --clients 2 --rate 50");
     assert_eq!(left.code, 1, "{left:?}");
     assert!(
         verdicts(&place).starts_with("linearizable valid, assertions unknown, programs invalid")
