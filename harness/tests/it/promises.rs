@@ -25,16 +25,17 @@ fn verdicts(place: &Place) -> String {
 #[test]
 fn a_template_runs_in_the_order_of_its_names() {
     let place = Place::new();
-    script(&place, "t/first_a", "echo first $HARNESS_ENDPOINTS >>order");
+    // The run goes on until the `sometimes` has held.
+    script(&place, "t/first_a", "echo first $HARNESS_ENDPOINTS >>order; state sometimes false b");
     script(
         &place,
         "t/parallel_driver_b",
-        "test -e alone && echo overlap >>order; echo driver >>order; state always true b",
+        "test -e alone && echo overlap >>order; echo driver >>order; state sometimes true b",
     );
     script(&place, "t/serial_driver_c", "touch alone; sleep 0.1; rm alone; state always true c");
     script(&place, "t/finally_d", "echo finally >>order; state sometimes true d");
     script(&place, "t/helper_e", "echo helper >>order");
-    let left = place.harness("run --workload ./t --nodes 1 --faults none --time 2s --seed 1");
+    let left = place.harness("run --workload ./t --nodes 1 --faults none --min-time 2s --seed 1");
     assert_eq!(left.code, 0, "{left:?}");
     let order = place.read("order");
     let mut order: Vec<&str> = order.lines().collect();
@@ -52,7 +53,7 @@ fn a_quiet_period_heals_a_fault_and_a_killed_driver_rules_out_the_finally_progra
     let place = Place::new();
     place.file(
         "pause.toml",
-        "[[entry]]\nat = '100ms'\nfault = 'pause'\ntarget = 'n1'\nfor = '2s'\n",
+        "[[entry]]\nat = '100ms'\nfault = 'pause'\ntarget = 'n1'\nfor = '60s'\n",
     );
     let body = r#"has() { grep -q "\"phase\":\"$1\"" results/latest/history.jsonl; }
         until has start; do sleep 0.02; done
@@ -61,7 +62,7 @@ fn a_quiet_period_heals_a_fault_and_a_killed_driver_rules_out_the_finally_progra
         state always ${healed:-false} healed; kill -KILL $$"#;
     script(&place, "t/singleton_driver_a", body);
     script(&place, "t/finally_b", "exit 1");
-    let left = place.harness("run --workload ./t --nodes 3 --schedule pause.toml --time 3s");
+    let left = place.harness("run --workload ./t --nodes 3 --schedule pause.toml --min-time 1s");
     assert_eq!(left.code, 2, "{left:?}");
     let stated = place.read("results/latest/assertions.jsonl");
     for part in [r#""seconds":60"#, r#""holds":true"#, "it needs all drivers to run to their end"] {

@@ -83,7 +83,8 @@ fn a_history_that_is_not_linearizable_is_invalid() {
         // A short episode shrinks much faster than a long one. The seed fixes its result.
         let words = format!("simulate --nodes 3 --seconds 10 --bug {bug} --json --seed");
         let mut episodes = (1..=60).map(|seed| Place::new().harness(&format!("{words} {seed}")));
-        let left = episodes.find(|left| left.code == 1).expect(bug);
+        let left = episodes.find(|left| ![0, 2].contains(&left.code)).expect(bug);
+        assert_eq!(left.code, 1, "{left:?}");
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
         assert_eq!(document["checks"][0]["verdict"], "invalid", "{bug}");
     }

@@ -56,7 +56,7 @@ fn a_node_keeps_its_variant_through_a_kill() {
         "announce",
         &format!("#!/bin/sh\nwhile sleep 0.1; do {has_receipt} && echo upgraded; done"),
     );
-    let kill = entry("kill", 1500) + "moment = 'log upgraded'\nwithin = '3s'";
+    let kill = entry("kill", 1500) + "moment = 'log upgraded'\nwithin = '60s'";
     place.file("faults.toml", entry("upgrade", 700) + &kill);
     place.valid(&format!("{RUN} --min-time 1s --schedule faults.toml -- other_format=read"));
     let log = place.read("results/latest/nodes/n1/log");
