@@ -20,6 +20,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use wait::comes_true;
 
+/// A history is valid only if some answer could have been wrong, which that of a write cannot be.
+const ANSWERED_READ: &str = r#""type":"ok","f":"read""#;
+
 /// A results folder.
 struct Place {
     results: Folder,
@@ -223,7 +226,7 @@ fn the_first_signal_heals_stops_and_judges() {
         let place = Place::new();
         let run = place.start("--faults pause --time 5m --seed 5");
         place.await_history("\"phase\":\"start\"");
-        place.await_history("\"type\":\"ok\"");
+        place.await_history(ANSWERED_READ);
         run.signal(sent);
         assert_eq!(run.exit_code(), Some(130));
         assert_eq!(place.ruling("linearizable"), "valid");
@@ -282,7 +285,7 @@ fn a_killed_harness_leaves_no_process_and_a_folder_that_can_be_judged() {
     let run = place.start("--faults pause --time 5m --seed 5");
     place.await_history("\"phase\":\"start\"");
     // The first fault may begin before any operation has succeeded.
-    place.await_history("\"type\":\"ok\"");
+    place.await_history(ANSWERED_READ);
     drop(run);
     place.await_nothing_left();
     let mut check = Command::new(env!("CARGO_BIN_EXE_harness"));
