@@ -13,7 +13,7 @@ use std::time::Duration;
 const LONGEST_WARM_UP: Duration = Duration::from_secs(4);
 /// How long the nodes stay down.
 const DOWN_TIME: Duration = Duration::from_millis(500);
-/// A run gets the outage only if it has this much time for it and for each class.
+/// A run gets the outage only if it has this much time for it and for each class that the user named.
 const TIME_PER_CLASS: Duration = Duration::from_millis(1500);
 /// The name of the round that holds the outage.
 const ROUND_NAME: &str = "all-nodes";
@@ -21,9 +21,14 @@ const ROUND_NAME: &str = "all-nodes";
 impl Plan {
     /// Puts an outage before the drawn faults, if the system claims to be durable and a class of the run can cause one.
     pub(super) fn open_with_outage(&mut self, system: &dyn System) {
-        let has_time = self.time >= TIME_PER_CLASS * (self.faults.len() as u32 + 1);
-        let is_wanted = system.profile().faults.opens_with_outage && self.nodes > 1 && has_time;
-        if let Some(outage) = self.outage().filter(|_| is_wanted) {
+        let (faults, nodes) = (&system.profile().faults, usize::from(self.nodes));
+        let is_wanted = if self.pacing.has_named_classes() {
+            faults.opens_with_outage && self.time >= TIME_PER_CLASS * (self.faults.len() as u32 + 1)
+        } else {
+            let is_durable = self.kinds.is_empty() && self.fault_budget.crash >= nodes;
+            (faults.opens_with_outage || is_durable) && self.time >= TIME_PER_CLASS * 2
+        };
+        if let Some(outage) = self.outage().filter(|_| is_wanted && nodes > 1) {
             let schedule = Schedule { entries: vec![outage] };
             self.rounds.insert(0, Round { name: ROUND_NAME.to_owned(), schedule });
         }
@@ -40,7 +45,8 @@ impl Plan {
             classes.into_iter().find(|(class, _)| self.faults.iter().any(|one| one == class))?;
         // The time varies, so that it does not always meet the same phase of a server's periodic flush.
         let mut random = Random::new(self.seed.derive("outage"), 0);
-        let latest = LONGEST_WARM_UP.min(self.time / 8);
+        let brief = if self.has_brief_rounds() { self.election * 4 } else { Duration::MAX };
+        let latest = LONGEST_WARM_UP.min(self.time / 8).min(brief);
         Some(Entry {
             id: 1,
             fault: class.to_owned(),
@@ -69,6 +75,16 @@ mod tests {
     struct Words {
         #[command(flatten)]
         run: Request,
+    }
+
+    #[test]
+    fn all_faults_always_test_the_durability_of_a_built_in_system() {
+        for time in ["5s", "30s"] {
+            let words = Words::parse_from(["run", "--faults", "all", "--time", time]);
+            let mut plan = Plan::resolve(&words.run, Seed(1)).unwrap();
+            plan.check().unwrap();
+            assert_eq!(plan.rounds[0].name, "all-nodes", "{time}");
+        }
     }
 
     #[test]

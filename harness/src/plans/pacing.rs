@@ -55,6 +55,11 @@ impl Pacing {
         playback
     }
 
+    /// Returns whether the rounds were drawn for named classes, and not for `all` or `swarm`.
+    pub(super) fn has_named_classes(self) -> bool {
+        self.fits_classes && !self.may_omit
+    }
+
     pub(super) fn is_default(&self) -> bool {
         *self == Self::default()
     }

@@ -23,14 +23,16 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// How often to look for a failover while one is measured.
-const TAKEOVER_POLL: Duration = Duration::from_millis(10);
+/// How often to look for a failover while one is measured, and for the first writes.
+const FAST_POLL: Duration = Duration::from_millis(10);
 /// How often to look for what takes seconds: a lasting transaction, or a missed limit.
 pub(super) const SLOW_POLL: Duration = Duration::from_millis(100);
 /// The cluster is watched twice for this long before the first round, to learn how it looks when it is healthy.
 const FIRST_LOOK: Duration = Duration::from_millis(500);
 /// In a short run, each look takes only one of so many parts of the work phase.
 const LOOK_PARTS: u32 = 20;
+/// How many acknowledged writes the first round waits for.
+const FIRST_WRITES: u64 = 3;
 /// The least time between two rounds if nothing shows that the cluster has recovered.
 const LEAST_REST: Duration = Duration::from_secs(1);
 /// A key that has failed for this long is tried before the next round.
@@ -63,7 +65,7 @@ pub(super) struct NemesisHooks {
     pub(super) receipts: Arc<JsonLines>,
     pub(super) sink: Arc<dyn Sink>,
     pub(super) activity: watch::Sender<Activity>,
-    first_look: Duration,
+    work: Duration,
     healed: Arc<Notify>,
     state: Arc<Mutex<HookState>>,
 }
@@ -102,10 +104,13 @@ impl NemesisHooks {
         work: Duration,
     ) -> Self {
         let (receipts, healed, state) = (Arc::new(receipts), Arc::default(), Arc::default());
-        let first_look = FIRST_LOOK.min(work / LOOK_PARTS);
         let view = Arc::clone(&kinds[0].view);
         let activity = watch::Sender::default();
-        Self { recorder, view, kinds, groups, receipts, sink, activity, first_look, healed, state }
+        Self { recorder, view, kinds, groups, receipts, sink, activity, work, healed, state }
+    }
+
+    fn first_look(&self) -> Duration {
+        FIRST_LOOK.min(self.work / LOOK_PARTS)
     }
 
     /// Returns the status of the nodes that are of the same kind as `node`.
@@ -184,7 +189,7 @@ impl NemesisHooks {
         let view = self.view_of(node);
         let watch = TakeoverWatch::new(node, self.recorder.now(), view.leaders());
         loop {
-            tokio::time::sleep(TAKEOVER_POLL).await;
+            tokio::time::sleep(FAST_POLL).await;
             let service = self.recorder.service();
             match watch.outcome(self.recorder.now(), &view.leaders(), &service) {
                 Some(Takeover::After(time)) => {
@@ -203,7 +208,10 @@ impl NemesisHooks {
             (state.rest, state.rounds == 0)
         };
         if let Some(rest) = rest {
-            return tokio::time::sleep(if is_first { self.first_look * 2 } else { rest }).await;
+            return tokio::time::sleep(if is_first { self.first_look() * 2 } else { rest }).await;
+        }
+        if is_first {
+            self.await_first_writes().await;
         }
         self.state.lock().waiting_since = Some(self.recorder.now());
         // A round may have ended at once, without any fault.
@@ -214,6 +222,15 @@ impl NemesisHooks {
         let has_index = |node: &NodeId| self.view.status(*node).is_some_and(|one| one.commit > 0);
         if is_first && !self.kinds[0].nodes.iter().any(has_index) {
             self.learn_baseline().await;
+        }
+    }
+
+    /// Waits until the system has something to lose, for at most half of the work.
+    async fn await_first_writes(&self) {
+        let (writes, end) = (|| self.recorder.service().ok_writes, Instant::now() + self.work / 2);
+        let wanted = writes() + FIRST_WRITES;
+        while writes() < wanted && Instant::now() < end {
+            tokio::time::sleep(FAST_POLL).await;
         }
     }
 
@@ -242,9 +259,9 @@ impl NemesisHooks {
     /// taken for two nodes that always serve.
     async fn learn_baseline(&self) {
         let since = self.waiting_since().unwrap_or_default();
-        tokio::time::sleep(self.first_look).await;
+        tokio::time::sleep(self.first_look()).await;
         let (first, middle) = (self.recorder.service(), self.recorder.now());
-        tokio::time::sleep(self.first_look).await;
+        tokio::time::sleep(self.first_look()).await;
         let second = self.recorder.service();
         let serves = |node| first.has_served(node, since) && second.has_served(node, middle);
         let reads = |node| first.has_read(node, since) && second.has_read(node, middle);

@@ -14,6 +14,8 @@ pub(crate) struct Service {
     reads: &'static [&'static str],
     /// The key `None` stands for clients that do not say which node answered.
     nodes: BTreeMap<Option<NodeId>, LatestOperations>,
+    /// How many writes were acknowledged.
+    pub(crate) ok_writes: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,7 +28,7 @@ struct LatestOperations {
 impl Service {
     /// Returns an empty record for a workload whose functions `reads` change nothing.
     pub(crate) fn new(reads: &'static [&'static str]) -> Self {
-        Self { reads, nodes: BTreeMap::new() }
+        Self { reads, nodes: BTreeMap::new(), ok_writes: 0 }
     }
 
     /// Returns whether an operation may change the state. A transaction that only reads does not.
@@ -37,6 +39,7 @@ impl Service {
 
     /// Records an operation that has ended.
     pub(crate) fn add(&mut self, node: Option<NodeId>, is_write: bool, kind: Kind, invoked: Nanos) {
+        self.ok_writes += u64::from(is_write && kind == Kind::Ok);
         let latest = self.nodes.entry(node).or_default();
         let raise = |time: &mut Option<Nanos>| *time = (*time).max(Some(invoked));
         match (is_write, kind) {
