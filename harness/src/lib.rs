@@ -59,6 +59,7 @@
     not(all(feature = "postgres", feature = "reference")),
     allow(dead_code, unused_imports)
 )]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 pub mod commands;
 pub mod deployment;

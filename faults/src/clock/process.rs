@@ -35,6 +35,7 @@ pub(super) struct Process {
 impl Process {
     /// Opens a process. Returns `None` if it has no vDSO like ours, as a 32-bit program or during an `exec`.
     pub(super) fn open(vdso: &'static Vdso, pid: i32) -> io::Result<Option<Self>> {
+        #[expect(clippy::disallowed_methods, reason = "the memory of a node is no file")]
         let memory = File::options().read(true).write(true).open(format!("/proc/{pid}/mem"))?;
         let auxiliary = std::fs::read(format!("/proc/{pid}/auxv"))?;
         let words: Vec<u64> =

@@ -62,6 +62,12 @@ pub trait Commands: Send + Sync {
     /// Says whether the node may end by itself, now and after later starts.
     fn permit_exit(&self, node: NodeId, is_permitted: bool);
 
+    /// Deletes the data of a dead node. Returns `false` if the node must keep its data elsewhere, because the system is
+    /// durable and the data folder held no file. By default, the deletion is left to [`Self::renew`].
+    fn wipe(&self, _node: NodeId) -> TryFuture<'_, bool> {
+        Box::pin(async { Ok(true) })
+    }
+
     /// Deletes the data of a dead node, and prepares it as before its first start. Does nothing and returns `false` if
     /// the node has a process.
     fn renew(&self, node: NodeId) -> TryFuture<'_, bool>;

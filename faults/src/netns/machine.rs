@@ -4,13 +4,14 @@
 //! and end with the run. This process writes them through `/proc/HOLDER/root`. A process that enters a host visits the
 //! holder's namespace, clones the mounts of its machine there, and attaches them in its own namespace.
 //!
-//! An own folder hides the real one, in which programs and the run folder may lie. If something must stay visible, the
-//! real folder is mounted again at [`REAL`] inside the own one. Needed folders are bound from there, so that their
-//! canonical paths stay the same. The other entries of `/tmp` are only links, which cost nothing when a process starts.
+//! An own folder hides the real one, in which programs and the run folder may lie. Needed folders are therefore bound into
+//! it. `/tmp` is also an overlay of the real one where the kernel allows that: a node reads the other entries, and changes
+//! only copies of them.
 
+use crate::confined::Confined;
 use crate::environment::PowerEffect;
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, open};
+use nix::fcntl::{AT_FDCWD, OFlag, open};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::stat::Mode;
@@ -19,7 +20,7 @@ use nix::{NixPath, libc};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
@@ -32,8 +33,6 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// Where the holder mounts the tmpfs. The folder exists everywhere, and the holder needs nothing in it.
 const STORE: &str = "/dev";
 const TRIAL: &str = "/dev/trial";
-/// The name under which the real folder appears in an own one.
-const REAL: &str = ".machine";
 const NONE: Option<&str> = None;
 
 /// The boot id and the own folders of one node.
@@ -53,10 +52,18 @@ struct OwnFolder {
     path: PathBuf,
     /// Where its content lies in the holder's namespace.
     source: PathBuf,
-    /// Where the real folder is mounted, if anything of it stays visible.
-    real: Option<PathBuf>,
-    /// The entries that stay visible: the path of each below `real`, and its usual path.
-    needed: Vec<(PathBuf, PathBuf)>,
+    overlay: Option<Overlay>,
+    /// The paths of the subfolders that stay shared.
+    needed: Vec<PathBuf>,
+}
+
+/// Shows the real folder beneath an own one. The paths are in the holder's namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Overlay {
+    place: PathBuf,
+    work: PathBuf,
+    /// The mount options for root, and those for a user namespace.
+    options: [String; 2],
 }
 
 impl Machine {
@@ -80,18 +87,21 @@ impl Machine {
         let store = below(&self.root, &self.store);
         let id = fs::read_to_string("/proc/sys/kernel/random/uuid")?;
         if store.exists() {
-            // An ordinary user cannot empty a read-only folder. What remains ends with the run.
-            let old = store.with_extension(id.trim());
-            fs::rename(&store, &old)?;
-            // The real folders are mounted only in the namespaces of the node's processes, so this cannot reach them.
-            let _ = fs::remove_dir_all(old);
+            for overlay in self.folders.iter().filter_map(|folder| folder.overlay.as_ref()) {
+                // Removing a mount point of another namespace unmounts it there.
+                Confined::entry(&below(&self.root, &overlay.place)).remove_empty_folder()?;
+            }
+            let old = Confined::entry(&store.with_extension(id.trim()));
+            Confined::entry(&store).rename(&old)?;
+            // What remains ends with the run.
+            let _ = old.remove();
         }
         let boot_id = below(&self.root, &self.boot_id);
         fs::create_dir(&store)?;
-        fs::write(&boot_id, id)?;
+        Confined::entry(&boot_id).write(id)?;
         fs::set_permissions(boot_id, Permissions::from_mode(0o444))?;
         for folder in &self.folders {
-            folder.create(&below(&self.root, &folder.source))?;
+            folder.create(&self.root)?;
         }
         let is_own = |path: &str| self.folders.iter().any(|own| own.path == Path::new(path));
         let emptied = VOLATILE_FOLDERS.into_iter().zip(EFFECTS).filter(|(path, _)| is_own(path));
@@ -105,9 +115,9 @@ impl Machine {
         let (boot_id, clones) = visit(&self.namespace, || {
             let mut clones = [const { None }; VOLATILE_FOLDERS.len()];
             for (clone, folder) in clones.iter_mut().zip(&self.folders) {
-                *clone = Some(clone_mounts(&folder.source)?);
+                *clone = Some(clone_mounts(AT_FDCWD, folder.content()?)?);
             }
-            Ok((clone_mounts(&self.boot_id)?, clones))
+            Ok((clone_mounts(AT_FDCWD, &self.boot_id)?, clones))
         })?;
         attach(&boot_id, Path::new(BOOT_ID))?;
         let mut folders = self.folders.iter().zip(clones.iter().flatten());
@@ -117,37 +127,59 @@ impl Machine {
 
 impl OwnFolder {
     fn new(path: &Path, store: &Path, needed: &[PathBuf]) -> Self {
-        let real = path.join(REAL);
         let entry = |needed: &PathBuf| {
             let name = needed.strip_prefix(path).ok()?.iter().next()?.to_str()?;
             let is_folder = fs::symlink_metadata(path.join(name)).ok()?.is_dir();
-            (is_folder && name != "..").then(|| (real.join(name), path.join(name)))
+            (is_folder && name != "..").then(|| path.join(name))
         };
         let mut needed: Vec<_> = needed.iter().filter_map(entry).collect();
         needed.sort();
         needed.dedup();
-        let real = (path == Path::new(TMP) || !needed.is_empty()).then_some(real);
         let source = store.join(path.file_name().unwrap_or_default());
-        Self { path: path.to_owned(), source, real, needed }
+        let overlay = (path == Path::new(TMP)).then(|| {
+            let (place, work) = (store.join("overlay"), store.join("work"));
+            let layers =
+                format!("lowerdir={TMP},upperdir={},workdir={}", source.display(), work.display());
+            let options = ["redirect_dir=on", "userxattr"].map(|more| format!("{layers},{more}"));
+            Overlay { place, work, options }
+        });
+        Self { path: path.to_owned(), source, overlay, needed }
     }
 
-    /// Creates the folder at `at`, as it is after a boot.
-    fn create(&self, at: &Path) -> io::Result<()> {
-        create_like(at, &self.path)?;
-        self.real.iter().try_for_each(|_| fs::create_dir(at.join(REAL)))?;
+    /// Returns what a process mounts over the real folder. The first process after a boot mounts the overlay. Runs in the
+    /// holder's namespace, and makes only system calls.
+    fn content(&self) -> nix::Result<&Path> {
+        let Some(Overlay { place, work, options }) = &self.overlay else { return Ok(&self.source) };
+        let lock = fs::File::from(open(&self.source, OFlag::O_CLOEXEC, Mode::empty())?);
+        lock.lock().map_err(|_| Errno::last())?;
+        let kind = Some("overlay");
+        let is_mounted = |options: &String| {
+            mount(kind, place, kind, MsFlags::MS_NOSUID, Some(options.as_str())).is_ok()
+        };
+        if mkdir(work, Mode::S_IRWXU).is_ok() && !options.iter().any(is_mounted) {
+            mount(Some(&self.source), place, NONE, MsFlags::MS_BIND, NONE)?;
+        }
+        Ok(place)
+    }
+
+    /// Creates the folder below the holder's `root`, as it is after a boot.
+    fn create(&self, root: &Path) -> io::Result<()> {
+        let at = below(root, &self.source);
+        create_like(&at, &self.path)?;
+        self.overlay.iter().try_for_each(|overlay| fs::create_dir(below(root, &overlay.place)))?;
         for entry in fs::read_dir(&self.path)?.flatten() {
             let (real, name) = (entry.path(), entry.file_name());
             let (own, about) = (at.join(&name), entry.metadata());
             // An error means that another program has just removed the entry.
             let _ = match about {
-                _ if self.needed.iter().any(|(_, path)| *path == real) => fs::create_dir(own),
+                _ if self.needed.contains(&real) => fs::create_dir(own),
                 // A copy would evade the kernel's protection against the links of other users.
                 Ok(about)
                     if about.is_symlink() && [0, geteuid().as_raw()].contains(&about.uid()) =>
                 {
                     fs::read_link(real).and_then(|to| symlink(to, own))
                 }
-                _ if self.path == Path::new(TMP) => symlink(Path::new(REAL).join(name), own),
+                _ if self.path == Path::new(TMP) => Ok(()),
                 // Packages expect folders such as `/run/mysqld`, which a machine creates when it boots.
                 Ok(about) if about.is_dir() => create_like(&own, &real),
                 _ => Ok(()),
@@ -158,12 +190,11 @@ impl OwnFolder {
 
     /// Mounts `own` over the real folder. Makes only system calls.
     fn cover(&self, own: &OwnedFd) -> nix::Result<()> {
-        let Some(place) = &self.real else { return attach(own, &self.path) };
-        let real = clone_mounts(&self.path)?;
+        let real = open(&self.path, OFlag::O_PATH | OFlag::O_CLOEXEC, Mode::empty())?;
         attach(own, &self.path)?;
-        attach(&real, place)?;
-        for (source, target) in &self.needed {
-            match mount(Some(source), target, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE) {
+        for path in &self.needed {
+            let name = Path::new(path.file_name().unwrap_or_default());
+            match clone_mounts(&real, name).and_then(|shared| attach(&shared, path)) {
                 // The folder has been removed since the run began.
                 Ok(()) | Err(Errno::ENOENT) => {}
                 failed => return failed,
@@ -180,7 +211,7 @@ pub(super) fn create_store() -> nix::Result<OwnedFd> {
     mount(Some("tmpfs"), STORE, Some("tmpfs"), MsFlags::MS_NOSUID, Some("mode=700"))?;
     let trial = Path::new(TRIAL);
     mkdir(trial, Mode::S_IRWXU)?;
-    let clone = visit(Path::new("/proc/self/ns/mnt"), || clone_mounts(trial))?;
+    let clone = visit(Path::new("/proc/self/ns/mnt"), || clone_mounts(AT_FDCWD, trial))?;
     attach(&clone, trial).map(|()| clone)
 }
 
@@ -205,14 +236,14 @@ fn visit<T>(namespace: &Path, work: impl FnOnce() -> nix::Result<T>) -> nix::Res
     done
 }
 
-/// Returns a copy of the mounts at and below `path`, which belongs to no namespace yet.
-fn clone_mounts(path: &Path) -> nix::Result<OwnedFd> {
+/// Returns a copy of the mounts at and below `path` in `folder`, which belongs to no namespace yet.
+fn clone_mounts(folder: impl AsFd, path: &Path) -> nix::Result<OwnedFd> {
     const OPEN_TREE_CLONE: libc::c_int = 1;
     const AT_RECURSIVE: libc::c_int = 0x8000;
     let flags = OPEN_TREE_CLONE | AT_RECURSIVE | libc::O_CLOEXEC;
     // SAFETY: the path is a C string that outlives the call.
     let fd = path.with_nix_path(|path| unsafe {
-        libc::syscall(libc::SYS_open_tree, libc::AT_FDCWD, path.as_ptr(), flags)
+        libc::syscall(libc::SYS_open_tree, folder.as_fd().as_raw_fd(), path.as_ptr(), flags)
     })?;
     // SAFETY: the kernel has just created this descriptor, and nothing else owns it.
     Ok(unsafe { OwnedFd::from_raw_fd(Errno::result(fd)? as RawFd) })

@@ -1,6 +1,6 @@
 //! Tests of the crate's public interface: the proxy over real sockets, schedules over many seeds, and
 //! the nemesis against a fake environment.
-
+#![allow(clippy::disallowed_methods, reason = "tests own their folders")]
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, in its helpers too")]
 
 mod accept;

@@ -10,8 +10,8 @@
 mod crowd;
 
 use crowd::Crowd;
+use faults::confined::Confined;
 use std::error::Error;
-use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -40,7 +40,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     writeln!(out, "|---|---|---|---|---|---|")?;
     for (name, crowd, asked) in ROWS {
         let path = directory.join(name).with_extension("jsonl");
-        crowd.write(BufWriter::new(File::create(&path)?))?;
+        crowd.write(BufWriter::new(Confined::entry(&path).create()?))?;
         let megabytes = path.metadata()?.len() / 1_000_000;
         let mut times = Vec::with_capacity(TIMES);
         for _ in 0..TIMES {

@@ -5,6 +5,7 @@ use crate::systems::compose::{self, Outline};
 use crate::values::exit::{Exit, Failure};
 use crate::values::text::shell_path;
 use clap::ValueEnum;
+use faults::confined::Confined;
 use std::path::{Path, PathBuf};
 
 /// A file's name and content.
@@ -120,9 +121,9 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     files.splice(..0, of_compose.as_deref().map(|text| ("system.toml", text)));
     for (name, text) in &files {
         let path = args.folder.join(name);
-        std::fs::write(&path, text.replace(PYTHON_CLIENT, client.line)).map_err(|error| {
-            Failure::environment(format!("cannot write {}: {error}", path.display()))
-        })?;
+        Confined::entry(&path).write(text.replace(PYTHON_CLIENT, client.line)).map_err(
+            |error| Failure::environment(format!("cannot write {}: {error}", path.display())),
+        )?;
     }
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     let folder = shell_path(&args.folder.to_string_lossy());

@@ -7,6 +7,7 @@ use super::nightly::publish;
 use crate::commands::cli::{MergeArgs, Shard};
 use crate::output::terminal::announce;
 use crate::values::exit::{Exit, Failure};
+use faults::confined::Confined;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -148,7 +149,7 @@ fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
         if kind.is_dir() {
             link_tree(&from, &to)?;
         } else if kind.is_file() && !to.exists() && fs::hard_link(&from, &to).is_err() {
-            fs::copy(&from, &to)?;
+            std::io::copy(&mut fs::File::open(&from)?, &mut Confined::entry(&to).create()?)?;
         }
     }
     Ok(())

@@ -89,7 +89,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Postgres(args) => crate::systems::postgres::node::execute(&args),
         Command::Supervisor(args) => supervisor::execute(args),
         Command::Disk(args) => disk_server::execute(args),
-        Command::Agent { folder } => hosts::agent::execute(&folder),
+        Command::Agent { folder, ended } => hosts::agent::execute(&folder, ended),
         Command::Uplinks { namespace, devices } => traffic::add_uplinks(&namespace, &devices)
             .map(|()| Exit::Valid)
             .map_err(Failure::environment),

@@ -60,6 +60,7 @@ fn export(path: &Path, args: &ReportArgs) -> Result<(), Failure> {
     let print =
         if args.kind == ReportKind::Github { terminal::annotate } else { terminal::to_stdout };
     let Some(target) = target else { return print(&text) };
+    #[expect(clippy::disallowed_methods, reason = "the user names this file")]
     fs::write(&target, text)
         .map_err(|error| unwritable(&target, &error).hint("`--output FILE` writes it elsewhere"))?;
     let style = Style::stdout();

@@ -116,13 +116,13 @@ impl Inner {
         Ok(())
     }
 
-    /// Deletes the data of a dead node.
-    pub(super) fn wipe(&self, node: NodeId) -> Result<(), DeployError> {
+    /// Deletes the data of a dead node, and returns whether there was a file.
+    pub(super) fn wipe(&self, node: NodeId) -> Result<bool, DeployError> {
         let not_wiped = |reason: String| DeployError::NotWiped { node, reason };
         let disks = self.disks().map_err(|error| not_wiped(error.to_string()))?;
-        disks.wipe(node).map_err(|error| not_wiped(error.to_string()))?;
+        let had_files = disks.wipe(node).map_err(|error| not_wiped(error.to_string()))?;
         self.process_log.lock().set_damaged(node, false);
-        Ok(())
+        Ok(had_files)
     }
 }
 

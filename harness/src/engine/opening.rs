@@ -16,6 +16,7 @@ use crate::records::event::{Event, Phase, Sink};
 use crate::systems::{RetriedCommand, SetUp};
 use crate::values::exit::Failure;
 use crate::values::secrets::{MaskedWriter, Secrets};
+use faults::confined::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -153,7 +154,8 @@ fn repeat_setup(
     is_over: &dyn Fn() -> bool,
 ) -> bool {
     // Write errors are ignored: the log is for the user, and no check reads it.
-    let file = std::fs::File::create(log).map(|file| Mutex::new(MaskedWriter::new(file, secrets)));
+    let file =
+        Confined::entry(log).create().map(|file| Mutex::new(MaskedWriter::new(file, secrets)));
     let written = std::cell::Cell::new(0);
     let write = |bytes: &[u8]| {
         written.set(written.get() + bytes.len() as u64);

@@ -3,6 +3,7 @@
 use super::logs::LogFile;
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
+use faults::confined::Confined;
 use history::NodeId;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -370,22 +371,25 @@ impl RunFolder {
 }
 
 fn remove_folder(path: &Path) -> Result<(), ResultsError> {
-    match fs::remove_dir_all(path) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(ResultsError::io("remove", path)(e)),
-        _ => Ok(()),
-    }
+    confine(path).remove().map_err(ResultsError::io("remove", path))
+}
+
+/// Confines a folder of the nodes, such as `RUN/nodes/n1/data`, from `RUN` on. Of a path that a caller of the library has
+/// laid out differently, only the last name is confined.
+pub(crate) fn confine(path: &Path) -> Confined {
+    let nodes = path.iter().rev().take(3).position(|name| name == "nodes");
+    Confined::new(path, nodes.map_or(1, |below| below + 2))
 }
 
 /// Replaces the link `latest` atomically, so that a reader always finds it.
 pub(crate) fn point_latest(results: &Path, name: &str) -> Result<(), ResultsError> {
     let latest = results.join("latest");
-    let fresh = results.join(format!(".latest-{name}"));
-    std::os::unix::fs::symlink(name, &fresh).and_then(|()| fs::rename(&fresh, &latest)).map_err(
-        |e| {
-            let _ = fs::remove_file(&fresh);
-            ResultsError::io("link", &latest)(e)
-        },
-    )
+    let fresh = Confined::entry(&results.join(format!(".latest-{name}")));
+    let linked = std::os::unix::fs::symlink(name, fresh.path());
+    linked.and_then(|()| fresh.rename(&Confined::entry(&latest))).map_err(|e| {
+        let _ = fresh.remove();
+        ResultsError::io("link", &latest)(e)
+    })
 }
 
 /// Writes a JSON document atomically: a reader sees the old document or the new one.
@@ -412,8 +416,10 @@ pub(crate) fn start_file<T>(
 pub(crate) fn write_text(path: &Path, text: &str) -> Result<(), ResultsError> {
     let mut fresh = path.as_os_str().to_owned();
     fresh.push(".partial");
-    fs::write(&fresh, text)
-        .and_then(|()| fs::rename(&fresh, path))
+    let fresh = Confined::entry(Path::new(&fresh));
+    fresh
+        .write(text)
+        .and_then(|()| fresh.rename(&Confined::entry(path)))
         .map_err(ResultsError::io("write", path))
 }
 

@@ -30,8 +30,8 @@ mod thread;
 
 pub use counts::{CallerStats, Counters};
 pub(crate) use folder::{
-    NODE_ASSERTIONS, node_assertions, node_ring, node_work_folder, point_latest, shared_folder,
-    start_file, write_text,
+    NODE_ASSERTIONS, confine, node_assertions, node_ring, node_work_folder, point_latest,
+    shared_folder, start_file, write_text,
 };
 pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
 pub use observation::{ExitCause, Observation, ObservationHeader, Observed, Role, read_lines};

@@ -8,6 +8,7 @@ use crate::records::RunFolder;
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use crate::verdicts::{Verdict, VerdictDocument, judging};
+use faults::confined::Confined;
 use std::path::Path;
 use std::{fmt, fs};
 
@@ -153,7 +154,7 @@ fn with_flags_explained(mut text: String) -> String {
 fn remove(folder: &RunFolder) {
     let latest = folder.root().with_file_name("latest");
     if fs::read_link(&latest).is_ok_and(|target| target == Path::new(&folder.name())) {
-        let _ = fs::remove_file(latest);
+        let _ = Confined::entry(&latest).remove();
     }
-    let _ = fs::remove_dir_all(folder.root());
+    let _ = Confined::entry(folder.root()).remove();
 }

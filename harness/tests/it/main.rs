@@ -1,5 +1,5 @@
 //! Tests the `harness` command from the outside: exit codes, output and files.
-
+#![allow(clippy::disallowed_methods, reason = "tests own their folders")]
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod administration;

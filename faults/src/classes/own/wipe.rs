@@ -59,8 +59,12 @@ impl Player<'_> {
             is_out = true;
         }
         let (mut reasons, mut returned) = (Vec::new(), Vec::new());
+        let mut missed = None;
         for &node in self.context.nodes {
             let process = if is_out {
+                if !self.commands.wipe(node).await? {
+                    missed = Some(format!("{node} had no file in {{data}}, so it lost no data"));
+                }
                 self.start_anew(node).await?
             } else {
                 self.context.environment.restart(node).await?
@@ -74,7 +78,8 @@ impl Player<'_> {
         }
         let evidence =
             json!({ "removed": seen["removed"], "gone": seen["gone"], "returned": returned });
-        Ok(Evidence { effective: !seen.is_null(), reason: reasons.join("; "), evidence })
+        let effective = !seen.is_null() && missed.is_none();
+        Ok(Evidence { effective, reason: missed.unwrap_or_else(|| reasons.join("; ")), evidence })
     }
 
     /// Starts a node without data. A node that an earlier attempt has started keeps what it has received since.

@@ -109,6 +109,9 @@ pub(crate) enum Command {
     Agent {
         /// The folder of the run on this host
         folder: PathBuf,
+        /// Remove the folder, because the run has ended
+        #[arg(long)]
+        ended: bool,
     },
     /// Create the network devices of one run; started by `run` itself, in a container
     #[command(hide = true)]

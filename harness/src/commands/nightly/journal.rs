@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -209,7 +210,13 @@ impl JournalWriter {
 }
 
 fn lock(folder: &Path) -> Result<File, Failure> {
-    let open = |()| File::options().create(true).append(true).open(folder.join(JOURNAL));
+    let open = |()| {
+        File::options()
+            .create(true)
+            .append(true)
+            .custom_flags(libc::O_NOFOLLOW)
+            .open(folder.join(JOURNAL))
+    };
     let file = fs::create_dir_all(folder).and_then(open).map_err(unwritable(folder))?;
     match file.try_lock() {
         Ok(()) => Ok(file),

@@ -12,6 +12,7 @@ use crate::records::{RunFolder, list_runs, point_latest, write_text};
 use crate::values::duration;
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::{Verdict, VerdictDocument, explanation};
+use faults::confined::Confined;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -111,7 +112,7 @@ impl<'a> RealTrials<'a> {
             if self.example.as_ref().is_some_and(|example| example.run == run.name()) {
                 let _ = point_latest(&self.folder, &run.name());
             } else {
-                let _ = fs::remove_dir_all(run.root());
+                let _ = Confined::entry(&self.folder).join(run.name()).remove();
             }
         }
     }

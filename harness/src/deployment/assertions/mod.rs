@@ -17,8 +17,8 @@ use super::StartSettings;
 use super::launcher::assertion_file;
 use crate::records::{ASSERTIONS_VARIABLE, RunFolder};
 use crate::systems::compose::Container;
+use faults::confined::Confined;
 use history::NodeId;
-use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ pub(crate) fn variables(sdk_file: &Path) -> [(String, String); 2] {
 
 /// Writes the program that asks for a quiet period.
 pub(crate) fn write_stop_faults(path: &Path) -> io::Result<()> {
-    let mut file = File::create(path)?;
+    let mut file = Confined::entry(path).create()?;
     file.set_permissions(PermissionsExt::from_mode(0o755))?;
     file.write_all(include_bytes!("stop_faults.sh"))
 }

@@ -2,6 +2,7 @@
 
 use super::{PLAIN_FILE, SDK_FILE, gap_line};
 use crate::records::NODE_ASSERTIONS;
+use faults::confined::Confined;
 use flate2::Crc;
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use serde::de::IgnoredAny;
@@ -87,7 +88,7 @@ impl Tail {
             self.read_neighbours(on_line);
         }
         // The file may never have existed.
-        let _ = std::fs::remove_file(&self.path);
+        let _ = Confined::new(&self.path, 2).remove();
         *self = Self::new(std::mem::take(&mut self.path));
     }
 

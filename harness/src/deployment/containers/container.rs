@@ -3,6 +3,7 @@
 use crate::deployment::launcher::Location;
 use crate::records::ASSERTIONS_VARIABLE;
 use crate::systems::{NodeCommand, RetriedCommand};
+use faults::confined::Confined;
 use history::NodeId;
 use std::io;
 use std::path::PathBuf;
@@ -77,6 +78,7 @@ impl Location for Container {
             // This fails if the container is down, and then the program has ended with it.
             let _ = self.shell(&format!("read id <{folder}/{file} && {kill}"));
         }
-        std::fs::remove_file(self.folder.join(file)).is_ok()
+        let file = Confined::entry(&self.folder).join(file);
+        file.path().exists() && file.remove().is_ok()
     }
 }

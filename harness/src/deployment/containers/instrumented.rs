@@ -10,6 +10,7 @@ use crate::deployment::assertions::LIBRARY;
 use crate::records::ResultsError;
 use crate::systems::compose::Container;
 use crate::values::exit::Failure;
+use faults::confined::Confined;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -41,7 +42,8 @@ pub(super) fn services(
 
 /// Writes the replacement, which every user of a container may load.
 pub(super) fn write_replacement(path: &Path) -> Result<(), ResultsError> {
-    std::fs::write(path, REPLACEMENT)
+    Confined::entry(path)
+        .write(REPLACEMENT)
         .and_then(|()| std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)))
         .map_err(ResultsError::io("write", path))
 }

@@ -17,6 +17,7 @@ use crate::deployment::launcher::{
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
 use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess};
 use crate::systems::{NodeSpec, System};
+use faults::confined::Confined;
 use faults::netns::Namespaces;
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
@@ -196,7 +197,7 @@ impl ContainerLauncher {
         let container = &self.exits.containers[index];
         let link = self.wiring[index].link.as_deref().map(Mutex::lock);
         if let Some(link) = &link {
-            let _ = std::fs::remove_file(&**link);
+            let _ = Confined::entry(link).remove();
             std::os::unix::fs::symlink(&container.folder, &**link).map_err(|error| {
                 LaunchError::Refused(format!("link {}: {error}", link.display()))
             })?;
@@ -470,8 +471,7 @@ impl Launcher for Arc<ContainerLauncher> {
         }
     }
 
-    /// The engine reports a container as paused once the kernel has frozen all its processes, and `docker pause` returns
-    /// only then.
+    /// `docker pause` returns, and the engine reports the pause, only once the kernel has frozen all processes.
     fn await_paused(
         &self,
         process: NodeProcess,
@@ -510,9 +510,9 @@ impl Launcher for Arc<ContainerLauncher> {
     /// Removes the folders that took assertions. A folder stays if a container has left other files in it.
     fn leave(&self) {
         let own = self.containers().iter().map(|container| container.folder.as_path());
-        own.clone().for_each(|folder| drop(std::fs::remove_file(folder.join(STOP_FAULTS))));
+        own.clone().for_each(|one| drop(Confined::entry(one).join(STOP_FAULTS).remove()));
         let all = own.clone().chain(own.filter_map(Path::parent));
-        all.for_each(|folder| drop(std::fs::remove_dir(folder)));
+        all.for_each(|folder| drop(Confined::entry(folder).remove_empty_folder()));
     }
 
     fn service(&self, name: &str) -> Option<Arc<dyn Location>> {

@@ -86,13 +86,21 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
         self.deployment.inner.process_log.lock().permit_exit(node, is_permitted);
     }
 
+    fn wipe(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
+        self.run_blocking(move |deployment| {
+            let is_durable = deployment.tested_system().profile().faults.opens_with_outage;
+            let is_running = deployment.inner.process_log.lock().pid(node).is_some();
+            Ok(is_running || deployment.inner.wipe(node)? || !is_durable)
+        })
+    }
+
     fn renew(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
         self.run_blocking(move |deployment| {
             let inner = &deployment.inner;
             if inner.process_log.lock().pid(node).is_some() {
                 return Ok(false);
             }
-            inner.wipe(node).and_then(|()| inner.prepare_again(node)).map(|()| true)
+            inner.wipe(node).and_then(|_| inner.prepare_again(node)).map(|()| true)
         })
     }
 }

@@ -2,6 +2,7 @@
 //! back.
 
 use crate::records::RunFolder;
+use faults::confined::Confined;
 use sha2::{Digest, Sha256};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -120,7 +121,7 @@ impl Spool {
     /// Creates the file at `path`, and removes that name at once.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         let file = File::options().read(true).append(true).create_new(true).open(path)?;
-        fs::remove_file(path).map(|()| Self(file))
+        Confined::entry(path).remove().map(|()| Self(file))
     }
 
     pub(super) fn append(&self, bytes: &[u8]) -> io::Result<()> {
@@ -130,7 +131,8 @@ impl Spool {
     /// Unpacks the archive, and makes room for the next one. No entry can land outside of `folder`.
     pub(super) fn unpack(&self, folder: &Path) -> io::Result<()> {
         io::Seek::rewind(&mut &self.0)?;
-        tar::Archive::new(io::BufReader::new(&self.0)).unpack(folder).and(self.0.set_len(0))
+        let unpack = |_| tar::Archive::new(io::BufReader::new(&self.0)).unpack(folder);
+        Confined::new(folder, 2).create_folder().and_then(unpack).and(self.0.set_len(0))
     }
 }
 

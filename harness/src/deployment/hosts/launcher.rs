@@ -251,7 +251,7 @@ impl NodeDisks for HostLauncher {
         self.fleet.ask(node, NodeRequest::FlipBack).map_err(io::Error::other)
     }
 
-    fn wipe(&self, node: NodeId) -> io::Result<()> {
+    fn wipe(&self, node: NodeId) -> io::Result<bool> {
         self.fleet.ask(node, NodeRequest::Wipe).map_err(io::Error::other)
     }
 }

@@ -38,7 +38,7 @@ mkdir -p "$p" "$c/runs" && d=$(mktemp -d "$c/runs/$(uname -n).XXXXXX") || exit 1
 if [ -x "$p/harness" ]; then echo "@harness has"; else echo "@harness lacks"
 timeout 900 head -c SIZE > "$d/harness" && [ $(wc -c < "$d/harness") -eq SIZE ] && chmod 755 "$d/harness" && { ln "$d/harness" "$p" 2>/dev/null || mv -n "$d/harness" "$p"; }; fi
 "$p/harness" agent "$d" || { exec >&- 2>&-; sleep 1; }
-chmod -R u+rwx "$d"; rm -rf "$d""#;
+"$p/harness" agent --ended "$d" || { rm -f "$d/harness"; rmdir "$d"; }"#;
 
 /// The `ssh` process of one host.
 pub(super) struct Ssh {

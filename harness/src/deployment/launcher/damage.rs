@@ -1,13 +1,15 @@
-//! Damages a file in a data folder, and undoes the damage.
+//! Damages a file in a data folder and undoes the damage, or wipes the folder.
 //!
 //! The place is always among the written data. Damage to the zeros of a preallocated file would test nothing.
 
 use faults::Random;
+use faults::confined::Confined;
 use faults::disk::{FlippedBit, TruncatedFile};
 use std::fs::{self, File};
-use std::io::{ErrorKind, Result};
+use std::io::{Error, ErrorKind, Result};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// How many of the newest files a node may still write to: its log, the log's next file and a snapshot.
 const LIVE_FILES: usize = 3;
@@ -22,6 +24,8 @@ const BLOCK_BYTES: usize = 16;
 const WITNESS_BYTES: usize = 32;
 /// The ID of the random stream that chooses the place.
 const DAMAGE_STREAM: u64 = 1;
+/// How many files behind a link are searched for data of the node.
+const MAX_LINKED_FILES: usize = 10_000;
 
 /// Where damage may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +41,9 @@ pub(super) enum Reach {
 
 /// A byte of a file that was chosen for damage.
 pub(super) struct Place {
-    path: PathBuf,
+    folder: Confined,
     /// The path relative to the data folder.
-    name: String,
+    path: PathBuf,
     content: Vec<u8>,
     offset: usize,
     bit: u8,
@@ -47,6 +51,7 @@ pub(super) struct Place {
 
 /// What is needed to undo damage.
 pub(super) struct Undo {
+    folder: Confined,
     path: PathBuf,
     offset: usize,
     /// The bytes that were at `offset`.
@@ -58,14 +63,23 @@ pub(super) struct Undo {
 }
 
 impl Place {
-    /// Chooses a place in `folder` or below it. Returns `None` if no file has one within `reach`.
-    pub(super) fn choose(folder: &Path, reach: Reach, seed: u64) -> Result<Option<Self>> {
+    /// Chooses a place in `folder` or below it. Returns `None` if no file has one within `reach`. Files behind
+    /// links and mounts are left out.
+    pub(super) fn choose(folder: &Confined, reach: Reach, seed: u64) -> Result<Option<Self>> {
         let mut random = Random::new(seed, DAMAGE_STREAM);
-        for path in candidates(folder, reach, &mut random)? {
-            let content = fs::read(&path)?;
-            if let Some(offset) = choose_offset(&content, reach, &mut random) {
-                let name = path.strip_prefix(folder).unwrap_or(&path).display().to_string();
-                return Ok(Some(Self { path, name, content, offset, bit: random.below(8) as u8 }));
+        for path in unless_refused(candidates(folder, reach, &mut random))?.unwrap_or_default() {
+            let content = fs::read(folder.join(&path).path())?;
+            if let Some(offset) = choose_offset(&content, reach, &mut random)
+                && unless_refused(folder.edit(&path))?.is_some()
+            {
+                let folder = folder.clone();
+                return Ok(Some(Self {
+                    folder,
+                    path,
+                    content,
+                    offset,
+                    bit: random.below(8) as u8,
+                }));
             }
         }
         Ok(None)
@@ -74,26 +88,30 @@ impl Place {
     /// Flips a bit at this place, with one sync.
     pub(super) fn flip(self) -> Result<(FlippedBit, Undo)> {
         let byte = self.content[self.offset] ^ (1 << self.bit);
-        write_synced(&self.path, self.offset, &[byte])?;
+        write_synced(&self.folder.edit(&self.path)?, self.offset, &[byte])?;
         let undo = self.undo(1, Some(byte));
-        Ok((FlippedBit { file: self.name, offset: self.offset as u64, bit: self.bit }, undo))
+        Ok((FlippedBit { file: self.name(), offset: self.offset as u64, bit: self.bit }, undo))
     }
 
     /// Cuts the file off at this place, with one sync.
     pub(super) fn truncate(self) -> Result<(TruncatedFile, Undo)> {
         let (length, removed) = (self.offset as u64, self.content.len() - self.offset);
-        let file = File::options().write(true).open(&self.path)?;
+        let file = self.folder.edit(&self.path)?;
         file.set_len(length)?;
         file.sync_all()?;
         let undo = self.undo(removed, None);
-        Ok((TruncatedFile { file: self.name, length, removed: removed as u64 }, undo))
+        Ok((TruncatedFile { file: self.name(), length, removed: removed as u64 }, undo))
+    }
+
+    fn name(&self) -> String {
+        self.path.display().to_string()
     }
 
     fn undo(&self, length: usize, damaged: Option<u8>) -> Undo {
         let (path, offset) = (self.path.clone(), self.offset);
         let original = self.content[offset..offset + length].to_vec();
         let witness = self.content[offset.saturating_sub(WITNESS_BYTES)..offset].to_vec();
-        Undo { path, offset, original, witness, damaged }
+        Undo { folder: self.folder.clone(), path, offset, original, witness, damaged }
     }
 }
 
@@ -101,7 +119,7 @@ impl Undo {
     /// Restores the original bytes, with one sync. Does nothing and returns `false` if the node has since removed the
     /// file or rewritten the place.
     pub(super) fn apply(&self) -> Result<bool> {
-        let content = match fs::read(&self.path) {
+        let content = match fs::read(self.folder.join(&self.path).path()) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
             content => content?,
         };
@@ -109,36 +127,76 @@ impl Undo {
             content.get(..self.offset).is_some_and(|before| before.ends_with(&self.witness))
                 && content.get(self.offset).copied() == self.damaged;
         if is_unchanged {
-            write_synced(&self.path, self.offset, &self.original)?;
+            write_synced(&self.folder.edit(&self.path)?, self.offset, &self.original)?;
         }
         Ok(is_unchanged)
     }
 }
 
-/// Returns the regular files and the directories below `folder`, and the folder itself. What a running node removes
-/// meanwhile is left out.
-pub(super) fn walk(folder: &Path) -> Result<Vec<(PathBuf, fs::Metadata)>> {
-    let mut found = vec![(folder.to_owned(), fs::metadata(folder)?)];
-    let mut next = vec![folder.to_owned()];
-    while let Some(folder) = next.pop() {
-        let entries = match fs::read_dir(folder) {
-            Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            entries => entries?,
-        };
-        for entry in entries.flatten() {
-            let Ok(metadata) = entry.metadata() else { continue };
-            next.extend(metadata.is_dir().then(|| entry.path()));
-            found.extend(
-                (metadata.is_dir() || metadata.is_file()).then(|| (entry.path(), metadata)),
-            );
+/// Empties a data folder durably, and returns whether it held a file. The folder stays, because a disk may be mounted there.
+///
+/// Removes nothing if a part of the data is out of reach: on a mount, or behind a link to something that has changed
+/// `since` the run began. No system claims to survive the loss of only the other part.
+pub(super) fn wipe(folder: &Confined, since: SystemTime) -> Result<bool> {
+    let advise = |error: Error| match error.kind() {
+        ErrorKind::CrossesDevices => Error::other(format!(
+            "{error}, and the harness deletes nothing outside its run folder; keep the data in {{data}} itself, and \
+             choose the drive with `--results`"
+        )),
+        _ => error,
+    };
+    let mut has_files = false;
+    for (path, about) in folder.walk().map_err(advise)? {
+        let (path, about) = (folder.join(path).path(), about.map_err(advise)?);
+        has_files |= about.is_file();
+        if about.is_symlink() && leads_to_data(&path, &folder.path(), since) {
+            let what = format!("{} links to files that have changed in this run", path.display());
+            return Err(advise(Error::new(ErrorKind::CrossesDevices, what)));
         }
     }
-    Ok(found)
+    folder.clear(&[]).map_err(advise)?;
+    // Without this sync, a later power loss would restore the deleted directory entries.
+    File::open(folder.path())?.sync_all().map(|()| has_files)
+}
+
+/// Returns whether a link leads out of the node's folder, to a file that has changed `since`.
+fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
+    let node = data.parent().and_then(|node| node.canonicalize().ok());
+    // `canonicalize` leaves the namespace of a simulated disk, and so would not find the link itself.
+    let target = fs::read_link(link).and_then(|to| link.with_file_name(to).canonicalize()).ok();
+    let mut next =
+        Vec::from_iter(target.filter(|to| node.is_none_or(|node| !to.starts_with(node))));
+    for _ in 0..MAX_LINKED_FILES {
+        let Some(path) = next.pop() else { break };
+        let Ok(about) = path.symlink_metadata() else { continue };
+        if about.is_dir() {
+            next.extend(fs::read_dir(path).into_iter().flatten().flatten().map(|one| one.path()));
+        } else if about.is_file() && about.modified().is_ok_and(|time| time >= since) {
+            return true;
+        }
+    }
+    false
+}
+
+fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::CrossesDevices => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// Returns the regular files and the directories below `folder`, and the folder itself.
+pub(super) fn walk(folder: &Path) -> Result<Vec<(PathBuf, fs::Metadata)>> {
+    let entries = Confined::new(folder, 0).walk()?.into_iter();
+    let below = entries.filter_map(|(path, about)| Some((folder.join(path), about.ok()?)));
+    let all = [(folder.to_owned(), fs::metadata(folder)?)].into_iter().chain(below);
+    Ok(all.filter(|(_, about)| about.is_dir() || about.is_file()).collect())
 }
 
 /// Returns the non-empty files within `reach`, in the order in which they are tried.
-fn candidates(folder: &Path, reach: Reach, random: &mut Random) -> Result<Vec<PathBuf>> {
-    let files = walk(folder)?.into_iter().filter(|(_, file)| file.is_file() && file.len() > 0);
+fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Vec<PathBuf>> {
+    let entries = folder.walk()?.into_iter().filter_map(|(path, about)| Some((path, about.ok()?)));
+    let files = entries.filter(|(_, file)| file.is_file() && file.len() > 0);
     let mut files: Vec<_> = files.map(|(path, file)| (file.modified().ok(), path)).collect();
     files.sort();
     let mut older: Vec<PathBuf> = files.into_iter().map(|(_, path)| path).collect();
@@ -175,8 +233,7 @@ fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<us
     Some(number * block + random.below(bytes.len() as u64) as usize)
 }
 
-fn write_synced(path: &Path, offset: usize, bytes: &[u8]) -> Result<()> {
-    let file = File::options().write(true).open(path)?;
+fn write_synced(file: &File, offset: usize, bytes: &[u8]) -> Result<()> {
     file.write_all_at(bytes, offset as u64)?;
     file.sync_all()
 }
@@ -200,7 +257,8 @@ mod tests {
     #[test]
     fn damage_anywhere_reaches_every_written_byte_of_a_live_log() {
         let (folder, path, content) = live_log();
-        let choose = |reach, seed| Place::choose(folder.path(), reach, seed).unwrap();
+        let choose =
+            |reach, seed| Place::choose(&Confined::entry(folder.path()), reach, seed).unwrap();
         assert!(choose(Reach::AtRest, 1).is_none());
         let mut offsets = BTreeSet::new();
         for seed in 0..30 {
@@ -224,16 +282,45 @@ mod tests {
             File::open(path).unwrap().set_modified(time).unwrap();
         }
         let chosen = |seed| {
-            Place::choose(folder.path(), Reach::AtRestBeside("b"), seed).unwrap().unwrap().name
+            Place::choose(&Confined::entry(folder.path()), Reach::AtRestBeside("b"), seed)
+                .unwrap()
+                .unwrap()
+                .name()
         };
         assert_eq!(Vec::from_iter((0..30).map(chosen).collect::<BTreeSet<_>>()), ["a1", "b1"]);
+    }
+
+    #[test]
+    fn data_behind_a_link_is_neither_damaged_nor_wiped() {
+        for link in ["nodes", "nodes/n1", "nodes/n1/data", "nodes/n1/data/wal"] {
+            let [run, user] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            let (at, file) = (run.path().join(link), user.path().join("nodes/n1/data/wal/log"));
+            for path in [&at, &file] {
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+            }
+            fs::write(&file, "keep").unwrap();
+            std::os::unix::fs::symlink(user.path().join(link), at).unwrap();
+            let data = crate::records::confine(&run.path().join("nodes/n1/data"));
+            assert!(Place::choose(&data, Reach::Anywhere, 1).unwrap().is_none());
+            let refusal = wipe(&data, SystemTime::UNIX_EPOCH).unwrap_err().to_string();
+            assert!(
+                refusal.contains(&format!("{link} ")) && refusal.contains("--results"),
+                "{refusal}"
+            );
+            // A link to files that the node only reads is removed.
+            let later = SystemTime::now() + std::time::Duration::from_secs(1);
+            assert_eq!(wipe(&data, later).ok(), link.ends_with("wal").then_some(false));
+            assert_eq!(fs::read(file).unwrap(), b"keep");
+        }
     }
 
     #[test]
     fn a_truncation_is_undone_unless_the_node_has_appended() {
         for has_appended in [false, true] {
             let (folder, path, content) = live_log();
-            let place = Place::choose(folder.path(), Reach::Anywhere, 1).unwrap().unwrap();
+            let place = Place::choose(&Confined::entry(folder.path()), Reach::Anywhere, 1)
+                .unwrap()
+                .unwrap();
             let (truncated, undo) = place.truncate().unwrap();
             let mut left = fs::read(&path).unwrap();
             assert_eq!(left, content[..truncated.length as usize]);

@@ -18,7 +18,9 @@ use super::damage::{self, Place, Reach, Undo};
 use super::disk_server::{MountRequest, mount};
 use crate::deployment::settings::NodePaths;
 use crate::deployment::supervisor::Supervisor;
+use crate::records::confine;
 use crate::systems::{FaultProfile, System};
+use faults::confined::Confined;
 use faults::disk::{
     DiskCommand, DiskReply, FlippedBit, Image, Promises, Sightings, TruncatedFile, WatchCommand,
 };
@@ -30,7 +32,7 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// The capacity of a disk, in bytes. A disk is kept in memory, which is allocated as the disk
 /// fills.
@@ -44,7 +46,8 @@ pub(in crate::deployment) struct DiskSet {
     /// The connections to the disks. Empty without mounts.
     connections: BTreeMap<NodeId, Mutex<DiskConnection>>,
     /// Each node's data folder, as a path that the harness can read.
-    folders: BTreeMap<NodeId, PathBuf>,
+    folders: BTreeMap<NodeId, Confined>,
+    created: SystemTime,
     /// Where each disk is mounted, as the nodes see it.
     mount_points: BTreeMap<NodeId, PathBuf>,
     /// Where the files may be damaged.
@@ -76,7 +79,7 @@ impl DiskSet {
     /// Makes everything on one node's simulated disk durable.
     pub(super) fn write_back_node(&self, node: NodeId) -> Result<(), String> {
         if let Some(folder) = self.folders.get(&node).filter(|_| self.are_mounted()) {
-            sync_all(folder).map_err(|error| format!("the disk of {node}: {error}"))?;
+            sync_all(&folder.path()).map_err(|error| format!("the disk of {node}: {error}"))?;
             self.ignore_syncs(node, self.request(node, DiskCommand::Look)?.figures.syncs);
         }
         Ok(())
@@ -84,14 +87,15 @@ impl DiskSet {
 
     /// Creates a set without mounts.
     pub(in crate::deployment) fn without_mounts(nodes: &BTreeMap<NodeId, NodePaths>) -> Self {
-        let folders = nodes.iter().map(|(node, paths)| (*node, paths.data.clone())).collect();
+        let folders = nodes.iter().map(|(node, paths)| (*node, confine(&paths.data))).collect();
         let (connections, mount_points, damage, other_syncs) = Default::default();
-        Self { connections, folders, mount_points, reach: Reach::AtRest, damage, other_syncs }
+        let (created, reach) = (SystemTime::now(), Reach::AtRest);
+        Self { connections, folders, created, mount_points, reach, damage, other_syncs }
     }
 
     /// Returns the path by which this process reaches a node's data, even on a simulated disk.
-    pub(super) fn folder(&self, node: NodeId) -> Option<&Path> {
-        self.folders.get(&node).map(PathBuf::as_path)
+    pub(super) fn folder(&self, node: NodeId, data: &Path) -> Confined {
+        self.folders.get(&node).cloned().unwrap_or_else(|| confine(data))
     }
 
     pub(super) fn mount_point(&self, node: NodeId) -> Option<PathBuf> {
@@ -133,6 +137,8 @@ impl DiskSet {
         for (node, paths) in nodes {
             let text = |error: std::io::Error| format!("the disk of {node}: {error}");
             std::fs::create_dir_all(&paths.data).map_err(text)?;
+            // Below `/proc/PID/root`, an absolute link would lead back to the root of this process.
+            let real = paths.data.canonicalize().map_err(text)?;
             let folder = paths.data.clone();
             let request = MountRequest { folder, promises, capacity: CAPACITY_BYTES };
             let connection = mount(socket, &request).map_err(text)?;
@@ -144,11 +150,11 @@ impl DiskSet {
                 .map_err(|why| format!("the disk of {node}: {why}"))?;
             disks.connections.insert(*node, Mutex::new(connection));
             disks.mount_points.insert(*node, paths.data.clone());
-            let below = paths.data.strip_prefix("/").unwrap_or(&paths.data);
+            let below = real.strip_prefix("/").unwrap_or(&real);
             let folder = Path::new("/proc").join(pid.to_string()).join("root").join(below);
             // Until the kernel has asked, the root belongs to user 0. A user namespace without that user may not write there.
             std::fs::metadata(&folder).map_err(text)?;
-            disks.folders.insert(*node, folder);
+            disks.folders.insert(*node, Confined::mounted(&folder).map_err(text)?);
         }
         Ok(disks)
     }
@@ -185,7 +191,7 @@ impl NodeDisks for DiskSet {
         let others = self.other_syncs.lock().get(&node).copied().unwrap_or(0);
         answer.figures.syncs = syncs.saturating_sub(others);
         if answer.lost.is_some()
-            && let Some(folder) = self.folders.get(&node)
+            && let Some(folder) = &self.folders.get(&node).map(Confined::path)
         {
             forget_errors(folder).map_err(|error| fail(error.to_string()))?;
             let looked: DiskReply = connection.request(DiskCommand::Look).map_err(fail)?;
@@ -235,21 +241,11 @@ impl NodeDisks for DiskSet {
         Ok(is_restored)
     }
 
-    /// The data folder itself stays, because a disk may be mounted there.
-    fn wipe(&self, node: NodeId) -> std::io::Result<()> {
-        let Some(folder) = self.folders.get(&node) else { return Ok(()) };
-        for entry in std::fs::read_dir(folder)? {
-            let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                std::fs::remove_dir_all(entry.path())?;
-            } else {
-                std::fs::remove_file(entry.path())?;
-            }
-        }
-        // Without this sync, a later power loss would restore the deleted directory entries.
-        std::fs::File::open(folder)?.sync_all()?;
+    fn wipe(&self, node: NodeId) -> std::io::Result<bool> {
+        let Some(folder) = self.folders.get(&node) else { return Ok(false) };
+        let had_files = damage::wipe(folder, self.created)?;
         self.damage.lock().remove(&node);
-        Ok(())
+        Ok(had_files)
     }
 }
 

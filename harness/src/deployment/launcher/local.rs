@@ -63,12 +63,7 @@ impl Launcher for LocalLauncher {
         spec: &NodeSpec,
         in_data: bool,
     ) -> Result<(), String> {
-        files::write_all(
-            lifecycle,
-            spec,
-            self.disks.folder(spec.node).unwrap_or(&spec.data),
-            in_data,
-        )?;
+        files::write_all(lifecycle, spec, &self.disks.folder(spec.node, &spec.data), in_data)?;
         // A node that is prepared during the run must not lose these files in the next power loss.
         if in_data { self.disks.write_back_node(spec.node) } else { Ok(()) }
     }
@@ -109,7 +104,7 @@ impl Launcher for LocalLauncher {
         new: &NodeSpec,
     ) -> Result<(), LaunchError> {
         let Some(lifecycle) = system.lifecycle() else { return Ok(()) };
-        let data = self.disks.folder(new.node).unwrap_or(&new.data);
+        let data = &self.disks.folder(new.node, &new.data);
         files::write_changed(lifecycle, old, new, data).map_err(LaunchError::Refused)
     }
 

@@ -4,6 +4,7 @@ use super::ExitStatus;
 use crate::deployment::assertions::{self, SDK_FILE, STOP_FAULTS_VARIABLE};
 use crate::records::RunFolder;
 use crate::systems::{NodeCommand, RetriedCommand};
+use faults::confined::Confined;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use std::path::PathBuf;
@@ -58,7 +59,7 @@ impl ClientsHost {
 impl Drop for ClientsHost {
     fn drop(&mut self) {
         // The file exists only in a run with programs.
-        let _ = fs::remove_file(self.folder.stop_faults());
+        let _ = Confined::entry(&self.folder.stop_faults()).remove();
     }
 }
 
@@ -79,6 +80,6 @@ impl Location for ClientsHost {
 
     /// The folder stays if the program has left other files in it.
     fn remove_folder(&self, execution: u64) {
-        let _ = fs::remove_dir(self.folder.program_assertions(execution));
+        let _ = Confined::entry(&self.folder.program_assertions(execution)).remove_empty_folder();
     }
 }

@@ -294,6 +294,6 @@ pub(crate) trait NodeDisks {
     /// Undoes the last damage to a node's files. Returns `false` if nothing had to be restored.
     fn flip_back(&self, node: NodeId) -> io::Result<bool>;
 
-    /// Deletes the data of a dead node durably, and forgets its damage.
-    fn wipe(&self, node: NodeId) -> io::Result<()>;
+    /// Deletes the data of a dead node durably, and forgets its damage. Returns whether there was a file.
+    fn wipe(&self, node: NodeId) -> io::Result<bool>;
 }

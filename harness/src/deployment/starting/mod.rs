@@ -182,7 +182,8 @@ impl Inner {
         let (reason, advice) = if is_in_background && self.settings.system.lifecycle().is_some() {
             (background::REASON.to_owned(), Some(background::ADVICE.to_owned()))
         } else {
-            (reason, self.traffic.listen_advice(node, &log_lines))
+            let advice = self.traffic.listen_advice(node, &log_lines);
+            (reason, advice.or_else(|| crate::records::logs::cross_device::advice(&log_lines)))
         };
         DeployError::NotReady { node, reason, log_lines, log, advice }
     }

@@ -358,8 +358,8 @@ impl SupervisorProcess {
     /// Removes the registered files. Errors are ignored: a file may already be gone, and there is
     /// nobody to report to.
     fn remove_files(&self) {
-        for file in &self.files_to_remove {
-            let _ = std::fs::remove_file(file);
+        for file in self.files_to_remove.iter().filter(|file| !file.is_dir()) {
+            let _ = faults::confined::Confined::entry(file).remove();
         }
     }
 

@@ -13,6 +13,7 @@ use crate::deployment::error::DeployError;
 use crate::deployment::launcher::create_machines;
 use crate::deployment::settings::StartSettings;
 use crate::systems::{FixedAddresses, NodeAddresses, Profile};
+use faults::confined::Confined;
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::packets::{CLIENTS, PacketNetwork, PacketTotals, Packets};
 use faults::{
@@ -64,7 +65,8 @@ impl PacketTraffic {
     ) -> Result<Self, DeployError> {
         let failed = |error: &dyn std::fmt::Display| DeployError::Namespaces(error.to_string());
         if let Some(path) = &settings.capture {
-            let started = std::fs::File::create(path).and_then(|file| network.start_capture(file));
+            let started =
+                Confined::entry(path).create().and_then(|file| network.start_capture(file));
             started
                 .map_err(|error| failed(&format!("cannot write {}: {error}", path.display())))?;
         }

@@ -9,10 +9,10 @@ use crate::records::logs::{FileWatch, WatchThread};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::records::{AssertionKind, Stated, Statement};
 use crate::values::text::label;
+use faults::confined::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -244,7 +244,9 @@ impl Output {
     fn record(&mut self, source: &Source, what: Stated) {
         let lines = self.lines.get_or_insert_with(|| {
             let header = serde_json::json!({"assertions": 1});
-            let started = File::create(&self.path).and_then(|file| JsonLines::start(file, &header));
+            let started = Confined::entry(&self.path)
+                .create()
+                .and_then(|file| JsonLines::start(file, &header));
             let started = started.map(|lines| lines.masking(self.recorder.secrets()));
             started.map_err(|error| format!("{}: {error}", self.path.display()))
         });

@@ -3,6 +3,7 @@
 //! That command leaves a ticket and writes a request among its assertions. The nemesis heals all faults, and then the
 //! ticket is removed, which ends the command. The seconds count from there. Periods that overlap are merged.
 
+use faults::confined::Confined;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -88,7 +89,7 @@ impl QuietPeriods {
             for (ticket, length) in waiting.drain(..) {
                 *end = (*end).max(Some(now + length));
                 // The program may have ended.
-                let _ = std::fs::remove_file(ticket);
+                let _ = Confined::new(&ticket, 2).remove();
             }
         }
         let is_quiet = !waiting.is_empty() || end.is_some_and(|end| now < end);

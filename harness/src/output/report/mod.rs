@@ -39,8 +39,9 @@ pub(crate) use markdown::markdown;
 pub(crate) use operations::describe;
 
 use crate::records::RunFolder;
+use faults::confined::Confined;
+use std::io;
 use std::path::PathBuf;
-use std::{fs, io};
 
 /// A report could not be written.
 #[derive(Debug, thiserror::Error)]
@@ -59,9 +60,9 @@ pub struct ReportError {
 pub fn write(folder: &RunFolder) -> Result<(), ReportError> {
     let path = folder.report();
     let failed = |source| ReportError { path: path.clone(), source };
-    let fresh = path.with_extension("html.partial");
-    fs::write(&fresh, render(folder)).map_err(failed)?;
-    fs::rename(&fresh, &path).map_err(failed)
+    let fresh = Confined::entry(&path.with_extension("html.partial"));
+    fresh.write(render(folder)).map_err(failed)?;
+    fresh.rename(&Confined::entry(&path)).map_err(failed)
 }
 
 /// Returns the contents of a run's report, before they are rendered.

@@ -8,6 +8,7 @@
 //!
 //! [`FileWatch`] wakes the stamper, and the other threads that follow growing files.
 
+pub(crate) mod cross_device;
 mod reader;
 mod stamper;
 #[cfg(test)]

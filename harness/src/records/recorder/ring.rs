@@ -11,6 +11,7 @@
 //!
 //! Numbers are little-endian. Only a sent message has content. Times are on the machine's steady clock.
 
+use faults::confined::Confined;
 use memmap2::MmapMut;
 use parking_lot::Mutex;
 use std::fs::{self, File};
@@ -179,16 +180,18 @@ impl Ring {
         let fresh = self.folder.join("next");
         let mut segment = map(&fresh, self.size)?;
         segment[..8].copy_from_slice(&self.segment[..8]);
-        fs::rename(fresh, self.folder.join(next.to_string()))?;
+        let folder = Confined::entry(&self.folder);
+        folder.join("next").rename(&folder.join(next.to_string()))?;
         (self.number, self.segment, self.used) = (next, segment, SEGMENT_HEADER);
         if next >= 2 * kept {
-            fs::remove_file(self.folder.join((next - kept).to_string()))?;
+            folder.join((next - kept).to_string()).remove()?;
         }
         Ok(())
     }
 }
 
 fn map(path: &Path, size: Size) -> io::Result<MmapMut> {
+    #[expect(clippy::disallowed_methods, reason = "a node continues its own file")]
     let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
     // Without reserved blocks, a full disk would end the node with SIGBUS.
     nix::fcntl::posix_fallocate(&file, 0, size.segment_bytes as libc::off_t)?;
@@ -246,7 +249,7 @@ pub(crate) fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) 
             segment[start + 9..start + 17].copy_from_slice(&convert(time).to_le_bytes());
             start += length;
         }
-        fs::write(path, segment)?;
+        Confined::new(&path, 2).write(segment)?;
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use cluster::backup::{self, BackupError, Progress, Source, Target};
 use cluster::node::Addresses;
 use cluster::proto::kv_client::KvClient as Stub;
 use cluster::proto::{self, Consistency, RangeResult, request, response};
+use faults::confined::Confined;
 use faults::{BackupMode, Random, RestoreOutcome};
 use history::Nanos;
 use std::collections::BTreeMap;
@@ -237,7 +238,7 @@ impl TrialFolder {
 
 impl Drop for TrialFolder {
     fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.0) {
+        if let Err(error) = Confined::entry(&self.0).remove() {
             tracing::debug!(%error, folder = %self.0.display(), "a restored cluster was not removed");
         }
     }
@@ -259,7 +260,7 @@ impl RestoredNode {
             .arg(data)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(fs::File::create(&log)?)
+            .stderr(Confined::new(&log, 2).create()?)
             .process_group(0)
             .spawn()?;
         Ok(Self { process, log })

@@ -12,6 +12,7 @@
 use super::STDIN;
 use crate::values::exit::Failure;
 use checker::Order;
+use faults::confined::Confined;
 use history::Header;
 use serde_json::json;
 use std::fs::File;
@@ -52,7 +53,7 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
 /// When the file cannot be removed.
 pub fn remove_old(path: &Path) -> Result<(), Failure> {
     match existing_file(path) {
-        ExistingFile::Certificate => std::fs::remove_file(path).map_err(|e| {
+        ExistingFile::Certificate => Confined::entry(path).remove().map_err(|e| {
             let name = path.display();
             Failure::environment(format!("cannot remove the old certificate {name}: {e}"))
         }),
@@ -90,6 +91,7 @@ fn existing_file(path: &Path) -> ExistingFile {
 /// # Errors
 /// When the file cannot be written.
 pub fn write(path: &Path, header: &Header, orders: &[Order]) -> Result<(), Failure> {
+    #[expect(clippy::disallowed_methods, reason = "the user names this file")]
     let written = File::create(path).map(BufWriter::new).and_then(|mut file| {
         let head = json!({
             "certificate": FORMAT,

@@ -47,11 +47,11 @@ use crate::verdicts::{
     self, Check, CheckName, Coverage, Seconds, Verdict, VerdictDocument, Violation,
 };
 use checker::{Halt, Limits, Order};
+use faults::confined::Confined;
 use figures::{harness_facts, seconds};
 use history::{Format, Header, History};
 use serde_json::Value;
-use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -246,14 +246,11 @@ pub fn save(
 ) -> Result<(), Failure> {
     let path = folder.counterexample();
     let written = match document.violations().next().filter(|one| !one.operations.is_empty()) {
-        Some(violation) => File::create(&path).and_then(|file| {
+        Some(violation) => Confined::entry(&path).create().and_then(|file| {
             let workload = own_workload(recorded);
             write_counterexample_of(file, workload, &recorded.history, violation)
         }),
-        None => match std::fs::remove_file(&path) {
-            Err(e) if e.kind() != ErrorKind::NotFound => Err(e),
-            _ => Ok(()),
-        },
+        None => Confined::entry(&path).remove(),
     };
     written.map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
     write_json(&folder.verdict(), document).map_err(|e| Failure::environment(e.to_string()))

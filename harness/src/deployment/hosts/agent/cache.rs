@@ -9,6 +9,7 @@
 
 use crate::deployment::hosts::archive::Spool;
 use crate::deployment::hosts::protocol::Place;
+use faults::confined::Confined;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,13 +28,20 @@ pub(super) struct Cache {
     _lock: File,
 }
 
+/// Removes the folder of a run whose agent has ended.
+pub(super) fn remove_run(run: &Path) -> io::Result<()> {
+    root_of(run).and_then(|_| Confined::entry(run).remove())
+}
+
+fn root_of(run: &Path) -> io::Result<&Path> {
+    let runs = run.parent().filter(|runs| runs.ends_with("harness/runs"));
+    runs.and_then(Path::parent).ok_or_else(|| io::Error::other("its folder is not in a cache"))
+}
+
 impl Cache {
     /// Opens the cache in which `run` lies, and removes what is no longer needed.
     pub(super) fn open(run: &Path) -> io::Result<Self> {
-        let runs = run.parent().filter(|runs| runs.ends_with("harness/runs"));
-        let root = runs
-            .and_then(Path::parent)
-            .ok_or_else(|| io::Error::other("its folder is not in a cache"))?;
+        let root = root_of(run)?;
         let (spool, lock) = (Spool::create(&run.join("arriving"))?, File::open(run)?);
         // Where locks do not work, no other agent gets one either, and so none removes this run.
         let _ = lock.try_lock();
@@ -58,7 +66,8 @@ impl Cache {
         let fresh = self.run.join(name);
         self.spool.unpack(&fresh)?;
         // Another agent may have stored the same copy meanwhile.
-        fs::rename(fresh, self.copy(name))
+        Confined::entry(&fresh)
+            .rename(&Confined::entry(&self.copy(name)))
             .or_else(|error| if self.has(name) { Ok(()) } else { Err(error) })
     }
 
@@ -82,7 +91,7 @@ impl Cache {
                 .and_then(|time| time.elapsed().ok());
             if age.is_some_and(|age| age > limit) && is_unused(&entry.path()) {
                 // The next agent tries again.
-                let _ = fs::remove_dir_all(entry.path());
+                let _ = Confined::entry(&entry.path()).remove();
             }
         }
     }

@@ -5,7 +5,7 @@
 //!
 //! The agent has no clean-up of its own: it exits as soon as its input ends or falls silent, exactly as if it had been
 //! killed. Its supervisor then kills the nodes, the namespaces end with them, and the shell that has started the agent
-//! removes `FOLDER`. The only port that it opens in the host's network is the UDP port for packets.
+//! removes `FOLDER` with `agent --ended`. The only port that it opens in the host's network is the UDP port for packets.
 
 mod cache;
 mod nodes;
@@ -59,13 +59,13 @@ struct Agent {
     is_closed: AtomicBool,
 }
 
-/// Serves the harness until it closes the connection.
+/// Serves the harness until it closes the connection. If the run `has_ended`, only removes its folder.
 ///
 /// # Errors
 /// The harness is gone while nodes may still run.
-pub(crate) fn execute(folder: &Path) -> Result<Exit, Failure> {
-    serve(folder)
-        .map(|()| Exit::Valid)
+pub(crate) fn execute(folder: &Path, has_ended: bool) -> Result<Exit, Failure> {
+    let done = if has_ended { cache::remove_run(folder) } else { serve(folder) };
+    done.map(|()| Exit::Valid)
         .map_err(|error| Failure::environment(format!("the agent has ended: {error}")))
 }
 

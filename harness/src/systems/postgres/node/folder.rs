@@ -4,6 +4,7 @@
 //! `2-n3`, consists of a sequence number and the node that the database was copied from.
 
 use super::super::sandbox::Sandbox;
+use faults::confined::Confined;
 use history::NodeId;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use std::fs::{self, File};
@@ -34,6 +35,10 @@ impl DataFolder {
         format!("/proc/self/fd/{}/{name}", self.handle.as_raw_fd())
     }
 
+    fn entry(&self, name: &str) -> Confined {
+        Confined::new(self.path("").as_ref(), 0).join(name)
+    }
+
     /// Returns the sequence number and the source node of the current database.
     pub(super) fn current(&self) -> io::Result<Option<(u32, NodeId)>> {
         let parse = |entry: fs::DirEntry| {
@@ -50,36 +55,29 @@ impl DataFolder {
         let path = self.path(&format!("{number}-{source}"));
         // The lock proves that this file is stale. The server would trust it if the process ID in the file had been
         // reused.
-        unless_missing(fs::remove_file(format!("{path}/postmaster.pid")))?;
+        self.entry(&format!("{number}-{source}/postmaster.pid")).remove()?;
         Ok((path, source))
     }
 
     /// Returns a free path at which to build a database.
     pub(super) fn staging(&self) -> io::Result<String> {
-        let path = self.path("new");
-        unless_missing(fs::remove_dir_all(&path)).map(|()| path)
+        self.entry("new").remove().map(|()| self.path("new"))
     }
 
     /// Replaces the current database with the staged one.
     pub(super) fn install(&self, source: NodeId) -> io::Result<()> {
         let old = self.current()?;
         let number = old.map_or(1, |(number, _)| number + 1);
-        fs::rename(self.path("new"), self.path(&format!("{number}-{source}")))?;
+        self.entry("new").rename(&self.entry(&format!("{number}-{source}")))?;
         self.handle.sync_all()?;
-        old.map_or(Ok(()), |(number, source)| {
-            fs::remove_dir_all(self.path(&format!("{number}-{source}")))
-        })
+        old.map_or(Ok(()), |(number, source)| self.entry(&format!("{number}-{source}")).remove())
     }
 
     /// Writes the password to a file that only the server's user can read, and returns its path.
     pub(super) fn password_file(&self, password: &str) -> io::Result<String> {
         let path = self.path("password");
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        let mut file = File::options().append(true).create_new(true).mode(0o600).open(&path)?;
         self.sandbox.give(&file)?;
         file.write_all(password.as_bytes()).map(|()| path)
     }
-}
-
-fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
-    removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }

@@ -12,6 +12,7 @@ use super::{FIRST_PRIMARY, statements};
 use crate::systems::Probe;
 use crate::values::exit::{Exit, Failure};
 use failover::RoleChange;
+use faults::confined::Confined;
 use folder::DataFolder;
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
@@ -155,6 +156,7 @@ impl<'a> PostgresNode<'a> {
             let serve = async {
                 self.await_server(self.args.id).await;
                 if let Some(pipe) = ready.take() {
+                    #[expect(clippy::disallowed_methods, reason = "a pipe has no content to lose")]
                     std::fs::write(pipe, format!("{address}\n"))?;
                 }
                 io::Result::Ok(self.await_new_primary(source).await)
@@ -176,7 +178,7 @@ impl<'a> PostgresNode<'a> {
             "-D {path} -U {USER} -A md5 --pwfile={password} --no-locale --no-sync --wal-segsize=1"
         );
         self.run_program("initdb", &args, "").await?;
-        std::fs::remove_file(password)?;
+        Confined::entry(password.as_ref()).remove()?;
         let args = format!("--single -D {path} --exit_on_error=on --log_checkpoints=off {USER}");
         self.run_program("postgres", &args, &(statements::schema() + DROP_TEMPLATES)).await?;
         self.run_program("initdb", &format!("-D {path} --sync-only"), "").await?;
