@@ -9,8 +9,9 @@
 
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
+use crate::environment::Environment;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
 use crate::network::link::{ClientConnection, ClientRule, Heal, LinkRule, NetworkPlan};
 use crate::random::Random;
 use crate::target::Target;
@@ -143,6 +144,19 @@ impl Fault for ClientCut {
         true
     }
 
+    /// If any node will do, it is one to which a client is connected.
+    fn unchanged_nodes(&self, environment: &dyn Environment, entry: &Entry) -> Vec<NodeId> {
+        let kind = NodeKind::of(entry, environment.kinds());
+        let leader = kind.map_or_else(|| environment.leader(), |kind| environment.leader_of(kind));
+        let is_free =
+            entry.target == Target::One || entry.target == Target::Leader && leader.is_none();
+        if !is_free || entry.same_as.is_some() {
+            return Vec::new();
+        }
+        let nodes = kind.map_or_else(|| environment.nodes(), |kind| kind.nodes.clone());
+        unused(nodes, &environment.network().client_connections())
+    }
+
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how: ClientCutOptions = context.options_or_default()?;
@@ -190,6 +204,13 @@ impl Fault for ClientCut {
 /// connection does not.
 fn load(how: ClientCutOptions, chosen: usize) -> Load {
     Load::Nodes(if how.whom == ClientScope::All { chosen } else { 0 })
+}
+
+/// Returns the nodes without a connection. Empty if no node has one, as when clients connect for each request.
+fn unused(nodes: Vec<NodeId>, open: &[ClientConnection]) -> Vec<NodeId> {
+    let (used, unused): (Vec<_>, Vec<_>) =
+        nodes.into_iter().partition(|node| open.iter().any(|one| one.node == *node));
+    if used.is_empty() { used } else { unused }
 }
 
 /// Picks one open connection of each node.
@@ -293,6 +314,14 @@ mod tests {
         assert!(!prove_one(how, &tried, &[before], &[]).effective);
         assert!(!prove_one(how, &delta(LinkCounters::default()), &[before], &[asked]).effective);
         assert!(!prove_one(how, &tried, &[], &[]).effective);
+    }
+
+    #[test]
+    fn nodes_without_clients_are_spared_if_another_has_some() {
+        let source = "127.0.0.1:1".parse().unwrap();
+        let open = [ClientConnection { id: 7, node: NodeId(2), source, forwarded_bytes: [0, 0] }];
+        assert_eq!(unused(vec![NodeId(1), NodeId(2)], &open), [NodeId(1)]);
+        assert!(unused(vec![NodeId(1), NodeId(3)], &open).is_empty());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::{Plan, Request};
 use crate::systems::{KindProfile, System};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
-use faults::{Entry, Fault, NodeKind, PartitionShape, Round, Schedule};
+use faults::{ClientCut, Entry, Fault, NodeKind, PartitionShape, Round, Schedule};
 
 /// Returns the kinds that drawn faults may hit: those of `--faults-on`, or else all.
 pub(super) fn chosen(
@@ -35,6 +35,26 @@ pub(super) fn admit(fault: &dyn Fault, kind: &NodeKind) -> Result<(), String> {
             Err(format!("the kind `{name}` can lose no node; see its `survives`"))
         }
         None => Ok(()),
+    }
+}
+
+/// Checks whether faults of this class can hit one of these kinds. The error says why they cannot hit the first.
+pub(super) fn admit_any(
+    fault: &dyn Fault,
+    kinds: &[NodeKind],
+    all: &[KindProfile],
+) -> Result<(), String> {
+    let each =
+        kinds.iter().map(|kind| admit(fault, kind).and(check_clients(fault.name(), kind, all)));
+    each.reduce(|first, next| first.or_else(|why| next.or(Err(why)))).unwrap_or(Ok(()))
+}
+
+/// Checks that a class that cuts off clients is aimed at a kind that has some.
+fn check_clients(class: &str, kind: &NodeKind, all: &[KindProfile]) -> Result<(), String> {
+    let has_none = |one: &KindProfile| one.kind.name == kind.name && one.ports.client.is_none();
+    match class == ClientCut.name() && all.iter().any(has_none) {
+        true => Err(format!("the kind `{}` has no clients to cut off", kind.name)),
+        false => Ok(()),
     }
 }
 
@@ -93,6 +113,29 @@ fn localize(entry: &Entry, kind: &NodeKind) -> Result<Entry, String> {
 }
 
 impl Plan {
+    /// Refuses a plan whose faults have nothing to hit: every class was left out, or a cut of clients meets none.
+    pub(super) fn check_targets(&self) -> Result<(), Failure> {
+        if self.faults.is_empty() && !self.omitted.is_empty() {
+            let core = self
+                .omitted
+                .iter()
+                .filter(|one| faults::registry::by_name(&one.fault).is_some_and(Fault::is_core));
+            return Err(Failure::usage(
+                "`--faults` would inject no fault: no class fits this system",
+            )
+            .details(core.map(|one| format!("{}: {}", one.fault, one.reason)))
+            .hint(
+                "more `--nodes` or wider claims allow some; `--faults none` runs without faults",
+            ));
+        }
+        let kinds = Vec::from_iter(self.kinds.iter().map(|one| one.kind.clone()));
+        self.schedules().flat_map(|schedule| &schedule.entries).try_for_each(|entry| {
+            let Some(kind) = NodeKind::of(entry, &kinds) else { return Ok(()) };
+            check_clients(&entry.fault, kind, &self.kinds)
+                .map_err(|why| Failure::usage(format!("entry {} of the schedule: {why}", entry.id)))
+        })
+    }
+
     /// Draws the rounds of each kind with `draw`, and lets the kinds take turns.
     pub(super) fn draw_for_kinds(
         &mut self,
@@ -104,6 +147,7 @@ impl Plan {
             let mut part = whole.clone();
             part.faults.retain(|class| {
                 faults::registry::by_name(class).is_some_and(|fault| admit(fault, kind).is_ok())
+                    && check_clients(class, kind, &whole.kinds).is_ok()
             });
             if part.faults.is_empty() {
                 continue;

@@ -84,3 +84,15 @@ fn an_upgrade_must_restart_a_kind_that_it_changes() {
     assert!(steps("a=2", &["db"]).unwrap_err().contains("`store` would change"));
     assert!(steps("b=2", &[]).unwrap_err().contains("`proxy` would change"));
 }
+
+#[test]
+fn clients_are_cut_off_only_from_a_kind_that_has_some() {
+    let request = || Request { faults: Some("client-cut".into()), ..Request::default() };
+    let plan = resolve(request(), None, 1).unwrap();
+    assert!(plan.schedules().flat_map(|one| &one.entries).all(|entry| entry.kind() == Some("db")));
+    let named = resolve(Request { faults_on: vec!["store".into()], ..request() }, None, 1);
+    let entry = "[[entry]]\nat = '1s'\nfor = '2s'\nfault = 'client-cut'\ntarget = 'n4'";
+    for refused in [named, resolve(Request::default(), Some(entry), 1)] {
+        assert!(refused.unwrap_err().contains("`store` has no clients"));
+    }
+}

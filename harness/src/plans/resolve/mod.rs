@@ -174,6 +174,7 @@ impl Plan {
             self.vary_snapshots(request, system);
         }
         self.size_segments();
+        self.check_targets()?;
         self.check_layers()
     }
 
@@ -570,11 +571,7 @@ fn check_applicable(
 ) -> Result<(), String> {
     check_profile(fault, system)?;
     machines.allow(fault, system)?;
-    kinds
-        .iter()
-        .map(|kind| kinds::admit(fault, kind))
-        .reduce(|first, next| first.or_else(|why| next.or(Err(why))))
-        .unwrap_or(Ok(()))
+    kinds::admit_any(fault, kinds, &system.profile().nodes.kinds)
 }
 
 /// Checks that the system allows this class and claims to survive it, on any machine. The error says why not.

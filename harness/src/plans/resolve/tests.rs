@@ -76,15 +76,16 @@ fn a_short_run_of_all_leaves_out_what_does_not_fit() {
 fn none_and_all() {
     let none = resolve("--faults none --nodes 1 --clients 1").unwrap();
     assert!(none.rounds.is_empty() && none.faults.is_empty());
-    let all = resolve("--faults all --nodes 1").unwrap();
-    assert!(!all.faults.contains(&"partition".to_owned()));
-    assert!(all.omitted.iter().any(|one| one.fault == "partition" && !one.reason.is_empty()));
+    for faults in ["all", "swarm"] {
+        let refusal = resolve(&format!("--faults {faults} --nodes 1")).unwrap_err();
+        assert!(refusal.contains("would inject no fault"), "{refusal}");
+    }
 }
 
 #[test]
 fn a_run_opens_with_every_class() {
     let plan = resolve("--faults all --time 15s --election 300ms").unwrap();
-    let opening = plan.rounds[..=plan.faults.len()].iter();
+    let opening = plan.rounds[1..=plan.faults.len() + 1].iter();
     let mut classes = Vec::from_iter(opening.flat_map(|round| round.schedule.classes()));
     classes.sort_unstable();
     classes.dedup();
