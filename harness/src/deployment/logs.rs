@@ -152,8 +152,15 @@ fn is_panic(line: &str, marks: &[String]) -> bool {
 }
 
 /// Returns the first panics in the first `length` bytes of a node's log, and lines that contain one of the system's own crash
-/// markers. Empty if the log cannot be read.
-pub(super) fn panics(node: NodeId, path: &Path, length: u64, marks: &[String]) -> Vec<Panic> {
+/// markers. Empty if the log cannot be read. Unless the node `may_abort`, aborts count too: a wrapper may have started the
+/// server again, so that no exit was seen.
+pub(super) fn panics(
+    node: NodeId,
+    path: &Path,
+    length: u64,
+    marks: &[String],
+    may_abort: bool,
+) -> Vec<Panic> {
     let Ok(file) = File::open(path) else { return Vec::new() };
     let mut lines = BufReader::new(file.take(length)).split(b'\n').map_while(Result::ok);
     let mut found = Vec::new();
@@ -162,7 +169,7 @@ pub(super) fn panics(node: NodeId, path: &Path, length: u64, marks: &[String]) -
             break;
         }
         let text = String::from_utf8_lossy(&line);
-        if is_panic(&text, marks) {
+        if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
             // Only a Rust panic has its message in the next line.
             let message = if is_rust_panic(&text) { lines.next() } else { None };
             let message = message.map(|line| shorten(&String::from_utf8_lossy(&line)));
@@ -324,12 +331,23 @@ mod tests {
     #[test]
     fn a_panic_is_found_with_its_message() {
         let log = file("fine\nthread 'main' (7) panicked at src/a.rs:1:2:\nboom\nnote: run with\n");
-        let found = panics(NodeId(2), log.path(), u64::MAX, &[]);
+        let found = panics(NodeId(2), log.path(), u64::MAX, &[], true);
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].lines[1], "boom");
-        assert!(panics(NodeId(2), log.path(), 5, &[]).is_empty(), "it was told to stop before");
-        let own =
-            panics(NodeId(2), log.path(), u64::MAX, &["fine".to_owned(), "absent".to_owned()]);
+        assert!(
+            panics(NodeId(2), log.path(), 5, &[], true).is_empty(),
+            "it was told to stop before"
+        );
+        let own = panics(
+            NodeId(2),
+            log.path(),
+            u64::MAX,
+            &["fine".to_owned(), "absent".to_owned()],
+            true,
+        );
         assert_eq!(own[0].lines, ["fine"], "the next line is another matter");
+        let log = file("recovered from panic: x\npanic: y\nstarted again\n");
+        let count = |may_abort| panics(NodeId(2), log.path(), u64::MAX, &[], may_abort).len();
+        assert_eq!([false, true].map(count), [1, 0]);
     }
 }

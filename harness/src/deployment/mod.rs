@@ -235,7 +235,12 @@ impl Deployment {
     #[must_use]
     pub fn panics(&self) -> Vec<Panic> {
         let marks = &self.tested_system().profile().nodes.crash_marks;
-        let panics = |(node, log)| logs::panics(node, log, self.judged_length(node), marks);
+        let panics = |(node, log)| {
+            // The log of a built-in system is judged past its stop, and no wrapper hides its exits.
+            let may_abort = self.tested_system().lifecycle().is_none()
+                || self.inner.process_log.lock().had_bad_disk(node);
+            logs::panics(node, log, self.judged_length(node), marks, may_abort)
+        };
         self.logs().flat_map(panics).collect()
     }
 

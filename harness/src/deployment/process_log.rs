@@ -6,6 +6,7 @@ use super::launcher::{ExitStatus, ProcessExit};
 use super::leak::NodeProcess;
 use super::logs::{ProcessOutput, exit_lines, has_left_processes};
 use crate::records::ExitCause;
+use crate::records::fatal_error::{Uncaught, uncaught};
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,8 +79,8 @@ pub(super) enum Intent {
     PermitExit,
     /// Like `PermitExit`, for a server that may refuse damaged files by `abort` or with any exit code.
     PermitAbort,
-    /// A fault has told the node to leave or to stop. It may end with any code but that of a panic, or by a signal that
-    /// asks for its end.
+    /// A fault has told the node to leave or to stop. It may end with any code, or by a signal that asks for its
+    /// end, but must not panic.
     Leave,
 }
 
@@ -116,6 +117,8 @@ pub(super) struct ProcessLog {
     damaged: BTreeSet<NodeId>,
     /// The nodes whose processes have [`Intent::Leave`] from their start.
     leaving: BTreeSet<NodeId>,
+    /// The nodes whose syncs have ever failed, or whose files were ever damaged.
+    bad_disks: BTreeSet<NodeId>,
     /// The ways in which a process on damaged files may end.
     refusals: &'static [Intent],
     /// The nodes whose commands succeeded and left processes behind.
@@ -135,6 +138,7 @@ impl ProcessLog {
             early_exits: BTreeMap::new(),
             damaged: BTreeSet::new(),
             leaving: BTreeSet::new(),
+            bad_disks: BTreeSet::new(),
             refusals: &[Intent::PermitExit],
             in_background: BTreeSet::new(),
             clock,
@@ -203,6 +207,7 @@ impl ProcessLog {
         if let (Intent::Stop, Some((log, _))) = (intent, self.outputs.get(&node)) {
             self.stopped_at.entry(node).or_insert_with(|| length(log));
         }
+        self.bad_disks.extend((intent == Intent::PermitExit).then_some(node));
         let state = self.nodes.get_mut(&node)?;
         let over = state.intents.iter().any(|one| matches!(one, Intent::Stop | Intent::Force));
         let intent = if over && intent == Intent::KillUnready { Intent::Force } else { intent };
@@ -228,6 +233,10 @@ impl ProcessLog {
         self.refusals = &[Intent::PermitExit, Intent::PermitAbort];
     }
 
+    pub(super) fn had_bad_disk(&self, node: NodeId) -> bool {
+        self.bad_disks.contains(&node)
+    }
+
     pub(super) fn damaged(&self) -> Vec<NodeId> {
         self.damaged.iter().copied().collect()
     }
@@ -236,6 +245,7 @@ impl ProcessLog {
     pub(super) fn set_damaged(&mut self, node: NodeId, damaged: bool) {
         if damaged {
             self.damaged.insert(node);
+            self.bad_disks.insert(node);
         } else {
             self.damaged.remove(&node);
         }
@@ -283,11 +293,14 @@ impl ProcessLog {
             self.early_exits.insert((node, pid), exit);
             return false;
         };
-        let cause = cause(&state.intents, status);
+        let state = std::mem::take(state);
+        let is_ours = state.intents.iter().any(|one| matches!(one, Intent::Kill | Intent::Force));
+        let is_killed = is_ours && status == ExitStatus::Signal(libc::SIGKILL);
+        let log = if is_killed { Vec::new() } else { self.exit_lines(node, LOG_LINES) };
+        let cause = cause(&state.intents, status, uncaught(&log));
         tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
         let is_starting =
             state.ready_at.is_none_or(|ready| at.0.saturating_sub(ready.0) < BACKGROUND_NANOS);
-        *state = NodeState::default();
         if is_starting
             && (&cause, status) == (&ExitCause::Unexplained, ExitStatus::Code(0))
             && self.outputs.get(&node).is_some_and(|(log, start)| has_left_processes(log, *start))
@@ -295,7 +308,7 @@ impl ProcessLog {
             self.in_background.insert(node);
         }
         let log = match cause {
-            ExitCause::Unexplained | ExitCause::Permitted => self.exit_lines(node, LOG_LINES),
+            ExitCause::Unexplained | ExitCause::Permitted => log,
             ExitCause::Fault | ExitCause::Stop | ExitCause::NotReady => Vec::new(),
         };
         self.push(NodeEvent::Exit(NodeExit { node, pid, at, status, cause, log }));
@@ -340,22 +353,33 @@ fn length(log: &Path) -> u64 {
     std::fs::metadata(log).map_or(0, |log| log.len())
 }
 
-/// Returns the cause of an exit: the first intent that is consistent with the exit status. A node that was told to
-/// stop may end in any way, because servers differ in that and no promise to clients depends on it.
-fn cause(intents: &[Intent], status: ExitStatus) -> ExitCause {
+/// Returns the cause of an exit: the first intent that is consistent with the status and with the `error` in the log.
+///
+/// At the end of the run, a node may stop in any way, because no promise to clients depends on it. Before that, only
+/// a failing disk permits a panic. The check `crashes` decides whether the fault explains a permitted error.
+fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> ExitCause {
     let killed = status == ExitStatus::Signal(libc::SIGKILL);
-    // A Rust program that panics ends with code 101. A panic is never a valid way to exit.
-    let gave_up = matches!(status, ExitStatus::Code(code) if code != 0 && code != 101);
-    let aborted = matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
+    // A shell reports the signal that ended its server by a code.
+    let is_signal = |signal: i32| {
+        [ExitStatus::Signal(signal), ExitStatus::Code(128 + signal)].contains(&status)
+    };
+    let trapped = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP]
+        .into_iter()
+        .any(is_signal);
+    // A Rust program that panics ends with code 101.
+    let crashed = trapped || status == ExitStatus::Code(101);
+    let panicked = crashed || is_signal(libc::SIGABRT) || error == Some(Uncaught::Panic);
+    let gave_up = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
+    let aborted =
+        !trapped && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
     // With damaged files, a node may also hang during its start.
     let permitted = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
-    let obeyed = matches!(
-        status,
-        ExitStatus::Code(0) | ExitStatus::Signal(libc::SIGTERM | libc::SIGINT | libc::SIGKILL)
-    );
+    let obeyed = status == ExitStatus::Code(0)
+        || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
     let stopped = intents.contains(&Intent::Stop);
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
+        Intent::Shutdown | Intent::Remove | Intent::Leave if panicked => None,
         Intent::Shutdown => Some(ExitCause::Fault),
         Intent::Remove if REMOVED_EXIT_CODES.map(ExitStatus::Code).contains(&status) => {
             Some(ExitCause::Fault)
@@ -449,6 +473,23 @@ mod tests {
             assert!(process_log.exited(exit(status)));
             assert_eq!(process_log.exits()[0].cause, wanted, "{intents:?} {status}");
             assert_eq!(process_log.exits()[0].at, Nanos(7));
+        }
+    }
+
+    #[test]
+    fn a_node_that_may_stop_must_not_panic() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        for intent in [Intent::Leave, Intent::Shutdown] {
+            for (code, text) in [(1, "bye"), (2, "panic: x"), (0, "panic: x"), (134, ""), (139, "")]
+            {
+                let mut process_log = process_log();
+                process_log.outputs.insert(NODE, (log.path().to_owned(), 0));
+                std::fs::write(log.path(), text).unwrap();
+                process_log.record_intent(NODE, intent);
+                process_log.exited(exit(ExitStatus::Code(code)));
+                let is_crash = process_log.exits()[0].cause == ExitCause::Unexplained;
+                assert_eq!(is_crash, code != 1, "{intent:?} {code}");
+            }
         }
     }
 

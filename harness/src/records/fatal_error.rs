@@ -1,8 +1,8 @@
 //! Finds a program's fatal error message in its output.
 //!
 //! Most runtimes print the message before or after a stack trace that can be long, so the last line of a log seldom
-//! says why a process ended. This module recognises the uncaught errors of Rust, Go, Java, JavaScript, Python, C and
-//! C++. Without one, `logged_error` looks for an error that the program has logged.
+//! says why a process ended. This module recognises the uncaught errors of Rust, Go, Java, JavaScript, Python, C,
+//! C++ and some more. Without one, `logged_error` looks for an error that the program has logged.
 
 use super::logged_error;
 
@@ -17,6 +17,27 @@ const LINES_AFTER_TRACE: usize = 5;
 /// An uncaught error gives way to an error that was logged more than this many lines later, because the program has
 /// survived it.
 const LINES_AFTER_UNCAUGHT: usize = 20;
+
+/// How the runtimes of .NET, PHP, Erlang, Elixir, Deno and OCaml begin to report an uncaught exception.
+const EXCEPTION_STARTS: [&str; 8] = [
+    "Unhandled exception. ",
+    "Unhandled Exception:",
+    "PHP Fatal error: ",
+    "Kernel pid terminated",
+    "** (",
+    "error: Uncaught ",
+    "Fatal error: exception ",
+    "Fatal error: Uncaught ",
+];
+
+/// An error that a program did not handle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Uncaught {
+    /// A panic, a failed assertion or an abort.
+    Panic,
+    /// An exception. Programs also raise one to give up on purpose.
+    Exception,
+}
 
 /// A fatal error in the output of a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +74,36 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
 #[must_use]
 pub fn is_rust_panic(line: &str) -> bool {
     line.starts_with("thread '") && line.contains("panicked at")
+}
+
+/// Returns whether a runtime prints this line only when it ends the process.
+pub(crate) fn is_abort(line: &str) -> bool {
+    let starts = [
+        "panic: ",
+        "SIGSEGV: segmentation violation",
+        "SIGABRT: abort",
+        "terminate called ",
+        "Fatal Python error: ",
+        "# A fatal error has been detected by the Java",
+    ];
+    starts.iter().any(|start| line.starts_with(start))
+        || line.contains(": Assertion `") && line.ends_with("failed.")
+}
+
+/// Returns the uncaught error with which a process ended, given its output or an [`excerpt`].
+pub(crate) fn uncaught<T: AsRef<str>>(lines: &[T]) -> Option<Uncaught> {
+    let FatalError { first, message, .. } = find(lines)?;
+    let lines = Vec::from_iter(lines[first..].iter().map(|line| line.as_ref().trim_end()));
+    if is_rust_panic(lines[0]) || is_abort(lines[0]) {
+        Some(Uncaught::Panic)
+    } else if lines[0].starts_with("fatal error: ") {
+        // Without a trace of Go, these are the program's own words.
+        lines.iter().any(|line| line.contains(".go:")).then_some(Uncaught::Panic)
+    } else {
+        // This is how Python obeys SIGINT.
+        let is_interrupt = message.starts_with("KeyboardInterrupt");
+        (other(&lines, 0).is_some() && !is_interrupt).then_some(Uncaught::Exception)
+    }
 }
 
 /// Returns up to `count` of the `lines` that best explain why a program ended: its fatal error, or else the last lines.
@@ -121,9 +172,12 @@ fn other(lines: &[&str], first: usize) -> Option<Found> {
         let message = what.map_or(line.to_owned(), |what| format!("{line} {}", what.trim()));
         return Some((message, first, first + usize::from(what.is_some())));
     }
-    let is_alone = line.starts_with("Fatal Python error: ")
+    let is_alone = is_abort(line)
+        || EXCEPTION_STARTS.iter().any(|start| line.starts_with(start))
         || line.contains("Sanitizer: ") && line.contains("ERROR")
-        || line.contains(": Assertion `") && line.ends_with("failed.");
+        || line.split_once(":in ").is_some_and(|(place, error)| {
+            place.contains(".rb:") && !place.contains(' ') && error.ends_with(')')
+        });
     is_alone.then(|| (line.to_owned(), first, first))
 }
 
@@ -227,9 +281,24 @@ mod tests {
             ),
         ] {
             assert_eq!(message(output).as_deref(), Some(expected));
+            assert!(uncaught(&Vec::from_iter(output.lines())).is_some(), "{output}");
         }
         assert_eq!(message("started\ncannot open the log"), None);
         assert_eq!(message("Traceback (most recent call last):\n  File \"x\""), None, "cut off");
+    }
+
+    #[test]
+    fn an_error_that_the_program_reports_itself_is_not_uncaught() {
+        for (output, expected) in [
+            ("SIGSEGV: segmentation violation\nPC=0x0", Some(Uncaught::Panic)),
+            ("db.rb:3:in `open': no log (RuntimeError)", Some(Uncaught::Exception)),
+            ("Unhandled exception. System.Exception: no log", Some(Uncaught::Exception)),
+            ("Traceback (most recent call last):\n  x\nKeyboardInterrupt", None),
+            ("fatal error: this member was removed", None),
+            ("ERROR cannot open the log", None),
+        ] {
+            assert_eq!(uncaught(&Vec::from_iter(output.lines())), expected, "{output}");
+        }
     }
 
     #[test]
