@@ -31,6 +31,8 @@ pub struct Properties {
     pub has_independent_keys: bool,
     /// Whether answers show the values that other operations wrote. The sum of a counter, for example, does not.
     pub shows_written_values: bool,
+    /// Whether the loss of acknowledged writes breaks the promise. If not, the workload cannot test durability.
+    pub shows_lost_writes: bool,
     /// The functions that change the state, but whose `ok` does not depend on it. A history in which nothing else
     /// succeeded could come from any system, so it is not valid.
     pub blind_writes: &'static [&'static str],
@@ -67,6 +69,7 @@ impl Properties {
         own_models: &[],
         has_independent_keys: true,
         shows_written_values: true,
+        shows_lost_writes: true,
         blind_writes: &[
             "write",
             "delete",

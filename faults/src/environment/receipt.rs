@@ -128,6 +128,16 @@ impl Receipt {
         (!self.effective).then(|| Cause::stored(&self.evidence).unwrap_or_else(released))
     }
 
+    /// Returns the error of a command of an [own class](crate::OwnClass) that failed on some node.
+    #[must_use]
+    pub fn command_failure(&self) -> Option<&str> {
+        let outcomes = self.evidence.get("commands")?.as_array()?;
+        if self.in_effect.is_none() && !self.nodes.is_empty() {
+            return Some(&self.reason);
+        }
+        outcomes.iter().find_map(|outcome| outcome["failure"].as_str())
+    }
+
     /// Returns the moment at which the fault struck, if it waited for one.
     #[must_use]
     pub fn strike(&self) -> Option<Strike> {

@@ -6,19 +6,39 @@ use crate::records::fatal_error;
 use crate::records::recovery::Wait;
 use crate::records::{ExitCause, Observed};
 use crate::values::text::first_of;
-use history::Nanos;
+use faults::{DiskError, Fault, registry};
+use history::{Nanos, NodeId};
 use std::time::Duration;
 
 /// How long a node of a built-in system may take to become ready after a restart.
 const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 
+const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
+
+/// Parts of the errors that a failed sync or a damaged file causes, in lower case.
+const STORAGE_ERRORS: [&str; 12] = [
+    "input/output",
+    "i/o",
+    "io error",
+    "ioexception",
+    "sync",
+    "disk",
+    "corrupt",
+    "checksum",
+    "crc",
+    "damage",
+    "truncat",
+    "eof",
+];
+
 /// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message
-/// then quotes the node's own fatal error. An exit that a fault permits is only listed. If a node did not become
+/// then quotes the node's own fatal error. An exit that a fault permits is only listed, but an uncaught
+/// error that may have another cause makes the verdict unknown. If a node did not become
 /// ready after a restart, the verdict is invalid too, or unknown if a busy machine explains that.
 #[must_use]
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let mut unexplained = Vec::new();
-    let mut starved = Vec::new();
+    let mut doubtful = Vec::new();
     let (mut ready, mut by_fault) = (0_u64, 0_u64);
     let mut permitted = Vec::new();
     for observation in facts.observations {
@@ -30,12 +50,17 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                 match cause {
                     ExitCause::Stop => {}
                     ExitCause::Fault => by_fault += 1,
-                    ExitCause::Permitted => permitted.push(exit),
+                    ExitCause::Permitted => {
+                        match unrelated_error(facts, *node, observation.time, log) {
+                            Some(error) => doubtful.push(format!("{exit}: {error}; {UNRELATED}")),
+                            None => permitted.push(exit),
+                        }
+                    }
                     ExitCause::NotReady => {
                         let late =
                             format!("{node} did not become ready after a restart, at {at:.1} s");
                         if is_excused(facts, observation.time) {
-                            starved.push(late);
+                            doubtful.push(format!("{late}; but a machine of the run was starved"));
                         } else {
                             unexplained.push((*node, late));
                         }
@@ -55,8 +80,8 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     nodes.truncate(1);
     let (ruling, message) = if let Some(message) = first_of(&unexplained) {
         (Verdict::Invalid, message)
-    } else if let Some(first) = starved.first() {
-        (Verdict::Unknown, format!("{first}; but a machine of the run was starved"))
+    } else if let Some(first) = doubtful.first() {
+        (Verdict::Unknown, first.clone())
     } else if ready == 0 {
         (Verdict::Unknown, "nothing was recorded of the nodes".to_owned())
     } else if !permitted.is_empty() {
@@ -75,6 +100,22 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         .fact("by_fault", by_fault)
         .fact("permitted", permitted)
         .fact("unexplained", unexplained)
+}
+
+/// Returns the uncaught error of a permitted exit, unless the node ran on a file that had just been damaged, or its disk
+/// has had a fault and the error is about storage.
+fn unrelated_error(facts: &Facts<'_>, node: NodeId, time: Nanos, log: &[String]) -> Option<String> {
+    let error = fatal_error::uncaught(log).and(fatal_error::find(log))?.message;
+    // The source location in parentheses names a file, and not the error.
+    let words = error.rsplit_once(" (").map_or(&*error, |(words, _)| words).to_lowercase();
+    let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part));
+    let is_related = facts.injections.iter().filter(|one| one.nodes.contains(&node)).any(|one| {
+        let damages = registry::by_name(&one.fault).is_some_and(Fault::damages_files);
+        // A node may refuse its files before the fault counts as in effect.
+        damages && one.end.is_none_or(|end| time <= end) && one.began <= time
+            || is_of_storage && (damages || one.fault == DiskError.name())
+    });
+    (!is_related).then_some(error)
 }
 
 /// Returns whether a busy machine explains that a restart was given up at `time`.

@@ -50,6 +50,8 @@ pub(crate) struct Injection {
     pub(crate) shape: Option<PartitionShape>,
     /// The nodes or the sides in words, only for display.
     pub(crate) detail: String,
+    /// When the injection began.
+    pub(crate) began: Nanos,
     /// When the fault took effect.
     pub(crate) start: Nanos,
     /// When the fault was healed; `None` if it never was.
@@ -58,6 +60,8 @@ pub(crate) struct Injection {
     pub(crate) cause: Option<Cause>,
     /// The cause in words, which are only for display.
     pub(crate) ineffective: Option<String>,
+    /// The error and the output of a command of the fault that failed.
+    pub(crate) command_failure: Option<String>,
 }
 
 impl Injection {

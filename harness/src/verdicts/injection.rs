@@ -27,11 +27,25 @@ pub(crate) fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injecti
         }
     }
     for receipt in receipts {
-        by_id.insert(receipt.id, from_receipt(receipt));
+        let mut injection = from_receipt(receipt);
+        injection
+            .command_failure
+            .take_if(|_| receipts.iter().any(|other| interrupts(other, receipt)));
+        by_id.insert(receipt.id, injection);
     }
     let mut all: Vec<Injection> = by_id.into_values().map(Injection::with_detail).collect();
     all.sort_by_key(|one| (one.start, one.id));
     all
+}
+
+/// Returns whether `other` took down a node of `fault` while that lasted. A sound command fails then too.
+fn interrupts(other: &Receipt, fault: &Receipt) -> bool {
+    let begins_in_time = |a: &Receipt, b: &Receipt| b.healed.is_none_or(|end| a.injected <= end);
+    other.id != fault.id
+        && begins_in_time(other, fault)
+        && begins_in_time(fault, other)
+        && other.nodes.iter().any(|node| fault.nodes.contains(node))
+        && faults::registry::by_name(&other.fault).is_some_and(faults::Fault::takes_down)
 }
 
 fn from_event(id: u64, event: &Event) -> Injection {
@@ -42,10 +56,12 @@ fn from_event(id: u64, event: &Event) -> Injection {
         cut: Vec::deserialize(&event.value["cut"]).unwrap_or_default(),
         shape: PartitionShape::deserialize(&event.value["shape"]).ok(),
         detail: String::new(),
+        began: event.time,
         start: event.time,
         end: None,
         cause: Some(Cause::Other),
         ineffective: Some(NO_RECEIPT.to_owned()),
+        command_failure: None,
     }
 }
 
@@ -59,10 +75,12 @@ fn from_receipt(receipt: &Receipt) -> Injection {
         cut: receipt.cut.clone(),
         shape: receipt.shape,
         detail: String::new(),
+        began: receipt.injected,
         start: receipt.in_effect.unwrap_or(receipt.injected),
         end: receipt.healed,
         cause: receipt.cause(),
         ineffective: (!receipt.effective).then(|| receipt.reason.clone()),
+        command_failure: receipt.command_failure().map(str::to_owned),
     }
 }
 

@@ -131,6 +131,28 @@ fn only_an_unexplained_exit_is_a_crash() {
 }
 
 #[test]
+fn only_a_related_fault_excuses_an_uncaught_error() {
+    let python =
+        |error| format!("Traceback (most recent call last):\n  File \"disk.py\", line 1\n{error}");
+    for (class, at, log, expected) in [
+        ("drain", 6, "asked to stop".to_owned(), Verdict::Valid),
+        ("drain", 6, python("KeyError: 3"), Verdict::Unknown),
+        ("disk-error", 6, python("OSError: [Errno 5] Input/output error"), Verdict::Valid),
+        ("disk-error", 6, python("KeyError: 3"), Verdict::Unknown),
+        ("bit-flip", 6, "panic: index out of range".to_owned(), Verdict::Valid),
+        ("bit-flip", 20, "panic: index out of range".to_owned(), Verdict::Unknown),
+        ("bit-flip", 20, "panic: wrong checksum".to_owned(), Verdict::Valid),
+    ] {
+        let (node, log) = (NodeId(2), log.lines().map(str::to_owned).collect());
+        let exit = Observed::Exit { node, status: String::new(), cause: ExitCause::Permitted, log };
+        let observations = [seen(0, Observed::Ready { node }), seen(at, exit)];
+        let faults = [Injection { fault: class.to_owned(), ..kill(5, Some(10), None) }];
+        let check = crashes(&facts(&history(&[]), &faults, &observations, &[]));
+        assert_eq!(check.verdict, expected, "{class}: {}", check.message);
+    }
+}
+
+#[test]
 fn a_node_that_stays_behind_has_not_recovered() {
     let (served, faults) = (history(&SERVED), [kill(5, Some(10), None)]);
     let behind = seen(45, Observed::Behind { node: NodeId(2), index: 7, target: 9 });

@@ -59,6 +59,7 @@ impl Workload for Echo {
             promise: Some("The answer repeats the request."),
             culprit: Culprit::Last,
             answers: AnswerSource::Items("echo"),
+            shows_lost_writes: false,
             violations: &[SwappedAnswers],
             ..Properties::DEFAULT
         }

@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
 
+/// How long `evidence` may go on once the fault must end. Within its default limit, it succeeds or reports its error.
+const EVIDENCE_GRACE: Duration = Duration::from_secs(10);
+
 /// What the commands have shown of one node.
 #[derive(Serialize, Deserialize)]
 struct Outcome {
@@ -49,12 +52,19 @@ impl Player<'_> {
         let calls = outcomes.iter_mut().map(|outcome| -> BoxFuture<'_, ()> {
             Box::pin(async move {
                 let Some(injected) = &outcome.injected else { return };
+                let given_up = async {
+                    self.context.sleep(Duration::MAX).await;
+                    tokio::time::sleep(EVIDENCE_GRACE).await;
+                };
                 tokio::select! {
                     result = self.run(CommandStep::Evidence, outcome.node, injected) => {
                         outcome.failure = result.as_ref().err().map(ToString::to_string);
                         outcome.evidence = result.ok();
                     }
-                    _ = self.context.sleep(Duration::MAX) => {}
+                    () = given_up => {
+                        let node = outcome.node;
+                        outcome.failure = Some(format!("`evidence` for {node} had not succeeded when the fault had to end"));
+                    }
                 }
             })
         });

@@ -76,8 +76,12 @@ impl Player<'_> {
             reasons.push(statement(node, &format!("{what}, and has caught up"), &printed));
             returned.push(process);
         }
-        let evidence =
+        let mut evidence =
             json!({ "removed": seen["removed"], "gone": seen["gone"], "returned": returned });
+        if self.changes_members() {
+            // The field tells the receipt that a failed injection was a failed command.
+            evidence["commands"] = json!([]);
+        }
         let effective = !seen.is_null() && missed.is_none();
         Ok(Evidence { effective, reason: missed.unwrap_or_else(|| reasons.join("; ")), evidence })
     }

@@ -13,6 +13,10 @@ const ENOUGH_FAULTS: u64 = 4;
 const LONGER: &str = "a longer `--time` gives every class of fault more chances";
 const NO_PEERS: &str = "the nodes sent each other nothing during these faults; if they never talk to each other, as \
     when they only use a shared service, choose faults that hit a node, such as `--faults pause`";
+const COMMAND: &str =
+    "correct the command or raise its `limit`; faults.jsonl in the run's folder has every attempt";
+pub(in crate::verdicts) const MORE_WORK: &str =
+    "later or longer faults, a higher `--rate` or more `--keys` put more writes at risk";
 
 /// Returns the hints of the check `coverage`.
 pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) -> Vec<String> {
@@ -26,12 +30,18 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
     let (idle, others): (Vec<_>, Vec<_>) = untested
         .filter(|class| class.iter().all(|one| one.ineffective.is_some()))
         .partition(|class| !class.is_empty() && class.iter().copied().all(had_no_traffic));
+    let (failed, others): (Vec<_>, Vec<_>) =
+        others.into_iter().partition(|class| class.iter().any(|one| one.command_failure.is_some()));
     let effective: u64 = coverage.faults.values().map(|class| class.effective).sum();
     let is_short = others.iter().any(|class| (class.len() as u64) < ENOUGH_FAULTS)
         || coverage.ok_during_faults == 0
             && coverage.ok_after_heal > 0
             && (1..ENOUGH_FAULTS).contains(&effective);
-    let hints = [(!idle.is_empty()).then_some(NO_PEERS), is_short.then_some(LONGER)];
+    let hints = [
+        (!failed.is_empty()).then_some(COMMAND),
+        (!idle.is_empty()).then_some(NO_PEERS),
+        is_short.then_some(LONGER),
+    ];
     hints.into_iter().flatten().map(str::to_owned).collect()
 }
 

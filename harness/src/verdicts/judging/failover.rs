@@ -26,12 +26,18 @@ impl VerdictDocument {
 /// Returns the classes that the run had to test, and those for which it had no time.
 ///
 /// How many faults fit into rounds depends on how fast the system is. If the user did not name the classes, a
-/// class is left out if the run ended before its turn, or before a fault without an effect could be repeated.
-pub(super) fn required_classes(plan: &Plan, injections: &[Injection]) -> [Vec<String>; 2] {
+/// class is left out if the run ended before its turn, or before a fault without an effect could be repeated. A command
+/// that failed has had its turn.
+pub(in crate::verdicts) fn required_classes(
+    plan: &Plan,
+    injections: &[Injection],
+) -> [Vec<String>; 2] {
     let may_omit = plan.pacing.may_omit && injections.iter().any(|one| one.ineffective.is_none());
     let had_its_turn = |class: &String| {
         let faults = || injections.iter().filter(|one| one.fault == *class);
-        !may_omit || faults().count() > 1 || faults().any(|one| one.ineffective.is_none())
+        let is_settled =
+            |one: &Injection| one.ineffective.is_none() || one.command_failure.is_some();
+        !may_omit || faults().count() > 1 || faults().any(is_settled)
     };
     let (required, omitted) = plan.faults.iter().cloned().partition(had_its_turn);
     [required, omitted]

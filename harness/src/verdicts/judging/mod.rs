@@ -18,7 +18,6 @@ mod marks;
 mod memory;
 mod moments;
 mod open;
-pub(super) mod outages;
 pub(crate) mod shortfall;
 mod streamed;
 pub(crate) mod upgrades;
@@ -32,7 +31,7 @@ pub(crate) use load::{locate, read_cluster_events};
 pub(crate) use memory::resident as resident_bytes;
 
 use super::causes::advice;
-use super::coverage::{coverage_of, note_stalled_rounds};
+use super::coverage::{Conditions, coverage_of, note_stalled_rounds, outages};
 use super::power::note_unseen_answers;
 use super::{clients::clients, crashes::crashes, protocol::protocol};
 use super::{explanation::add_shards, promises, recovery};
@@ -379,9 +378,11 @@ fn list_checks(
         let observations = &records::Observation::of_kind(facts.observations, plan.watched_kind());
         let watched = &Facts { observations, ..*facts };
         let without_clients = &systems::KindProfile::without_clients(&plan.kinds);
+        let is_refuted = checks.iter().any(|own| own.verdict == Verdict::Invalid);
+        let conditions = &Conditions::new(watched, receipts, Some(plan), properties, is_refuted);
         let mut coverage;
         (coverage, figures) = match has_operations {
-            true => coverage_of(watched, &properties, receipts),
+            true => coverage_of(conditions),
             false => promises::coverage(statements, watched),
         };
         let is_stalled = !promises::note_quiet_periods(&mut coverage, statements, facts)
@@ -390,7 +391,7 @@ fn list_checks(
         upgrades::add_to_coverage(&mut coverage, facts, plan, receipts);
         moments::add_to_coverage(&mut coverage, plan, receipts, folder);
         if has_operations {
-            outages::note_durability(&mut coverage, facts, receipts, &plan.fault_budget);
+            outages::note_durability(&mut coverage, conditions, &plan.fault_budget);
         }
         let reads = figures.reads_across_leader_change;
         checks.extend(promises::checks(statements, facts));

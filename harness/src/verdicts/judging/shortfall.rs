@@ -61,10 +61,9 @@ pub(crate) fn find(
     if !plan.has_only_programs() {
         lacks.extend(power::shortfall(facts));
     }
-    lacks.extend(coverage::shortfalls(
-        facts,
-        (!plan.has_only_programs()).then_some(receipts.as_slice()),
-    ));
+    let conditions =
+        coverage::Conditions::new(facts, receipts, Some(plan), workload.properties(), false);
+    lacks.extend(coverage::shortfalls(facts, (!plan.has_only_programs()).then_some(&conditions)));
     lacks.extend(unplayed(facts, plan, receipts));
     if let Some(check) = stated.into_iter().find(promises::has_unseen_case) {
         let remedy = if plan.rounds.is_empty() { Remedy::Operations } else { Remedy::Round(None) };

@@ -112,6 +112,7 @@ impl Workload for Bank {
                     "Transfers are atomic: every read shows all accounts with the same total."
                 }
             }),
+            shows_lost_writes: false,
             culprit: Culprit::LastOf("read"),
             answers: AnswerSource::Fields("read"),
             violations: &[LostAmount, DoubledAmount],

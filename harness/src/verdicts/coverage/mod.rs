@@ -1,19 +1,27 @@
-//! The check `coverage`: a fault without an effect has not tested anything.
+//! The check `coverage`: a run has tested only what could have failed.
+//!
+//! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
+//! which `writes` reads the history. `outages` reports on durability.
+
+mod conditions;
+pub(super) mod outages;
+#[cfg(test)]
+mod tests;
+mod writes;
+
+pub(super) use conditions::Conditions;
 
 use super::causes::advice;
 use super::facts::{Facts, Injection, completed, ok_operations};
-use super::judging::outages::crashes_majority;
 use super::judging::shortfall::{Remedy, Shortfall};
 use super::{Check, CheckName, Coverage, FaultCoverage, Mark, Reason, Verdict};
 use crate::records::Counters;
 use crate::records::Observed;
 use crate::records::event::Phase;
 use crate::records::recovery::{WaitRecord, time_between};
-use faults::Receipt;
 use history::{Nanos, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use workloads::Properties;
 
 /// A round may wait this long for the cluster, however short the run is.
 pub(super) const USUAL_WAIT: Duration = Duration::from_secs(5);
@@ -23,25 +31,28 @@ pub(super) const USUAL_WAIT: Duration = Duration::from_secs(5);
 /// only cause a warning.
 #[must_use]
 pub(crate) fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
-    let (mut check, coverage) = coverage_of(facts, &facts.properties(), &[]);
+    let (mut check, coverage) =
+        coverage_of(&Conditions::new(facts, &[], None, facts.properties(), false));
     warn_of_one_leader(&mut check, facts);
     (check, coverage)
 }
 
 /// Like [`coverage`], for a workload that need not be built in.
-pub(super) fn coverage_of(
-    facts: &Facts<'_>,
-    properties: &Properties,
-    receipts: &[Receipt],
-) -> (Check, Coverage) {
-    let coverage = measure(facts, properties.reads);
-    let mut missing = texts(facts, lacks(facts, &coverage, Some(receipts)));
+pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
+    let facts = conditions.facts;
+    let coverage = measure(facts, conditions.properties.reads);
+    let mut missing = texts(facts, lacks(facts, &coverage, Some(conditions)));
     if facts.last_heal().is_some() && coverage.ok_after_heal == 0 {
         missing.push("no operation succeeded after the last heal".to_owned());
     }
     missing.extend(missing_part(facts).map(str::to_owned));
     let work = format!("{} ok during faults", coverage.ok_during_faults);
     let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
+    if check.verdict == Verdict::Valid {
+        conditions.untested_classes().into_iter().for_each(|lack| check.warn_of_time(lack.text));
+    } else if check.hints.is_empty() && facts.phase(Phase::Settle).is_some() {
+        check.hints.extend(conditions.shortfalls().first().map(|_| advice::MORE_WORK.to_owned()));
+    }
     let has_ended_early =
         !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
     check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
@@ -64,47 +75,58 @@ pub(super) fn coverage_of_faults(
     (check, coverage)
 }
 
-/// Returns what the faults of a run in progress have yet to test. `receipts` is `None` for a run without operations.
-pub(super) fn shortfalls(facts: &Facts<'_>, receipts: Option<&[Receipt]>) -> Vec<Shortfall> {
-    lacks(facts, &measure(facts, &[]), receipts)
+/// Returns what the faults of a run in progress have yet to test. A run without operations has no `conditions`.
+pub(super) fn shortfalls(facts: &Facts<'_>, conditions: Option<&Conditions<'_>>) -> Vec<Shortfall> {
+    lacks(facts, &measure(facts, &[]), conditions)
 }
 
-fn lacks(facts: &Facts<'_>, coverage: &Coverage, receipts: Option<&[Receipt]>) -> Vec<Shortfall> {
-    let is_idle =
-        |class: &str| receipts.is_some() && facts.nodes == 1 && !follows_work(facts, class);
+fn lacks(
+    facts: &Facts<'_>,
+    coverage: &Coverage,
+    conditions: Option<&Conditions<'_>>,
+) -> Vec<Shortfall> {
     let untested = |class: &String| match coverage.faults.get(class) {
-        Some(one) if one.effective > 0 => {
-            is_idle(class).then(|| format!("no operation had succeeded before the last {class}"))
-        }
-        Some(one) if one.injected > 0 => {
+        Some(one) if one.effective > 0 => None,
+        Some(one) if one.injected > 0 => failed_command(facts, class).or_else(|| {
             let why = one.ineffective.first().map_or(String::new(), |why| format!(" ({why})"));
             Some(format!("no {class} had an effect{why}"))
-        }
+        }),
         _ => Some(format!("no {class} was injected")),
     };
     let of_class = |class: &String| {
         Some(Shortfall { text: untested(class)?, remedy: Remedy::Round(Some(class.clone())) })
     };
     let mut lacks = Vec::from_iter(facts.requested.iter().filter_map(of_class));
+    let Some(conditions) = conditions else { return lacks };
     let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
     // A single node serves nothing while it is down, and a cluster nothing while a majority is.
-    let could_serve = receipts
-        .is_some_and(|receipts| effective.any(|one| !crashes_majority(one, receipts, facts.nodes)));
+    let could_serve =
+        effective.any(|one| conditions.crashed_at_once(one) * 2 <= usize::from(facts.nodes));
     if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
         let text = "no operation succeeded during a fault".to_owned();
         lacks.push(Shortfall { remedy: Remedy::Round(None), text });
     }
-    lacks
+    if lacks.is_empty() { conditions.shortfalls() } else { lacks }
+}
+
+/// Quotes the first command of a class that failed.
+fn failed_command(facts: &Facts<'_>, class: &str) -> Option<String> {
+    let mut faults = facts.injections.iter().filter(|one| one.fault == class);
+    let failure = faults.find_map(|one| one.command_failure.as_ref())?;
+    Some(format!("a command of {class} failed: {failure}"))
 }
 
 /// No fault follows one that could not be healed, so that alone explains what is missing.
 fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
-    let Some(Injection { fault, .. }) = facts.injections.iter().find(|one| one.end.is_none())
+    let Some(Injection { fault, ineffective, .. }) =
+        facts.injections.iter().find(|one| one.end.is_none())
     else {
         return lacks.into_iter().map(|lack| lack.text).collect();
     };
     let article = if fault.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
-    vec![format!("the faults ended with {article} {fault} that was not healed")]
+    let why = ineffective.as_deref().and_then(|why| why.lines().next());
+    let why = why.map_or(String::new(), |why| format!(" ({why})"));
+    vec![format!("the faults ended with {article} {fault} that was not healed{why}")]
 }
 
 fn conclude(
@@ -121,14 +143,6 @@ fn conclude(
         check
     };
     (with_warnings(check, facts), coverage)
-}
-
-/// Returns whether an effective fault of this class struck after an operation had succeeded. Until then, a single node
-/// has nothing to lose.
-fn follows_work(facts: &Facts<'_>, class: &str) -> bool {
-    let first = ok_operations(&facts.history.operations).map(|(_, time)| time).min();
-    let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
-    effective.any(|one| one.fault == class && first.is_some_and(|first| first <= one.start))
 }
 
 /// Returns which part of the run is missing if the run ended early. Returns `None` for a history
@@ -177,6 +191,9 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
         _ => None,
     });
     check.warnings.extend(notes);
+    let effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
+    let classes = BTreeSet::from_iter(effective.map(|one| one.fault.as_str()));
+    check.warnings.extend(classes.into_iter().filter_map(|class| failed_command(facts, class)));
     check
 }
 
@@ -394,37 +411,4 @@ pub(super) fn overlapping(facts: &Facts<'_>, operations: &[u64]) -> Vec<super::O
     let Some(from) = among().map(|op| op.invoked).min() else { return Vec::new() };
     let to = among().map(|op| completed(op).unwrap_or(op.invoked)).max().unwrap_or(from);
     facts.injections.iter().filter(|one| one.overlaps(from, to)).map(super::Overlap::from).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Injection, Nanos, merged_spans, overlaps_any};
-
-    #[test]
-    fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
-        let one = |start: u64, end: Option<u64>| Injection {
-            id: start,
-            fault: "kill".to_owned(),
-            detail: String::new(),
-            start: Nanos(start),
-            end: end.map(Nanos),
-            ..Injection::default()
-        };
-        let all = [one(30, None), one(5, Some(9)), one(1, Some(6)), one(10, Some(12))];
-        let spans = merged_spans(all.iter());
-        let ends = [(1, 9), (10, 12), (30, u64::MAX)].map(|(a, b)| (Nanos(a), Nanos(b)));
-        assert_eq!(spans, ends);
-        for (from, to, met) in [
-            (0, 0, false),
-            (0, 1, true),
-            (9, 9, true),
-            (13, 29, false),
-            (12, 20, true),
-            (99, 99, true),
-        ] {
-            assert_eq!(overlaps_any(&spans, Nanos(from), Nanos(to)), met, "{from} {to}");
-            let simple = all.iter().any(|one| one.overlaps(Nanos(from), Nanos(to)));
-            assert_eq!(simple, met, "{from} {to}");
-        }
-    }
 }

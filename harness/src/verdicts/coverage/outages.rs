@@ -1,0 +1,119 @@
+//! Says in the check `coverage` whether a run tested durability.
+//!
+//! While one node at a time loses its data, the other nodes repair it. Only a crash of all nodes shows what was
+//! durable. Nothing here changes a verdict, because a run need not test everything.
+
+use super::Conditions;
+use crate::verdicts::{Check, Verdict};
+use faults::disk::DiskReply;
+use faults::{Budget, Capability, Receipt, registry};
+use history::NodeId;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// What the disk of a node reported at a power loss.
+#[derive(Deserialize)]
+struct DiskReport {
+    node: NodeId,
+    answer: DiskReply,
+}
+
+/// Adds the fact `durability` to the check `coverage`, and says what is missing. `budget` is what the system claims.
+pub(in crate::verdicts) fn note_durability(
+    check: &mut Check,
+    conditions: &Conditions<'_>,
+    budget: &Budget,
+) {
+    let Conditions { facts, receipts, properties, .. } = conditions;
+    let is_untested = !conditions.outages().any(|one| conditions.tests_durability(one));
+    let lost_power = conditions.outages().any(|one| {
+        registry::needs(&one.fault, Capability::Disk) && conditions.tests_durability(one)
+    });
+    let is_claimed = budget.crash >= usize::from(facts.nodes);
+    let (tested, warning) = match (lost_power, is_untested) {
+        (true, _) => ("power-loss", None),
+        (false, false) => (
+            "crash",
+            Some(
+                "durability was tested only by kills, which keep what was not synced; `--faults power-loss` loses it",
+            ),
+        ),
+        (false, true) if !properties.shows_lost_writes => {
+            ("untested", Some("durability was not tested: this workload cannot show a lost write"))
+        }
+        (false, true) if conditions.outages().next().is_some() => (
+            "untested",
+            Some(
+                "durability was not tested: no write from before a crash of all nodes was read after it",
+            ),
+        ),
+        (false, true) if is_claimed => (
+            "untested",
+            Some(
+                "durability was not tested: the nodes never crashed all at once; `--faults power-loss` or `kill` does that",
+            ),
+        ),
+        (false, true) => (
+            "untested",
+            Some(
+                "durability was not tested: all nodes crash at once only if the system's file says `durable = true`",
+            ),
+        ),
+    };
+    check.facts.insert("durability".to_owned(), tested.into());
+    // The advice is for the authors of system files.
+    if !facts.own_clients {
+        check.warnings.extend(warning.map(str::to_owned));
+    } else if is_untested && check.verdict == Verdict::Valid && !receipts.is_empty() {
+        check.message.push_str(" · durability not tested");
+    }
+    check.warnings.extend(never_synced(receipts));
+}
+
+/// Names the nodes that had written data and never synced when they last lost power.
+fn never_synced(receipts: &[Receipt]) -> Option<String> {
+    let reports = receipts.iter().map(|one| Vec::<DiskReport>::deserialize(&one.evidence["lost"]));
+    let mut suspects = BTreeMap::new();
+    for DiskReport { node, answer } in reports.flatten().flatten() {
+        let has_written = answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
+        let is_suspect = suspects.entry(node).or_insert(false);
+        *is_suspect =
+            (*is_suspect || has_written) && answer.figures.syncs + answer.figures.slow_syncs == 0;
+    }
+    let nodes = suspects.iter().filter(|(_, is_suspect)| **is_suspect);
+    let nodes: Vec<String> = nodes.map(|(node, _)| node.to_string()).collect();
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "{} wrote data but made no sync at all before losing power; a system that does not sync loses \
+             acknowledged writes when all its nodes lose power",
+            nodes.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn loss(disks: Value) -> Receipt {
+        let receipt = json!({ "id": 1, "fault": "power-loss", "target": "all", "nodes": [], "injected": 0,
+            "in_effect": 9, "healed": 99, "evidence": { "lost": disks }, "effective": true, "reason": "" });
+        serde_json::from_value(receipt).unwrap()
+    }
+
+    #[test]
+    fn writes_without_any_sync_are_a_warning() {
+        let disk = |node: &str, bytes: u64, syncs: u64| {
+            let mut answer = DiskReply { lost: Some(Default::default()), ..DiskReply::default() };
+            answer.figures.syncs = syncs;
+            answer.lost.iter_mut().for_each(|lost| lost.bytes = bytes);
+            json!({ "node": node, "answer": answer })
+        };
+        let first =
+            loss(json!([disk("n1", 9, 0), disk("n2", 9, 1), disk("n3", 0, 0), disk("n4", 9, 0)]));
+        let warning = never_synced(&[first, loss(json!([disk("n4", 9, 1)]))]).unwrap();
+        assert!(warning.starts_with("n1 wrote data but made no sync"), "{warning}");
+        assert_eq!(never_synced(&[loss(json!([disk("n1", 9, 1)]))]), None);
+    }
+}
