@@ -12,7 +12,7 @@ use crate::records::RunFolder;
 use crate::records::logs::{LogFile, LogReader};
 use crate::values::duration;
 use crate::values::exit::{Exit, Failure};
-use crate::values::text::printable;
+use crate::values::text::{printable, without_colours};
 use crate::verdicts::judging;
 use history::Nanos;
 use regex::bytes::{Regex, RegexBuilder};
@@ -105,7 +105,14 @@ impl Filter {
     }
 
     fn matches(&self, text: &[u8]) -> bool {
-        self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(text))
+        let plain = || without_colours(&String::from_utf8_lossy(text)).into_owned();
+        self.pattern.as_ref().is_none_or(|pattern| {
+            if text.contains(&0x1b) {
+                pattern.is_match(plain().as_bytes())
+            } else {
+                pattern.is_match(text)
+            }
+        })
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Keys, values and errors come from the system under test. They can have any length and contain any character.
 
+use std::borrow::Cow;
+
 /// The longest word that is shown in full, in characters.
 const WORD_LIMIT: usize = 200;
 /// The longest sentence or message that is shown in full, in characters.
@@ -152,9 +154,32 @@ pub(crate) fn shell_path(path: &str) -> String {
     history::shell_word(&if path.starts_with('-') { format!("./{path}") } else { path.to_owned() })
 }
 
+/// Removes the colour codes from a program's output, so that a pattern matches what a terminal shows.
+///
+/// That includes two codes that accompany colours: `ESC [ K` of GNU's tools, and `ESC ( B` of `tput sgr0`.
+pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
+    let Some((start, rest)) = text.split_once('\x1b') else { return text.into() };
+    let is_parameter = |c: char| c.is_ascii_digit() || c == ';' || c == ':';
+    let mut plain = start.to_owned();
+    for part in rest.split('\x1b') {
+        let code = part.strip_prefix('[').map(|code| code.trim_start_matches(is_parameter));
+        match code.map_or(part.strip_prefix("(B"), |code| code.strip_prefix(['m', 'K'])) {
+            Some(shown) => plain.push_str(shown),
+            None => plain.extend(["\x1b", part]),
+        }
+    }
+    plain.into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_colour_codes_are_removed() {
+        let line = "\x1b[1;38:5:9m\x1b[KWA\x1b(B\x1b[mRN\x1b[0m [3m \x1b[2Jm \x1b[3";
+        assert_eq!(without_colours(line), "WARN [3m \x1b[2Jm \x1b[3");
+    }
 
     #[test]
     fn recorded_text_stays_text() {

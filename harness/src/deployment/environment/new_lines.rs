@@ -1,6 +1,7 @@
 //! Reads the lines that nodes add to their logs, so that a fault can wait for one.
 
 use crate::deployment::Deployment;
+use crate::values::text::without_colours;
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -25,7 +26,7 @@ impl NewLines {
         Self { logs: logs.collect(), token: deployment.inner.settings.node.token.clone() }
     }
 
-    /// Returns the complete lines since the last call, or `None` if there are none.
+    /// Returns the complete lines since the last call without colours, or `None` if there are none.
     pub(super) fn read(&mut self, node: NodeId) -> Option<Vec<String>> {
         let (path, known) = self.logs.get_mut(&node)?;
         let length = fs::metadata(&path).ok()?.len();
@@ -38,6 +39,7 @@ impl NewLines {
             !line.trim().is_empty() && (self.token.is_empty() || !line.contains(&self.token))
         };
         let text = String::from_utf8_lossy(&bytes[..end]);
+        let text = without_colours(&text);
         Some(text.lines().skip(is_first_cut.into()).filter(is_of_node).map(str::to_owned).collect())
     }
 }

@@ -9,6 +9,7 @@ use super::subreaper;
 use crate::records::fatal_error;
 use crate::systems::NodeCommand;
 use crate::systems::call::ExitWatch;
+use crate::values::text::without_colours;
 use faults::netns::NamespaceHandle;
 use nix::poll::{PollFd, PollFlags, poll};
 use std::cell::RefCell;
@@ -198,7 +199,7 @@ struct Tail {
 
 impl Tail {
     fn text(&self) -> String {
-        String::from_utf8_lossy(&self.bytes).into_owned()
+        without_colours(&String::from_utf8_lossy(&self.bytes)).into_owned()
     }
 
     /// Reads what is available now. One read empties a pipe of the usual size.

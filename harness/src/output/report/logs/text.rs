@@ -3,6 +3,7 @@
 use crate::output::terminal::status::thousands;
 use crate::output::terminal::style::escaped;
 use crate::records::logs::LogLine;
+use crate::values::text::without_colours;
 use regex::Regex;
 use std::sync::LazyLock;
 
@@ -38,18 +39,6 @@ pub(super) fn without_timestamp(text: &str) -> String {
             .expect("the pattern is valid")
     });
     TIMESTAMP.replace(text, "$1").into_owned()
-}
-
-fn without_colours(text: &str) -> String {
-    let mut parts = text.split("\x1b[");
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        match part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').strip_prefix('m') {
-            Some(rest) => plain.push_str(rest),
-            None => plain.extend(["\x1b[", part]),
-        }
-    }
-    plain
 }
 
 /// Returns a hash of the first words of a line that have no digit. Lines that differ only in numbers, times, ids and
