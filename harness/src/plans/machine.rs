@@ -18,7 +18,13 @@ use std::sync::LazyLock;
 /// # Errors
 /// When a requirement is missing. The error says what to do about it.
 pub(super) fn check(system: &dyn System) -> Result<Option<String>, Failure> {
-    check_networks(system.name(), &system.profile().nodes.addressing)
+    let mut addressing = system.profile().nodes.addressing.clone();
+    if let Addressing::OneAddress { unshared, .. } = &mut addressing
+        && system.profile().uses_udp
+    {
+        unshared.get_or_insert_with(|| "their UDP would pass every partition".to_owned());
+    }
+    check_networks(system.name(), &addressing)
 }
 
 /// Checks that the harness can reach this system's data folders, to damage them or to put them on its simulated disks.
