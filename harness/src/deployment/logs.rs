@@ -7,6 +7,7 @@ use crate::records::ExitCause;
 use crate::records::fatal_error::{self, is_rust_panic};
 use crate::records::lost_output::{LostOutput, OutputTotals};
 use crate::systems::ProtocolMarks;
+use crate::values::text::without_colours;
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -123,7 +124,12 @@ fn tail(path: &Path, start: u64) -> io::Result<String> {
     file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES).max(start)))?;
     let mut bytes = Vec::new();
     file.take(TAIL_BYTES).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(plain(&bytes))
+}
+
+/// Returns output as a reader sees it.
+fn plain(bytes: &[u8]) -> String {
+    without_colours(&String::from_utf8_lossy(bytes)).into_owned()
 }
 
 /// Searches the part of a log after `searched` for a panic, and moves `searched` to the end of the
@@ -140,7 +146,7 @@ fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -> io::Resul
             return Ok(false);
         }
         *searched += length as u64;
-        if is_panic(&String::from_utf8_lossy(&line), marks) {
+        if is_panic(&plain(&line), marks) {
             return Ok(true);
         }
     }
@@ -168,11 +174,11 @@ pub(super) fn panics(
         if found.len() == PANIC_LIMIT {
             break;
         }
-        let text = String::from_utf8_lossy(&line);
+        let text = plain(&line);
         if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
             // Only a Rust panic has its message in the next line.
             let message = if is_rust_panic(&text) { lines.next() } else { None };
-            let message = message.map(|line| shorten(&String::from_utf8_lossy(&line)));
+            let message = message.map(|line| shorten(&plain(&line)));
             let lines = std::iter::once(shorten(&text)).chain(message).collect();
             found.push(Panic { node, lines });
         }
@@ -346,7 +352,7 @@ mod tests {
             true,
         );
         assert_eq!(own[0].lines, ["fine"], "the next line is another matter");
-        let log = file("recovered from panic: x\npanic: y\nstarted again\n");
+        let log = file("recovered from panic: x\n\x1b[31mpanic\x1b[0m: y\nstarted again\n");
         let count = |may_abort| panics(NodeId(2), log.path(), u64::MAX, &[], may_abort).len();
         assert_eq!([false, true].map(count), [1, 0]);
     }
