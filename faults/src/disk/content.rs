@@ -12,6 +12,8 @@ use std::sync::{Arc, LazyLock};
 pub(super) const PAGE: usize = 4096;
 /// The unit that a disk writes atomically, in bytes.
 pub(super) const SECTOR: usize = 512;
+/// The numbers of all pages of any file.
+pub(super) const ALL_PAGES: std::ops::Range<u64> = 0..u64::MAX;
 
 pub(super) type Page = [u8; PAGE];
 
@@ -21,7 +23,7 @@ static UNWRITTEN_PAGE: LazyLock<Arc<Page>> = LazyLock::new(|| Arc::new([0; PAGE]
 static ZERO_PAGE: LazyLock<Arc<Page>> = LazyLock::new(|| Arc::new([0; PAGE]));
 
 /// The content of a file.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Content {
     size: u64,
     pages: BTreeMap<u64, Arc<Page>>,
@@ -56,8 +58,25 @@ impl Content {
         bytes
     }
 
-    pub(super) fn bytes(&self) -> Vec<u8> {
-        self.read(0, usize::try_from(self.size).unwrap_or(usize::MAX))
+    /// Returns the same bytes with a hole for each page of zeros. Such versions are equal if their bytes are.
+    pub(super) fn without_zeros(&self) -> Self {
+        let pages = self.pages.iter().filter(|(_, page)| **page != *UNWRITTEN_PAGE);
+        Self {
+            size: self.size,
+            pages: pages.map(|(number, page)| (*number, Arc::clone(page))).collect(),
+        }
+    }
+
+    /// Returns where the next data or the next hole begins, like `lseek`. A page that is only allocated is a hole.
+    pub(super) fn seek(&self, offset: u64, wants_data: bool) -> Option<u64> {
+        let first = (offset < self.size).then_some(offset / PAGE as u64)?;
+        let page = if wants_data {
+            *self.pages.range(first..).find(|(_, page)| !Arc::ptr_eq(page, &UNWRITTEN_PAGE))?.0
+        } else {
+            (first..).find(|page| self.written(*page).is_none())?
+        };
+        let found = (page * PAGE as u64).clamp(offset, self.size);
+        (found < self.size || !wants_data).then_some(found)
     }
 
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {

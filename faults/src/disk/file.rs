@@ -8,7 +8,7 @@
 //! A kernel also writes pages that no sync has asked for, at any moment. So a power loss may leave a version from between
 //! the two, and the file remembers how to undo its latest changes. The length reaches the disk apart from the data.
 
-use super::content::{Content, PAGE, SECTOR, pages_of};
+use super::content::{ALL_PAGES, Content, PAGE, SECTOR, pages_of};
 use super::{LostData, Torn};
 use crate::random::Random;
 use std::collections::{BTreeSet, VecDeque};
@@ -45,6 +45,10 @@ pub(super) struct File {
     oldest: u64,
     /// Whether the file was truncated to zero length since it was last closed.
     pub(super) emptied: bool,
+    /// Whether the kernel has written a mapped page.
+    pub(super) is_mapped: bool,
+    /// Whether a write with `O_DIRECT` waits in the cache of the drive, which any sync of the file may flush.
+    pub(super) has_direct_writes: bool,
     /// Whether a sync has begun and not ended.
     pub(super) is_syncing: bool,
     /// How long the live version has been on its way to the disk; see `Tree::finish_writeback`.
@@ -70,6 +74,10 @@ pub(super) enum Reshape {
 impl Reshape {
     fn apply(self, content: &mut Content) {
         match self {
+            // A truncation frees what was preallocated behind the end, even if the length stays.
+            Self::Resize(size) if size == content.size() => {
+                content.punch_hole(size.next_multiple_of(PAGE as u64), u64::MAX);
+            }
             Self::Resize(size) => content.resize(size),
             Self::Punch(offset, length) => content.punch_hole(offset, length),
         }
@@ -111,6 +119,28 @@ impl File {
     /// Returns whether a sync would write something.
     pub(super) fn is_dirty(&self) -> bool {
         !self.dirty.is_empty()
+    }
+
+    pub(super) fn is_dirty_within(&self, pages: &Range<u64>) -> bool {
+        self.dirty.range(pages.clone()).next().is_some()
+    }
+
+    pub(super) fn is_clean_outside(&self, pages: &Range<u64>) -> bool {
+        self.dirty.first().into_iter().chain(self.dirty.last()).all(|page| pages.contains(page))
+    }
+
+    /// Returns the durable length after a sync of these pages.
+    fn size_after(&self, pages: &Range<u64>) -> u64 {
+        let end =
+            self.dirty.range(pages.clone()).next_back().map_or(0, |last| (last + 1) * PAGE as u64);
+        self.durable.size().max(end.min(self.live.size()))
+    }
+
+    /// Returns whether a sync of these pages only overwrites durable data.
+    pub(super) fn is_in_place(&self, pages: &Range<u64>) -> bool {
+        self.is_dirty_within(pages)
+            && self.size_after(pages) == self.durable.size()
+            && self.dirty.range(pages.clone()).all(|page| self.durable.written(*page).is_some())
     }
 
     /// Returns whether the write needs the journal, because it extends the file or fills a page for the first time.
@@ -173,12 +203,33 @@ impl File {
             self.durable.set_page(page, self.live.page(page).cloned());
         }
         self.forget_all_but(0);
+        (self.is_syncing, self.has_direct_writes) = (false, false);
+    }
+
+    /// Makes these pages durable, with the length that they need. Holes and preallocated space are no data, so they become
+    /// durable everywhere.
+    pub(super) fn sync_pages(&mut self, pages: &Range<u64>) {
+        let size = self.size_after(pages);
+        let is_covered = |page: &u64| pages.contains(page) || self.live.written(*page).is_none();
+        let covered: Vec<u64> = self.dirty.iter().copied().filter(is_covered).collect();
+        // The older versions get the pages too. Otherwise a power loss could take a page back to before this sync.
+        let older = self.changes.iter_mut().map(|change| (&mut change.before, &change.pages));
+        for (version, held) in older.chain([(&mut self.durable, &ALL_PAGES)]) {
+            version.resize(version.size().max(size));
+            for page in covered.iter().filter(|page| held.contains(page)) {
+                version.set_page(*page, self.live.page(*page).cloned());
+            }
+        }
+        for page in covered {
+            self.dirty.remove(&page);
+        }
         self.is_syncing = false;
     }
 
-    /// Simulates a failed sync: marks the dirty pages as clean without writing them.
-    pub(super) fn fail_sync(&mut self) {
-        self.unwritten.append(&mut self.dirty);
+    /// Simulates a failed sync: marks these pages as clean without writing them.
+    pub(super) fn fail_sync(&mut self, pages: &Range<u64>) {
+        self.unwritten.extend(self.dirty.range(pages.clone()));
+        self.dirty.retain(|page| !pages.contains(page));
         self.forget_all_but(0);
         self.is_syncing = false;
     }

@@ -3,8 +3,9 @@
 //! A request consists of a header, the operation's arguments, and NUL-terminated names. A reply consists of a header
 //! and the operation's result. This module knows nothing about files.
 
-use super::metadata::Stat;
+use super::metadata::{Stat, Times};
 use nix::errno::Errno;
+use nix::libc::{S_IFDIR, S_IFMT};
 
 /// The supported protocol version.
 const MAJOR: u32 = 7;
@@ -14,8 +15,11 @@ pub(super) const WRITE_LIMIT_BYTES: usize = 1 << 20;
 /// The size of a buffer that can hold any request.
 pub(super) const REQUEST_LIMIT_BYTES: usize = WRITE_LIMIT_BYTES + 4096;
 const HEADER_BYTES: usize = 40;
-/// The kernel features to enable: writes of more than one page, and requests of more than 32 pages.
-const WANTED_FEATURES: u32 = 1 << 5 | 1 << 22;
+/// The kernel features to enable: writes of more than one page, requests of more than 32 pages, and that the disk clears
+/// setuid bits. Without the last one, the kernel asks for an extended attribute before every write.
+const WANTED_FEATURES: u32 = 1 << 5 | 1 << 22 | 1 << 28;
+/// How long the kernel may cache the attributes of a directory. It needs them for every step of every path.
+const DIRECTORY_CACHE_NS: u32 = 20_000_000;
 
 /// The FUSE opcodes.
 pub(super) mod op {
@@ -37,6 +41,10 @@ pub(super) mod op {
     pub(crate) const STATFS: u32 = 17;
     pub(crate) const RELEASE: u32 = 18;
     pub(crate) const FSYNC: u32 = 20;
+    pub(crate) const SETXATTR: u32 = 21;
+    pub(crate) const GETXATTR: u32 = 22;
+    pub(crate) const LISTXATTR: u32 = 23;
+    pub(crate) const REMOVEXATTR: u32 = 24;
     pub(crate) const FLUSH: u32 = 25;
     pub(crate) const INIT: u32 = 26;
     pub(crate) const OPENDIR: u32 = 27;
@@ -46,9 +54,12 @@ pub(super) mod op {
     pub(crate) const CREATE: u32 = 35;
     pub(crate) const INTERRUPT: u32 = 36;
     pub(crate) const DESTROY: u32 = 38;
+    pub(crate) const IOCTL: u32 = 39;
     pub(crate) const BATCH_FORGET: u32 = 42;
     pub(crate) const FALLOCATE: u32 = 43;
     pub(crate) const RENAME2: u32 = 45;
+    pub(crate) const LSEEK: u32 = 46;
+    pub(crate) const TMPFILE: u32 = 51;
 }
 
 /// The header of a request.
@@ -99,10 +110,10 @@ impl<'a> Arguments<'a> {
         self.0.split_off(..length).ok_or(Errno::EINVAL)
     }
 
-    /// Reads a name, which must be valid UTF-8.
+    /// Reads a name. Fails with `EILSEQ` unless it is valid UTF-8.
     pub(super) fn name(&mut self) -> nix::Result<&'a str> {
         let end = self.0.iter().position(|byte| *byte == 0).ok_or(Errno::EINVAL)?;
-        std::str::from_utf8(&self.bytes(end + 1)?[..end]).map_err(|_| Errno::EINVAL)
+        std::str::from_utf8(&self.bytes(end + 1)?[..end]).map_err(|_| Errno::EILSEQ)
     }
 }
 
@@ -135,12 +146,11 @@ impl Body {
 
     fn attributes(&mut self, of: Stat) -> &mut Self {
         self.u64(of.inode).u64(of.size).u64(of.taken / 512);
-        // The modification time also stands in for atime and ctime.
-        let (seconds, nanoseconds) = (of.modified.as_secs(), of.modified.subsec_nanos());
-        self.u64(seconds).u64(seconds).u64(seconds);
-        self.u32(nanoseconds).u32(nanoseconds).u32(nanoseconds);
+        let Times { accessed, modified, changed } = of.times;
+        self.u64(accessed.as_secs()).u64(modified.as_secs()).u64(changed.as_secs());
+        self.u32(accessed.subsec_nanos()).u32(modified.subsec_nanos()).u32(changed.subsec_nanos());
         self.u32(of.mode).u32(of.links).u32(of.user).u32(of.group);
-        self.u32(0).u32(4096).u32(0)
+        self.u32(of.device).u32(4096).u32(0)
     }
 }
 
@@ -162,17 +172,21 @@ pub(super) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
     Ok(body.0)
 }
 
-/// Returns the reply to a lookup. It disables caching in the kernel, so a power loss is visible at once.
+fn cache_ns(of: Stat) -> u32 {
+    if of.mode & S_IFMT == S_IFDIR { DIRECTORY_CACHE_NS } else { 0 }
+}
+
+/// Returns the reply to a lookup. The kernel may not cache the name, so a power loss is visible at once.
 pub(super) fn lookup_reply(of: Stat) -> Vec<u8> {
     let mut body = Body::default();
-    body.u64(of.inode).u64(0).u64(0).u64(0).u32(0).u32(0).attributes(of);
+    body.u64(of.inode).u64(0).u64(0).u64(0).u32(0).u32(cache_ns(of)).attributes(of);
     body.0
 }
 
 /// Returns the reply to a request for attributes.
 pub(super) fn attributes_reply(of: Stat) -> Vec<u8> {
     let mut body = Body::default();
-    body.u64(0).u32(0).u32(0).attributes(of);
+    body.u64(0).u32(cache_ns(of)).u32(0).attributes(of);
     body.0
 }
 
@@ -183,8 +197,8 @@ pub(super) fn open_reply(handle: u64) -> Vec<u8> {
     body.0
 }
 
-/// Returns the reply to a write.
-pub(super) fn write_reply(bytes: u32) -> Vec<u8> {
+/// Returns the reply to a write, or to a question for the size of extended attributes.
+pub(super) fn size_reply(bytes: u32) -> Vec<u8> {
     let mut body = Body::default();
     body.u32(bytes).u32(0);
     body.0
@@ -232,7 +246,7 @@ mod tests {
         assert_eq!(lookup_reply(Stat::default()).len(), 128);
         assert_eq!(attributes_reply(Stat::default()).len(), 104);
         assert_eq!(
-            (open_reply(0).len(), write_reply(1).len(), statfs_reply(1 << 20, 0).len()),
+            (open_reply(0).len(), size_reply(1).len(), statfs_reply(1 << 20, 0).len()),
             (16, 8, 80)
         );
         let mut offer = Body::default();

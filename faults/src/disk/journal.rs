@@ -8,12 +8,15 @@
 //! loss leaves a longer prefix. Under strict POSIX, a sync commits only the records of the synced inode, and a power loss
 //! leaves any records that make a consistent tree.
 
+use super::content::{ALL_PAGES, pages_of};
 use super::file::{Cut, Reshape};
+use super::metadata::Xattrs;
 use super::model::{Kind, Tree};
 use super::{LostData, Promises, Torn};
 use crate::random::Random;
 use nix::errno::Errno;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// How many records may wait. Beyond that, the oldest one is committed, as by a real journal that is full.
 const RECORD_LIMIT: usize = 1024;
@@ -23,7 +26,7 @@ const LATEST_CUT_PERCENT: u64 = 40;
 const UNORDERED_SURVIVAL_PERCENT: u64 = 60;
 
 /// A directory, a name in it, and the inode that the name refers to afterwards.
-pub(super) type Naming = (u64, String, Option<u64>);
+type Naming = (u64, String, Option<u64>);
 
 /// A change that is not yet durable. It survives a power loss as a whole or not at all.
 #[derive(Clone, Debug)]
@@ -40,13 +43,15 @@ enum Change {
         has_directory: bool,
     },
     Shape(u64, Reshape),
+    /// All extended attributes that an inode has afterwards.
+    Xattrs(u64, Xattrs),
 }
 
 impl Record {
-    pub(super) fn namings(&self) -> &[Naming] {
+    fn namings(&self) -> &[Naming] {
         match &self.change {
             Change::Names { namings, .. } => namings,
-            Change::Shape(..) => &[],
+            Change::Shape(..) | Change::Xattrs(..) => &[],
         }
     }
 
@@ -56,7 +61,7 @@ impl Record {
             Change::Names { namings, .. } => {
                 namings.iter().map(|(at, name, _)| (*at, &**name)).collect()
             }
-            Change::Shape(file, _) => vec![(*file, "")],
+            Change::Shape(file, _) | Change::Xattrs(file, _) => vec![(*file, "")],
         }
     }
 }
@@ -73,7 +78,9 @@ impl Tree {
                 None => names.remove(name),
             };
             self.note_change(directory, false);
-            for inode in old.into_iter().chain(inode) {
+            for (inode, is_gained) in [(old, false), (inode, true)] {
+                let Some(inode) = inode else { continue };
+                self.count_name(directory, inode, is_gained);
                 self.note_change(inode, false);
                 has_directory |= self.attributes(inode).is_ok_and(|about| about.directory);
             }
@@ -88,9 +95,18 @@ impl Tree {
     pub(super) fn reshape(&mut self, inode: u64, reshape: Reshape) -> Result<(), Errno> {
         self.clock += 1;
         let now = self.clock;
-        self.file_mut(inode)?.reshape(reshape, now);
+        self.change_file(inode, |file| file.reshape(reshape, now))?;
         self.note_change(inode, true);
         self.record(Change::Shape(inode, reshape));
+        Ok(())
+    }
+
+    /// Replaces the extended attributes of an inode.
+    pub(super) fn set_xattrs(&mut self, inode: u64, xattrs: Xattrs) -> Result<(), Errno> {
+        self.metadata_mut(inode)?.xattrs.clone_from(&xattrs);
+        self.clock += 1;
+        self.note_change(inode, false);
+        self.record(Change::Xattrs(inode, xattrs));
         Ok(())
     }
 
@@ -151,6 +167,11 @@ impl Tree {
                 Change::Names { namings, .. } => {
                     namings.into_iter().for_each(|one| self.commit_name(one))
                 }
+                Change::Xattrs(inode, xattrs) => {
+                    if let Ok(metadata) = self.metadata_mut(inode) {
+                        metadata.durable_xattrs = xattrs;
+                    }
+                }
                 Change::Shape(inode, reshape) => {
                     if let Ok(file) = self.file_mut(inode) {
                         file.commit(reshape, time);
@@ -162,12 +183,12 @@ impl Tree {
 
     fn commit_name(&mut self, (directory, name, inode): Naming) {
         let kind = self.inodes.get_mut(&directory).map(|directory| &mut directory.kind);
-        if let Some(Kind::Directory { durable, .. }) = kind {
-            match inode {
-                Some(inode) => durable.insert(name, inode),
-                None => durable.remove(&name),
-            };
-        }
+        let unnamed = match (kind, inode) {
+            (Some(Kind::Directory { durable, .. }), Some(inode)) => durable.insert(name, inode),
+            (Some(Kind::Directory { durable, .. }), None) => durable.remove(&name),
+            _ => inode,
+        };
+        unnamed.into_iter().for_each(|inode| self.forget_name(inode));
     }
 
     /// Commits what a sync of this inode makes durable. Under strict POSIX, that includes the directories which unsynced
@@ -198,9 +219,7 @@ impl Tree {
     /// # Errors
     /// `ENOENT`, `EISDIR`.
     pub fn sync_file(&mut self, inode: u64) -> Result<(), Errno> {
-        self.sync_data(inode)?;
-        self.commit_for(inode, false);
-        Ok(())
+        self.sync_pages(inode, &ALL_PAGES, false)
     }
 
     /// Like [`sync_file`](Self::sync_file), for `fdatasync`. On ext4, it does not commit a rename of the file.
@@ -208,9 +227,45 @@ impl Tree {
     /// # Errors
     /// `ENOENT`, `EISDIR`.
     pub fn sync_data(&mut self, inode: u64) -> Result<(), Errno> {
-        self.file_mut(inode)?;
-        self.commit_for(inode, true);
-        self.file_mut(inode)?.sync();
+        self.sync_pages(inode, &ALL_PAGES, true)
+    }
+
+    /// Like [`sync_data`](Self::sync_data), but only for the pages of a range, as with `O_DSYNC` or `msync`.
+    ///
+    /// # Errors
+    /// `ENOENT`, `EISDIR`.
+    pub fn sync_range(&mut self, inode: u64, (offset, length): (u64, u64)) -> Result<(), Errno> {
+        self.sync_pages(inode, &pages_of(offset, length), true)
+    }
+
+    pub(super) fn sync_pages(
+        &mut self,
+        inode: u64,
+        pages: &Range<u64>,
+        only_data: bool,
+    ) -> Result<(), Errno> {
+        let is_whole = self.file(inode)?.is_clean_outside(pages);
+        if self.promises == Promises::Ext4 {
+            let is_reshape =
+                |one: &&Record| matches!(one.change, Change::Shape(file, _) if file == inode);
+            self.commit_until(
+                self.journal.iter().rfind(is_reshape).map_or(0, |record| record.time),
+            );
+        }
+        // On ext4, the other pages have no blocks yet, so the journal knows nothing of them.
+        if is_whole
+            || !only_data
+            || self.promises == Promises::Posix
+            || !self.file(inode)?.is_in_place(pages)
+        {
+            self.commit_for(inode, only_data);
+        }
+        let file = self.file_mut(inode)?;
+        if is_whole {
+            file.sync();
+        } else {
+            file.sync_pages(pages);
+        }
         Ok(())
     }
 
@@ -277,7 +332,9 @@ impl Tree {
         for (number, inode) in &mut self.inodes {
             // What the program had removed is not missed.
             let mut ignored = LostData::default();
-            let lost = if std::mem::take(&mut inode.is_removed) { &mut ignored } else { &mut lost };
+            let lost = if inode.links.is_removed { &mut ignored } else { &mut lost };
+            lost.names += u64::from(inode.metadata.xattrs != inode.metadata.durable_xattrs);
+            inode.metadata.xattrs.clone_from(&inode.metadata.durable_xattrs);
             match &mut inode.kind {
                 Kind::File(file) => {
                     let shapes = lost_shapes.get(number).map_or(&[][..], Vec::as_slice);
@@ -297,7 +354,7 @@ impl Tree {
         }
         self.committed = self.clock;
         self.fill(false);
-        self.sweep(|_| false);
+        self.recount();
         lost
     }
 }

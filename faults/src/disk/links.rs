@@ -1,10 +1,13 @@
-//! The operations of a [`Tree`] that few programs need: hard links, exchanged names, holes and metadata.
+//! Counts the names of the inodes of a [`Tree`], and deletes the inodes that nothing refers to.
+//!
+//! An inode without a live name is *removed* once no process uses it. It then takes no space, but stays in memory while a
+//! durable name or a record of the journal can bring it back.
 
-use super::file::Reshape;
+use super::content::PAGE;
 use super::metadata::{Metadata, Special, Stat};
-use super::model::{Kind, Tree};
+use super::model::{Kind, Links, ROOT, Tree};
 use nix::errno::Errno;
-use nix::libc::{S_IFDIR, S_IFREG};
+use nix::libc::{S_IFDIR, S_IFLNK, S_IFREG};
 
 impl Tree {
     pub(super) fn metadata(&self, inode: u64) -> Result<&Metadata, Errno> {
@@ -17,31 +20,18 @@ impl Tree {
 
     pub(super) fn stat(&self, inode: u64) -> Result<Stat, Errno> {
         let (attributes, metadata) = (self.attributes(inode)?, self.metadata(inode)?);
-        let (file_type, links) = match &metadata.special {
-            _ if attributes.directory => (S_IFDIR, 2),
-            special => (special.as_ref().map_or(S_IFREG, Special::file_type), 1),
+        let (file_type, size, device) = match &metadata.special {
+            _ if attributes.directory => (S_IFDIR, PAGE as u64, 0),
+            Some(Special::Symlink(target)) => (S_IFLNK, target.len() as u64, 0),
+            Some(Special::Node { file_type, device }) => (*file_type, 0, *device),
+            None => (S_IFREG, attributes.size, 0),
         };
-        Ok(Stat {
-            inode,
-            size: match &metadata.special {
-                Some(Special::Symlink(target)) => target.len() as u64,
-                _ => attributes.size,
-            },
-            taken: attributes.taken,
-            mode: file_type | attributes.mode,
-            links: if metadata.was_linked { self.count_names(inode) } else { links },
-            user: metadata.user,
-            group: metadata.group,
-            modified: metadata.modified,
-        })
-    }
-
-    fn count_names(&self, inode: u64) -> u32 {
-        let names = self.inodes.values().map(|one| match &one.kind {
-            Kind::Directory { live, .. } => live.values().filter(|other| **other == inode).count(),
-            Kind::File(_) => 0,
-        });
-        u32::try_from(names.sum::<usize>()).unwrap_or(u32::MAX)
+        let Links { names, subdirectories, .. } = self.inodes[&inode].links;
+        let has_dots = attributes.directory && (names > 0 || inode == ROOT);
+        let links = if has_dots { 2 + subdirectories } else { names };
+        let (taken, mode) = (attributes.taken, file_type | attributes.mode);
+        let Metadata { user, group, times, .. } = *metadata;
+        Ok(Stat { inode, size, taken, mode, links, user, group, device, times })
     }
 
     /// Gives a file another name, which becomes durable like that of a new file.
@@ -49,9 +39,7 @@ impl Tree {
         if self.attributes(inode)?.directory {
             return Err(Errno::EPERM);
         }
-        self.add_name(directory, name, inode)?;
-        self.metadata_mut(inode)?.was_linked = true;
-        Ok(())
+        self.add_name(directory, name, inode)
     }
 
     /// Swaps two names atomically.
@@ -60,8 +48,76 @@ impl Tree {
         self.set_names(&[(one.0, one.1, Some(inodes.1)), (other.0, other.1, Some(inodes.0))])
     }
 
-    /// Makes a range of a file read as zeros and frees its whole pages. The length of the file stays.
-    pub(super) fn punch_hole(&mut self, inode: u64, range: (u64, u64)) -> Result<(), Errno> {
-        self.reshape(inode, Reshape::Punch(range.0, range.1))
+    /// Counts a live name that an inode has gained or lost. A new name is in the journal too.
+    pub(super) fn count_name(&mut self, directory: u64, number: u64, is_gained: bool) {
+        let Some(inode) = self.inodes.get_mut(&number) else { return };
+        let step = if is_gained { 1 } else { -1 };
+        inode.links.names = inode.links.names.saturating_add_signed(step);
+        if is_gained {
+            inode.links.recorded += 1;
+            inode.links.parent = Some(directory);
+        } else {
+            self.orphans.insert(number);
+        }
+        if matches!(inode.kind, Kind::Directory { .. })
+            && let Some(parent) = self.inodes.get_mut(&directory)
+        {
+            parent.links.subdirectories = parent.links.subdirectories.saturating_add_signed(step);
+        }
+    }
+
+    /// Notes that a name of an inode is neither durable nor in the journal any more.
+    pub(super) fn forget_name(&mut self, number: u64) {
+        if let Some(inode) = self.inodes.get_mut(&number) {
+            inode.links.recorded -= 1;
+            self.orphans.insert(number);
+        }
+    }
+
+    /// Deletes inodes that have no name, not even in the journal, unless `uses` says that they are still in use.
+    pub fn sweep(&mut self, uses: impl Fn(u64) -> bool) {
+        let mut used = Vec::new();
+        while let Some(number) = self.orphans.pop_first() {
+            let orphan = self.inodes.get_mut(&number).filter(|inode| inode.links.names == 0);
+            let Some(inode) = orphan else { continue };
+            if uses(number) {
+                used.push(number);
+                continue;
+            }
+            if !std::mem::replace(&mut inode.links.is_removed, true) {
+                self.removed_bytes += inode.taken();
+            }
+            if inode.links.recorded == 0
+                && let Some(inode) = self.inodes.remove(&number)
+            {
+                self.removed_bytes -= inode.taken();
+                self.allocated_bytes -= inode.taken();
+                if let Kind::Directory { durable, .. } = inode.kind {
+                    durable.into_values().for_each(|child| self.forget_name(child));
+                }
+            }
+        }
+        self.orphans.extend(used);
+        // This bounds the memory of a program that replaces large files and never syncs their names.
+        if self.removed_bytes > self.capacity / 4 {
+            self.commit_until(self.clock);
+        }
+    }
+
+    /// Counts everything anew after a power loss, and deletes what the root does not lead to.
+    pub(super) fn recount(&mut self) {
+        self.inodes.values_mut().for_each(|inode| inode.links = Links::default());
+        let mut next = vec![ROOT];
+        while let Some(directory) = next.pop() {
+            for (_, child) in self.entries(directory).unwrap_or_default() {
+                next.extend(
+                    self.inodes.get(&child).filter(|inode| inode.links.names == 0).map(|_| child),
+                );
+                self.count_name(directory, child, true);
+            }
+        }
+        self.inodes.retain(|number, inode| *number == ROOT || inode.links.names > 0);
+        self.allocated_bytes = self.inodes.values().map(|inode| inode.taken()).sum();
+        self.removed_bytes = 0;
     }
 }

@@ -1,8 +1,12 @@
-//! The type, owner and time of an inode.
+//! The type, owner and times of an inode.
 //!
-//! Metadata is not under test, so every change to it is durable at once.
+//! Only extended attributes are under test. Every other change of metadata is durable at once.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// The extended attributes of an inode, by their names.
+pub(super) type Xattrs = BTreeMap<String, Vec<u8>>;
 
 /// The metadata of an inode.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,10 +15,17 @@ pub(super) struct Metadata {
     pub(super) special: Option<Special>,
     pub(super) user: u32,
     pub(super) group: u32,
-    /// The modification time, since the Unix epoch.
+    pub(super) times: Times,
+    pub(super) xattrs: Xattrs,
+    pub(super) durable_xattrs: Xattrs,
+}
+
+/// The times of an inode, since the Unix epoch. Reads change none of them, as with `noatime`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Times {
+    pub(super) accessed: Duration,
     pub(super) modified: Duration,
-    /// Whether the inode has ever had a second name. Only then must its names be counted.
-    pub(super) was_linked: bool,
+    pub(super) changed: Duration,
 }
 
 /// A file without content. The kernel carries the data of sockets and pipes itself.
@@ -22,19 +33,8 @@ pub(super) struct Metadata {
 pub(super) enum Special {
     /// A symbolic link to this path.
     Symlink(String),
-    Socket,
-    Pipe,
-}
-
-impl Special {
-    /// Returns the bits of `st_mode` that say the type.
-    pub(super) fn file_type(&self) -> u32 {
-        match self {
-            Self::Symlink(_) => nix::libc::S_IFLNK,
-            Self::Socket => nix::libc::S_IFSOCK,
-            Self::Pipe => nix::libc::S_IFIFO,
-        }
-    }
+    /// A socket, a pipe or a device, with the bits of `st_mode` that say which.
+    Node { file_type: u32, device: u32 },
 }
 
 /// Everything that `stat` returns.
@@ -49,5 +49,6 @@ pub(super) struct Stat {
     pub(super) links: u32,
     pub(super) user: u32,
     pub(super) group: u32,
-    pub(super) modified: Duration,
+    pub(super) device: u32,
+    pub(super) times: Times,
 }

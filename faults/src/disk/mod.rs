@@ -7,7 +7,10 @@
 //! | `file` | a file with its live and its durable version |
 //! | [`model`] | the file system as a value: what is live, and what is durable |
 //! | `journal` | what each sync makes durable, and what else a power loss leaves |
-//! | `links`, `metadata` | the rarer operations of the model; the types, owners and times of files |
+//! | `links` | how many names an inode has, and when it is deleted |
+//! | `metadata`, `xattrs` | the types, owners and times of files; their extended attributes |
+//! | `image` | the files of a model or of a real folder, to compare and to copy |
+//! | `limitation` | where a disk can differ from a real one |
 //! | `fuse` | the FUSE messages as bytes |
 //! | `requests` | what the kernel's requests do to the model |
 //! | [`mount`] | a mounted model, which answers the kernel and obeys the fault that controls it |
@@ -23,14 +26,16 @@
 //! processes from a hung disk, the module must control every single reply, and the libraries do not
 //! offer that.
 //!
-//! Devices and extended attributes are not supported, and permissions are stored but not enforced. The kernel handles
-//! file locks itself, and turns `O_SYNC`, `O_DSYNC`, `msync` and `copy_file_range` into reads, writes and syncs.
+//! The kernel itself checks permissions and handles file locks. It turns `O_SYNC`, `O_DSYNC`, `msync` and
+//! `copy_file_range` into reads, writes and syncs.
 
 mod content;
 mod crash_point;
 mod file;
 mod fuse;
+mod image;
 mod journal;
+mod limitation;
 mod links;
 pub mod listener;
 mod metadata;
@@ -40,18 +45,15 @@ pub mod namespace;
 mod requests;
 mod tripwire;
 mod watch;
+mod xattrs;
 
 use crate::error::TryFuture;
 pub use crate::released::disk::*;
 use history::NodeId;
+pub use image::{Image, data_ranges};
+pub use limitation::Limitation;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
 pub use watch::{Sightings, WatchCommand};
-
-/// A block of zeros. An [`Image`] skips such blocks, because most of a preallocated file consists of them.
-static ZEROS: [u8; 4096] = [0; 4096];
 
 /// What a file system guarantees beyond POSIX.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -217,94 +219,4 @@ pub trait Disks: Send + Sync {
 
     /// Heals every disk without waiting for a reply, for use in `Drop`.
     fn release(&self);
-}
-
-/// All regular files and directories below a folder, with their content.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Image(BTreeMap<String, Option<Vec<u8>>>);
-
-impl Image {
-    /// Reads a folder from disk.
-    ///
-    /// # Errors
-    /// If a file or directory cannot be read.
-    pub fn of(folder: &Path) -> std::io::Result<Self> {
-        let mut image = Self::default();
-        let mut next = vec![(String::new(), folder.to_owned())];
-        while let Some((path, folder)) = next.pop() {
-            for entry in std::fs::read_dir(folder)? {
-                let entry = entry?;
-                let name = entry.file_name().to_string_lossy().into_owned();
-                let path = if path.is_empty() { name } else { format!("{path}/{name}") };
-                if entry.file_type()?.is_dir() {
-                    image.directory(path.clone());
-                    next.push((path, entry.path()));
-                } else if entry.file_type()?.is_file() {
-                    image.file(path, std::fs::read(entry.path())?);
-                }
-            }
-        }
-        Ok(image)
-    }
-
-    /// Writes all files and directories into a folder.
-    ///
-    /// # Errors
-    /// If a file or directory cannot be written.
-    pub fn write(&self, folder: &Path) -> std::io::Result<()> {
-        // Paths are sorted, so a directory is created before its content.
-        for (path, bytes) in &self.0 {
-            match bytes {
-                Some(bytes) => write_sparse(&folder.join(path), bytes)?,
-                None => std::fs::create_dir_all(folder.join(path))?,
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds a directory.
-    pub fn directory(&mut self, path: String) {
-        self.0.insert(path, None);
-    }
-
-    /// Adds a file.
-    pub fn file(&mut self, path: String, bytes: Vec<u8>) {
-        self.0.insert(path, Some(bytes));
-    }
-
-    /// Returns a 64-bit hash of the image (FNV-1a). Collisions are very unlikely.
-    #[must_use]
-    pub fn digest(&self) -> u64 {
-        const PRIME: u64 = 0x0100_0000_01b3;
-        let mut digest = 0xcbf2_9ce4_8422_2325_u64;
-        let mut take = |bytes: &[u8]| {
-            for block in bytes.chunks(ZEROS.len()) {
-                digest = if block == ZEROS {
-                    // A zero byte only multiplies the digest.
-                    digest.wrapping_mul(PRIME.wrapping_pow(ZEROS.len() as u32))
-                } else {
-                    block
-                        .iter()
-                        .fold(digest, |all, byte| (all ^ u64::from(*byte)).wrapping_mul(PRIME))
-                };
-            }
-        };
-        for (path, bytes) in &self.0 {
-            take(path.as_bytes());
-            let length = bytes.as_ref().map_or(u64::MAX, |bytes| bytes.len() as u64);
-            take(&length.to_le_bytes());
-            take(bytes.as_deref().unwrap_or_default());
-        }
-        digest
-    }
-}
-
-/// Writes a file, with holes in place of its blocks of zeros.
-fn write_sparse(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let file = std::fs::File::create(path)?;
-    file.set_len(bytes.len() as u64)?;
-    let blocks = (0..).step_by(ZEROS.len()).zip(bytes.chunks(ZEROS.len()));
-    blocks
-        .filter(|(_, block)| *block != ZEROS)
-        .try_for_each(|(at, block)| file.write_all_at(block, at))
 }

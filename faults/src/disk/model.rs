@@ -10,10 +10,9 @@
 //! - a rename between directories is durable in both or in neither;
 //! - inode numbers are never reused.
 //!
-//! The model does no I/O, reads no clock and is independent of mounts. It has no devices or extended attributes.
-//! `links.rs` holds its rarer operations.
+//! The model does no I/O, reads no clock and is independent of mounts. `links.rs` counts names and deletes inodes.
 
-use super::content::PAGE;
+use super::content::{ALL_PAGES, Content, PAGE};
 use super::file::{File, Reshape};
 use super::journal::Record;
 use super::metadata::Metadata;
@@ -25,6 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const ROOT: u64 = 1;
 /// The length limit for names, in bytes.
 const NAME_LIMIT_BYTES: usize = 255;
+/// The length limit for files on ext4, in bytes.
+const SIZE_LIMIT_BYTES: u64 = u32::MAX as u64 * PAGE as u64;
 
 type Names = BTreeMap<String, u64>;
 
@@ -39,14 +40,35 @@ pub(super) struct Inode {
     /// The times up to which `fsync` and `fdatasync` commit the journal of ext4.
     pub(super) changed: u64,
     pub(super) data_changed: u64,
-    /// Whether only the journal still names the inode, so that it takes no space.
+    pub(super) links: Links,
+}
+
+/// What refers to an inode.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Links {
+    /// The live names.
+    pub(super) names: u32,
+    /// The durable names, and those in the journal.
+    pub(super) recorded: u32,
+    pub(super) subdirectories: u32,
+    /// The directory of the latest name.
+    pub(super) parent: Option<u64>,
+    /// Whether only a power loss can bring the inode back, so that it takes no space.
     pub(super) is_removed: bool,
 }
 
 impl Inode {
     fn new(mode: u32, kind: Kind) -> Self {
-        let (mode, metadata) = (mode & 0o7777, Metadata::default());
-        Self { mode, kind, metadata, written: 0, changed: 0, data_changed: 0, is_removed: false }
+        let (mode, metadata, links) = (mode & 0o7777, Metadata::default(), Links::default());
+        Self { mode, kind, metadata, written: 0, changed: 0, data_changed: 0, links }
+    }
+
+    /// Returns the allocated space in bytes.
+    pub(super) fn taken(&self) -> u64 {
+        match &self.kind {
+            Kind::File(file) => file.live().allocated() * PAGE as u64,
+            Kind::Directory { .. } => 0,
+        }
     }
 }
 
@@ -84,9 +106,14 @@ pub struct Tree {
     /// The time up to which the whole journal is committed.
     pub(super) committed: u64,
     pub(super) promises: Promises,
-    capacity: u64,
+    /// The inodes that have lost a reference, and that the next sweep looks at.
+    pub(super) orphans: BTreeSet<u64>,
+    /// The space of all inodes, and that of the removed ones among them.
+    pub(super) allocated_bytes: u64,
+    pub(super) removed_bytes: u64,
+    pub(super) capacity: u64,
     /// The capacity in bytes while a fault keeps the disk full; `None` otherwise.
-    filled: Option<u64>,
+    pub(super) filled: Option<u64>,
 }
 
 impl Tree {
@@ -102,6 +129,9 @@ impl Tree {
             journal: Vec::new(),
             committed: 0,
             promises,
+            orphans: BTreeSet::new(),
+            allocated_bytes: 0,
+            removed_bytes: 0,
             capacity,
             filled: None,
         }
@@ -128,26 +158,33 @@ impl Tree {
     /// Returns the allocated space in bytes.
     #[must_use]
     pub fn taken(&self) -> u64 {
-        self.space(false)
+        self.allocated_bytes - self.removed_bytes
     }
 
-    /// Returns the bytes that the removed files hold, or the others.
-    fn space(&self, is_removed: bool) -> u64 {
-        let pages =
-            self.inodes.values().filter(|inode| inode.is_removed == is_removed).map(|inode| {
-                match &inode.kind {
-                    Kind::File(file) => file.live().allocated(),
-                    Kind::Directory { .. } => 0,
-                }
-            });
-        pages.sum::<u64>() * PAGE as u64
+    /// Changes the live version of a file, and accounts for its space.
+    pub(super) fn change_file<T>(
+        &mut self,
+        inode: u64,
+        change: impl FnOnce(&mut File) -> T,
+    ) -> Result<T, Errno> {
+        let before = self.attributes(inode)?.taken;
+        let result = change(self.file_mut(inode)?);
+        let inode = &self.inodes[&inode];
+        self.allocated_bytes = self.allocated_bytes + inode.taken() - before;
+        if inode.links.is_removed {
+            self.removed_bytes = self.removed_bytes + inode.taken() - before;
+        }
+        Ok(result)
     }
 
     /// Finds an inode by its name.
     ///
     /// # Errors
-    /// `ENOENT`, `ENOTDIR`.
+    /// `ENOENT`, `ENOTDIR`, `ENAMETOOLONG`.
     pub fn lookup(&self, directory: u64, name: &str) -> Result<u64, Errno> {
+        if name.len() > NAME_LIMIT_BYTES {
+            return Err(Errno::ENAMETOOLONG);
+        }
         self.names(directory)?.get(name).copied().ok_or(Errno::ENOENT)
     }
 
@@ -178,6 +215,16 @@ impl Tree {
     /// `EEXIST`, `ENAMETOOLONG`, or the errors of [`lookup`](Self::lookup) for the directory.
     pub fn create(&mut self, directory: u64, name: &str, mode: u32) -> Result<u64, Errno> {
         self.add(directory, name, mode, Kind::File(File::default()))
+    }
+
+    /// Creates an empty file without a name, like `O_TMPFILE`.
+    pub(super) fn create_unnamed(&mut self, mode: u32) -> u64 {
+        let number = self.next;
+        self.next += 1;
+        self.inodes.insert(number, Inode::new(mode, Kind::File(File::default())));
+        self.orphans.insert(number);
+        self.note_change(number, true);
+        number
     }
 
     /// Creates an empty directory.
@@ -277,7 +324,7 @@ impl Tree {
         self.check_space(inode, offset, bytes.len() as u64)?;
         self.clock += 1;
         let now = self.clock;
-        if self.file_mut(inode)?.write(offset, bytes, now) {
+        if self.change_file(inode, |file| file.write(offset, bytes, now))? {
             self.note_change(inode, true);
         }
         self.writes += 1;
@@ -301,13 +348,12 @@ impl Tree {
         if !keep_size && self.file(inode)?.live().size() < offset + length {
             self.resize(inode, offset + length)?;
         }
-        self.file_mut(inode)?.allocate(offset, length);
-        Ok(())
+        self.change_file(inode, |file| file.allocate(offset, length))
     }
 
     /// Checks whether there is space for a write to this range.
     fn check_space(&self, inode: u64, offset: u64, length: u64) -> Result<(), Errno> {
-        let end = offset.checked_add(length).filter(|end| i64::try_from(*end).is_ok());
+        let end = offset.checked_add(length).filter(|end| *end <= SIZE_LIMIT_BYTES);
         end.ok_or(Errno::EFBIG)?;
         let more = self.file(inode)?.live().missing_pages(offset, length) * PAGE as u64;
         if more > 0 && self.taken() + more > self.capacity() {
@@ -321,7 +367,7 @@ impl Tree {
     /// # Errors
     /// `EFBIG`, `ENOENT`, `EISDIR`.
     pub fn resize(&mut self, inode: u64, size: u64) -> Result<(), Errno> {
-        if i64::try_from(size).is_err() {
+        if size > SIZE_LIMIT_BYTES {
             return Err(Errno::EFBIG);
         }
         self.reshape(inode, Reshape::Resize(size))
@@ -342,16 +388,14 @@ impl Tree {
     /// # Errors
     /// `ENOENT`, `EISDIR`.
     pub fn fail_sync(&mut self, inode: u64) -> Result<(), Errno> {
-        self.file_mut(inode)?.fail_sync();
+        self.file_mut(inode)?.fail_sync(&ALL_PAGES);
         Ok(())
     }
 
     /// Drops all clean pages from memory. Changes that a failed sync did not write are then lost.
     pub fn evict(&mut self) {
-        for inode in self.inodes.values_mut() {
-            if let Kind::File(file) = &mut inode.kind {
-                file.evict();
-            }
+        for inode in Vec::from_iter(self.inodes.keys().copied()) {
+            let _ = self.change_file(inode, File::evict);
         }
     }
 
@@ -378,51 +422,11 @@ impl Tree {
         self.is_dirty(inode) && self.inodes.values().any(named)
     }
 
-    /// Deletes inodes that have no name, not even in the journal, unless `uses` says that they are still in use.
-    pub fn sweep(&mut self, uses: impl Fn(u64) -> bool) {
-        // Usually every inode but the root has one name, and the search can be skipped. If hard links make the sums
-        // agree by chance, an inode is only deleted later.
-        let names = self.inodes.values().map(|inode| match &inode.kind {
-            Kind::Directory { live, .. } => live.len(),
-            Kind::File(_) => 0,
-        });
-        if names.sum::<usize>() + 1 == self.inodes.len() {
-            return;
-        }
-        let used = self.inodes.keys().copied().filter(|number| uses(*number));
-        let named = self.reach(used.chain([ROOT]).collect());
-        let recorded =
-            self.journal.iter().flat_map(Record::namings).filter_map(|(.., inode)| *inode);
-        let recorded = self.reach(recorded.collect());
-        self.inodes.retain(|number, inode| {
-            inode.is_removed = !named.contains(number);
-            !inode.is_removed || recorded.contains(number)
-        });
-        // This bounds the memory of a program that replaces large files and never syncs their names.
-        if self.space(true) > self.capacity / 4 {
-            self.commit_until(self.clock);
-        }
-    }
-
-    /// Returns these inodes and all that have a live or a durable name below them.
-    fn reach(&self, mut next: Vec<u64>) -> BTreeSet<u64> {
-        let mut reached = BTreeSet::new();
-        while let Some(number) = next.pop() {
-            if reached.insert(number)
-                && let Some(Inode { kind: Kind::Directory { live, durable }, .. }) =
-                    self.inodes.get(&number)
-            {
-                next.extend(live.values().chain(durable.values()));
-            }
-        }
-        reached
-    }
-
     /// Returns all files that processes see.
     #[must_use]
     pub fn live(&self) -> Image {
         self.image(|inode| match &inode.kind {
-            Kind::File(file) => Err(file.live().bytes()),
+            Kind::File(file) => Err(file.live()),
             Kind::Directory { live, .. } => Ok(live),
         })
     }
@@ -431,12 +435,12 @@ impl Tree {
     #[must_use]
     pub fn durable(&self) -> Image {
         self.image(|inode| match &inode.kind {
-            Kind::File(file) => Err(file.durable().bytes()),
+            Kind::File(file) => Err(file.durable()),
             Kind::Directory { durable, .. } => Ok(durable),
         })
     }
 
-    fn image<'a>(&'a self, look: impl Fn(&'a Inode) -> Result<&'a Names, Vec<u8>>) -> Image {
+    fn image<'a>(&'a self, look: impl Fn(&'a Inode) -> Result<&'a Names, &'a Content>) -> Image {
         let mut image = Image::default();
         let mut next = vec![(String::new(), ROOT)];
         while let Some((path, number)) = next.pop() {
@@ -457,7 +461,7 @@ impl Tree {
                         image.directory(path);
                     }
                 }
-                Err(bytes) => image.file(path, bytes),
+                Err(content) => image.add_content(path, content),
             }
         }
         image
@@ -477,7 +481,7 @@ impl Tree {
         }
     }
 
-    fn file(&self, inode: u64) -> Result<&File, Errno> {
+    pub(super) fn file(&self, inode: u64) -> Result<&File, Errno> {
         match &self.inodes.get(&inode).ok_or(Errno::ENOENT)?.kind {
             Kind::File(file) => Ok(file),
             Kind::Directory { .. } => Err(Errno::EISDIR),

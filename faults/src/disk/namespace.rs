@@ -6,17 +6,22 @@
 //!
 //! In a process with several threads, only root can enter a mount namespace.
 
+use super::listener;
 pub use crate::released::namespace::*;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc;
 use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::stat::Mode;
+use nix::unistd::{chroot, fchdir};
+use std::fs::File;
 use std::io::Write;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// What [`probe`] checks for, in a few words.
@@ -81,6 +86,45 @@ impl Default for IdMaps {
     }
 }
 
+/// Lets a command that runs beside a node use the node's disk.
+#[derive(Debug)]
+pub struct DiskAccess {
+    mounts: File,
+    root: File,
+    socket: UnixDatagram,
+    mount_point: PathBuf,
+}
+
+impl DiskAccess {
+    /// Prepares the access to a disk of the process `server`. That process takes [listeners](listener) on `socket`, each
+    /// with the mount point of its disk.
+    ///
+    /// # Errors
+    /// If the process has ended.
+    pub fn new(server: i32, socket: &UnixDatagram, mount_point: PathBuf) -> std::io::Result<Self> {
+        let [mounts, root] =
+            ["ns/mnt", "root"].map(|name| File::open(format!("/proc/{server}/{name}")));
+        Ok(Self { mounts: mounts?, root: root?, socket: socket.try_clone()?, mount_point })
+    }
+
+    /// Moves this process into the namespace of the disk, at the same working directory. Makes only system calls.
+    pub(crate) fn enter(&self) -> nix::Result<()> {
+        let mut folder = [0; libc::PATH_MAX as usize];
+        // SAFETY: the call writes at most this many bytes, so a zero stays at the end.
+        unsafe { libc::syscall(libc::SYS_getcwd, folder.as_mut_ptr(), folder.len() - 1) };
+        setns(&self.mounts, CloneFlags::CLONE_NEWNS)?;
+        fchdir(&self.root).and_then(|()| chroot("."))?;
+        // SAFETY: the path ends with a zero. The root must do if the user may not enter the folder.
+        unsafe { libc::chdir(folder.as_ptr()) };
+        // Where no filter can be installed, the disk has a tripwire.
+        if let Ok(listener) = listener::install() {
+            let name = self.mount_point.as_os_str().as_bytes();
+            let _ = listener::send_descriptor(self.socket.as_raw_fd(), name, listener.as_fd());
+        }
+        Ok(())
+    }
+}
+
 /// Makes the capabilities that namespaces and mounts need survive `exec`, which otherwise takes them from all but root.
 /// Makes only system calls.
 ///
@@ -128,14 +172,14 @@ pub fn mount_fuse(place: &Path) -> nix::Result<OwnedFd> {
     let flags = OFlag::O_RDWR | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
     let device = open("/dev/fuse", flags, Mode::empty())?;
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    let mut text = [0_u8; 96];
+    let mut text = [0_u8; 128];
     let mut left = &mut text[..];
     let fd = device.as_raw_fd();
     // Nodes started as root may switch to another user. The mount is still visible only inside the namespace.
     let others = if uid.is_root() { ",allow_other" } else { "" };
-    write!(left, "fd={fd},rootmode=40000,user_id={uid},group_id={gid}{others}")
+    write!(left, "fd={fd},rootmode=40000,user_id={uid},group_id={gid},default_permissions{others}")
         .map_err(|_| Errno::E2BIG)?;
-    let length = 96 - left.len();
+    let length = 128 - left.len();
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount(Some("harness"), place, Some("fuse"), flags, Some(&text[..length]))?;
     Ok(device)

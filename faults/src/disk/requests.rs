@@ -2,8 +2,9 @@
 //!
 //! Faults and open files are the business of [`super::mount`].
 
+use super::file::Reshape;
 use super::fuse::{self, Arguments, DirectoryEntry, Header, op};
-use super::metadata::Special;
+use super::metadata::{Special, Times};
 use super::model::Tree;
 use nix::errno::Errno;
 use nix::libc;
@@ -12,11 +13,21 @@ use std::time::{Duration, SystemTime};
 /// The flag of a `SETATTR` that changes the length.
 const SIZE: u32 = 1 << 3;
 
+fn now() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// Sets the time of an inode's last change to now.
+pub(super) fn touch_inode(tree: &mut Tree, inode: u64) -> nix::Result<()> {
+    tree.metadata_mut(inode).map(|metadata| metadata.times.changed = now())
+}
+
 /// Sets the modification time of an inode to now. On ext4, that changes the inode only if the kernel's coarse clock has
 /// ticked since, which it does at least every 10 ms.
 fn touch(tree: &mut Tree, inode: u64) -> nix::Result<()> {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let before = std::mem::replace(&mut tree.metadata_mut(inode)?.modified, now);
+    let (times, now) = (&mut tree.metadata_mut(inode)?.times, now());
+    let before = std::mem::replace(&mut times.modified, now);
+    times.changed = now;
     if before.as_millis() / 10 != now.as_millis() / 10 {
         tree.note_change(inode, false);
     }
@@ -27,40 +38,53 @@ fn touch(tree: &mut Tree, inode: u64) -> nix::Result<()> {
 pub(super) fn adopt(tree: &mut Tree, inode: u64, owner: (u32, u32)) -> nix::Result<()> {
     let metadata = tree.metadata_mut(inode)?;
     (metadata.user, metadata.group) = owner;
-    touch(tree, inode)
+    let now = now();
+    metadata.times = Times { accessed: now, modified: now, changed: now };
+    Ok(())
 }
 
-/// Carries out `CREATE`, `MKDIR`, `MKNOD`, `SYMLINK` or `LINK`. Returns the inode that has the new name.
+/// Clears the bits that make a program run as its owner or its group.
+fn drop_privileges(tree: &mut Tree, inode: u64) -> nix::Result<()> {
+    let mode = tree.attributes(inode)?.mode;
+    let of_group = if mode & libc::S_IXGRP == 0 { 0 } else { libc::S_ISGID };
+    tree.set_mode(inode, mode & !(libc::S_ISUID | of_group))
+}
+
+/// Carries out `CREATE`, `TMPFILE`, `MKDIR`, `MKNOD`, `SYMLINK` or `LINK`. Returns the new or the linked inode.
 pub(super) fn add_name(
     tree: &mut Tree,
     header: Header,
     fields: &mut Arguments<'_>,
 ) -> nix::Result<u64> {
     let directory = header.inode;
+    let parent = tree.stat(directory)?;
+    let inherited = parent.mode & libc::S_ISGID;
     let (inode, special) = match header.operation {
         op::LINK => {
             let inode = fields.u64()?;
             tree.link(inode, (directory, fields.name()?))?;
+            touch_inode(tree, inode)?;
             return touch(tree, directory).map(|()| inode);
         }
         op::MKDIR => {
             let (mode, _umask) = (fields.u32()?, fields.u32()?);
-            (tree.make_directory(directory, fields.name()?, mode)?, None)
+            (tree.make_directory(directory, fields.name()?, mode | inherited)?, None)
         }
         op::SYMLINK => {
             let (name, target) = (fields.name()?, fields.name()?);
             (tree.create(directory, name, 0o777)?, Some(Special::Symlink(target.to_owned())))
         }
         op::MKNOD => {
-            let mode = fields.u32()?;
-            fields.bytes(12)?;
-            let special = match mode & libc::S_IFMT {
-                libc::S_IFREG => None,
-                libc::S_IFSOCK => Some(Special::Socket),
-                libc::S_IFIFO => Some(Special::Pipe),
-                _ => return Err(Errno::EPERM),
-            };
+            let (mode, device) = (fields.u32()?, fields.u32()?);
+            fields.bytes(8)?;
+            let file_type = mode & libc::S_IFMT;
+            let special =
+                (file_type != libc::S_IFREG).then_some(Special::Node { file_type, device });
             (tree.create(directory, fields.name()?, mode)?, special)
+        }
+        op::TMPFILE => {
+            let (_flags, mode) = (fields.u32()?, fields.u32()?);
+            (tree.create_unnamed(mode), None)
         }
         _ => {
             let (_flags, mode) = (fields.u32()?, fields.u32()?);
@@ -69,8 +93,11 @@ pub(super) fn add_name(
         }
     };
     tree.metadata_mut(inode)?.special = special;
-    adopt(tree, inode, (header.user, header.group))?;
-    touch(tree, directory).map(|()| inode)
+    adopt(tree, inode, (header.user, if inherited == 0 { header.group } else { parent.group }))?;
+    if header.operation != op::TMPFILE {
+        touch(tree, directory)?;
+    }
+    Ok(inode)
 }
 
 /// Carries out `UNLINK`, `RMDIR`, `RENAME` or `RENAME2`.
@@ -81,7 +108,11 @@ pub(super) fn remove_name(
 ) -> nix::Result<()> {
     let directory = header.inode;
     match header.operation {
-        op::UNLINK => tree.unlink(directory, fields.name()?)?,
+        op::UNLINK => {
+            let name = fields.name()?;
+            touch_inode(tree, tree.lookup(directory, name)?)?;
+            tree.unlink(directory, name)?;
+        }
         op::RMDIR => tree.remove_directory(directory, fields.name()?)?,
         _ => {
             let other = fields.u64()?;
@@ -90,12 +121,14 @@ pub(super) fn remove_name(
                 _ => (0, 0),
             };
             let (from, to) = ((directory, fields.name()?), (other, fields.name()?));
+            let inodes = [from, to].map(|(directory, name)| tree.lookup(directory, name));
             match flags {
                 // The kernel has already refused `RENAME_NOREPLACE` if the new name exists.
                 0 | libc::RENAME_NOREPLACE => tree.rename(from, to)?,
                 libc::RENAME_EXCHANGE => tree.exchange(from, to)?,
                 _ => return Err(Errno::EINVAL),
             }
+            inodes.into_iter().flatten().try_for_each(|inode| touch_inode(tree, inode))?;
             touch(tree, other)?;
         }
     }
@@ -117,16 +150,24 @@ pub(super) fn set_attributes(
     const MODE: u32 = 1;
     const USER: u32 = 1 << 1;
     const GROUP: u32 = 1 << 2;
+    const ACCESSED: u32 = 1 << 4;
     const MODIFIED: u32 = 1 << 5;
+    const DROP_PRIVILEGES: u32 = 1 << 11;
     let which = fields.u32()?;
     fields.bytes(12)?;
     let (size, _lock_owner) = (fields.u64()?, fields.u64()?);
-    let [_, seconds, _] = [fields.u64()?, fields.u64()?, fields.u64()?];
-    let [_, nanoseconds, _] = [fields.u32()?, fields.u32()?, fields.u32()?];
+    let seconds = [fields.u64()?, fields.u64()?, fields.u64()?];
+    let nanoseconds = [fields.u32()?, fields.u32()?, fields.u32()?];
     let [mode, _, user, group] = [fields.u32()?, fields.u32()?, fields.u32()?, fields.u32()?];
     if which & SIZE != 0 {
         tree.resize(inode, size)?;
         touch(tree, inode)?;
+    }
+    if which & DROP_PRIVILEGES != 0 {
+        drop_privileges(tree, inode)?;
+    }
+    if which & (MODE | USER | GROUP | ACCESSED) != 0 {
+        tree.note_change(inode, false);
     }
     if which & MODE != 0 {
         tree.set_mode(inode, mode)?;
@@ -138,15 +179,22 @@ pub(super) fn set_attributes(
     if which & GROUP != 0 {
         metadata.group = group;
     }
-    if which & MODIFIED != 0 {
-        metadata.modified = Duration::new(seconds, nanoseconds.min(999_999_999));
+    let time = |at: usize| Duration::new(seconds[at], nanoseconds[at].min(999_999_999));
+    if which & ACCESSED != 0 {
+        metadata.times.accessed = time(0);
     }
+    if which & MODIFIED != 0 {
+        metadata.times.modified = time(1);
+    }
+    touch_inode(tree, inode)?;
     tree.stat(inode).map(fuse::attributes_reply)
 }
 
 pub(super) fn list(tree: &Tree, directory: u64) -> nix::Result<Vec<DirectoryEntry>> {
     let entry = |(name, inode)| Ok((name, inode, tree.stat(inode)?.mode));
-    tree.entries(directory)?.into_iter().map(entry).collect()
+    let parent = tree.inodes.get(&directory).and_then(|inode| inode.links.parent);
+    let dots = [(".".to_owned(), directory), ("..".to_owned(), parent.unwrap_or(directory))];
+    dots.into_iter().chain(tree.entries(directory)?).map(entry).collect()
 }
 
 pub(super) fn write(
@@ -154,9 +202,20 @@ pub(super) fn write(
     inode: u64,
     fields: &mut Arguments<'_>,
 ) -> nix::Result<Vec<u8>> {
+    const DROP_PRIVILEGES: u32 = 1 << 2;
+    if write_flags(*fields)?.0 & DROP_PRIVILEGES != 0 {
+        drop_privileges(tree, inode)?;
+    }
     let (offset, bytes) = written(fields)?;
     tree.write(inode, offset, bytes)?;
-    touch(tree, inode).map(|()| fuse::write_reply(bytes.len() as u32))
+    touch(tree, inode).map(|()| fuse::size_reply(bytes.len() as u32))
+}
+
+/// Parses the flags of a write: those of FUSE, and those of `open`. The latter include the effect of `RWF_DSYNC`.
+pub(super) fn write_flags(mut fields: Arguments<'_>) -> nix::Result<(u32, i32)> {
+    handle_and_range(&mut fields)?;
+    let (flags, _lock_owner) = (fields.u32()?, fields.u64()?);
+    Ok((flags, fields.u32()?.cast_signed()))
 }
 
 /// Parses the offset and the bytes of a write.
@@ -192,28 +251,38 @@ pub(super) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) 
     let keep_size = mode & libc::FALLOC_FL_KEEP_SIZE != 0;
     match mode & !libc::FALLOC_FL_KEEP_SIZE {
         0 => tree.allocate(inode, range, keep_size),
-        libc::FALLOC_FL_PUNCH_HOLE => tree.punch_hole(inode, range),
+        libc::FALLOC_FL_PUNCH_HOLE => tree.reshape(inode, Reshape::Punch(range.0, range.1)),
         libc::FALLOC_FL_ZERO_RANGE => {
             // Allocate first, so that the content stays if there is no space.
             tree.allocate(inode, range, keep_size)?;
-            tree.punch_hole(inode, range)?;
+            tree.reshape(inode, Reshape::Punch(range.0, range.1))?;
             tree.allocate(inode, range, keep_size)
         }
         _ => Err(Errno::EOPNOTSUPP),
+    }?;
+    touch(tree, inode)
+}
+
+/// Answers the requests for the flags and the generation of an inode, all of which are zero. Fails with `EOPNOTSUPP` for
+/// the other requests that ext4 knows.
+pub(super) fn control(fields: &mut Arguments<'_>) -> nix::Result<Vec<u8>> {
+    const HEADER_BYTES: usize = 16;
+    let (_handle, _flags, request) = (fields.u64()?, fields.u32()?, fields.u32()?);
+    let (_address, _in_size, out_size) = (fields.u64()?, fields.u32()?, fields.u32()?);
+    match (request as u16).to_be_bytes() {
+        // `FS_IOC_GETFLAGS` and `FS_IOC_GETVERSION` write an `int`, although their numbers say `long`.
+        [b'f' | b'v', 1] => Ok(vec![0; HEADER_BYTES + out_size.min(4) as usize]),
+        [b'X', 31] => Ok(vec![0; HEADER_BYTES + out_size as usize]),
+        [b'f' | b'v', _] | [b'X', 32] => Err(Errno::EOPNOTSUPP),
+        _ => Err(Errno::ENOTTY),
     }
 }
 
 /// Returns whether a request is the kernel's own write of a mapped page.
-pub(super) fn is_writeback(header: Header, mut fields: Arguments<'_>) -> bool {
+pub(super) fn is_writeback(header: Header, fields: Arguments<'_>) -> bool {
     const FROM_CACHE: u32 = 1;
-    let flags = handle_and_range(&mut fields).and_then(|_| fields.u32());
-    header.operation == op::WRITE && flags.is_ok_and(|flags| flags & FROM_CACHE != 0)
-}
-
-/// Returns whether an `FSYNC` comes from `fdatasync`.
-pub(super) fn is_data_sync(fields: &mut Arguments<'_>) -> nix::Result<bool> {
-    let (_handle, flags) = (fields.u64()?, fields.u32()?);
-    Ok(flags & 1 != 0)
+    header.operation == op::WRITE
+        && write_flags(fields).is_ok_and(|(flags, _)| flags & FROM_CACHE != 0)
 }
 
 /// Parses the file handle, the offset and the length of a read or write.

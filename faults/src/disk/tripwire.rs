@@ -54,6 +54,11 @@ impl Tripwire {
         self.trips > 0 && self.trips == self.resets
     }
 
+    /// Returns whether anything but the helper's own test has set off the tripwire.
+    pub(super) fn has_tripped(&self) -> bool {
+        self.trips > 1
+    }
+
     pub(super) fn descriptor(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }
@@ -95,7 +100,7 @@ impl Tripwire {
                 self.trips += 1;
                 // If the helper does not hear of it, the tripwire is never set again.
                 let _ = self.socket.write(&[0]);
-                Ok(fuse::write_reply(1))
+                Ok(fuse::size_reply(1))
             }
             // `ENOSYS` would turn off the operation for the whole mount.
             op::FLUSH | op::FSYNC | op::RELEASE => Ok(Vec::new()),

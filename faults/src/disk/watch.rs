@@ -3,11 +3,11 @@
 //! Holding an operation delays the node, so the disk holds nothing until a wanted moment comes. From then on it answers
 //! no request, so the files stay as they were at that moment.
 
-use super::Promises;
 use super::content::{PAGE, SECTOR};
 use super::fuse::{Arguments, Header, op};
 use super::model::{Kind, ROOT, Tree};
 use super::requests;
+use super::{Limitation, Promises};
 use crate::moments::Moment;
 use crate::moments::names::{matches, path_kind};
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,8 @@ pub enum WatchCommand {
     Release,
     /// Forget the last operation, because its process has ended.
     NewProcess,
+    /// Change nothing, and return only the limitations that have shown.
+    Limitations,
 }
 
 /// The reply to a [`WatchCommand`].
@@ -45,6 +47,9 @@ pub struct Sightings {
     pub seen: BTreeMap<Moment, u64>,
     /// The place of the wanted moment at which the disk has stopped, and its name without wildcards.
     pub reached: Option<(usize, Moment)>,
+    /// How long ago each limitation first showed, if the command asked for that.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub limitations: BTreeMap<Limitation, Duration>,
 }
 
 /// A moment at which the disk is to stop.
@@ -88,7 +93,7 @@ impl Watch {
     pub(super) fn execute(&mut self, command: WatchCommand) -> Sightings {
         let now = *self.last_command.insert(Instant::now());
         match command {
-            WatchCommand::Report => {}
+            WatchCommand::Report | WatchCommand::Limitations => {}
             WatchCommand::Release => self.release(),
             WatchCommand::NewProcess => self.previous = None,
             WatchCommand::StopAt(moments, seed) => {
@@ -104,6 +109,7 @@ impl Watch {
         Sightings {
             seen: std::mem::take(&mut self.sightings.seen),
             reached: self.sightings.reached.clone(),
+            ..Sightings::default()
         }
     }
 

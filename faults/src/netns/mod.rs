@@ -26,7 +26,7 @@ mod names;
 mod netlink;
 mod rights;
 
-use crate::disk::namespace::{IdMaps, forget_capabilities};
+use crate::disk::namespace::{DiskAccess, IdMaps, forget_capabilities};
 use crate::environment::PowerEffect;
 pub use crate::released::netns::*;
 use history::NodeId;
@@ -149,6 +149,7 @@ impl Namespaces {
                 holder: Arc::clone(&holder),
                 spare_sockets: Mutex::default(),
                 machine: OnceLock::new(),
+                disk: OnceLock::new(),
                 reboots: watch::Sender::new(()),
             };
             namespaces.insert(node, Arc::new(namespace));
@@ -175,6 +176,13 @@ impl Namespaces {
             namespace.machine.get_or_init(|| Arc::new(machine));
         }
         Ok(())
+    }
+
+    /// Lets every process that enters the namespace of `node` by a later [`handle`](Self::handle) use this disk.
+    pub fn attach_disk(&self, node: NodeId, disk: DiskAccess) {
+        if let Some(namespace) = self.namespace(node) {
+            namespace.disk.get_or_init(|| Arc::new(disk));
+        }
     }
 
     /// Boots the machine of a dead node, and replaces its namespace by an empty one, which `connect` sets up. Existing
@@ -281,6 +289,7 @@ impl Namespaces {
             net: Arc::clone(&namespace.net),
             names: self.names.get(&node).cloned(),
             machine: namespace.machine.get().cloned(),
+            disk: namespace.disk.get().cloned(),
         })
     }
 
@@ -337,6 +346,7 @@ pub struct NamespaceHandle {
     net: Arc<OwnedFd>,
     names: Option<Arc<HostNames>>,
     machine: Option<Arc<Machine>>,
+    disk: Option<Arc<DiskAccess>>,
 }
 
 /// Handles are equal if they share the descriptor of their namespace.
@@ -352,7 +362,13 @@ impl NamespaceHandle {
     /// Creates a handle from the descriptors of another process's [`NamespaceHandle`].
     #[must_use]
     pub fn new(user: Option<OwnedFd>, net: OwnedFd) -> Self {
-        Self { user: user.map(Arc::new), net: Arc::new(net), names: None, machine: None }
+        Self {
+            user: user.map(Arc::new),
+            net: Arc::new(net),
+            names: None,
+            machine: None,
+            disk: None,
+        }
     }
 
     /// Returns the host names that a process gets when it enters, if there are any.
@@ -389,6 +405,7 @@ impl NamespaceHandle {
             setns(user.as_ref(), CloneFlags::CLONE_NEWUSER)?;
         }
         setns(self.net.as_ref(), CloneFlags::CLONE_NEWNET)?;
+        self.disk.iter().try_for_each(|disk| disk.enter())?;
         self.machine.iter().try_for_each(|machine| machine.enter())?;
         self.names.iter().for_each(|names| names.adopt());
         // The program must not be able to leave the namespace, or to change its devices.
@@ -412,6 +429,7 @@ pub(crate) struct NodeNamespace {
     /// A pool of unused sockets. The holder creates them in batches, which saves most round trips.
     spare_sockets: Mutex<Vec<OwnedFd>>,
     machine: OnceLock<Arc<Machine>>,
+    disk: OnceLock<Arc<DiskAccess>>,
     reboots: watch::Sender<()>,
 }
 

@@ -523,3 +523,59 @@ fn a_full_disk_takes_what_has_its_place() {
     assert_eq!(tree.attributes(file).unwrap().size, 4106);
     assert_eq!(tree.write(file, 12_288, &[1]), Err(Errno::ENOSPC), "the whole of it is taken");
 }
+
+#[test]
+fn a_page_never_goes_back_to_before_the_sync_of_its_range() {
+    let mut lost = 0;
+    for seed in 0..2000 {
+        let mut random = Random::new(seed, 1);
+        let mut tree = tree(if seed % 2 == 0 { Promises::Posix } else { Promises::Ext4 });
+        let file = tree.create(2, "a", 0o644).unwrap();
+        tree.sync_all();
+        let (mut synced, mut latest) = ([0; PAGES], [0; PAGES]);
+        for value in 1..20 {
+            let page = random.below(PAGES as u64) as usize;
+            tree.write(file, (page * PAGE) as u64, &[value]).unwrap();
+            latest[page] = value;
+            if random.chance(30) {
+                tree.sync_range(file, ((page * PAGE) as u64, 1)).unwrap();
+                synced[page] = value;
+            }
+        }
+        let torn = if seed % 3 == 0 { Torn::Nothing } else { Torn::Subset };
+        lost += tree.lose(torn, &mut random).bytes;
+        for page in 0..PAGES {
+            let left = tree.read(file, (page * PAGE) as u64, 1).unwrap().pop().unwrap_or(0);
+            let most = if torn == Torn::Nothing { synced[page] } else { latest[page] };
+            assert!((synced[page]..=most).contains(&left), "seed {seed}, page {page}");
+        }
+    }
+    assert!(lost > 2000, "{lost}");
+}
+
+#[test]
+fn a_sweep_frees_what_has_no_name_and_changes_no_outcome() {
+    for seed in 0..500 {
+        let mut random = Random::new(seed, 1);
+        let mut swept = tree(if seed % 2 == 0 { Promises::Posix } else { Promises::Ext4 });
+        let mut unswept = swept.clone();
+        let named = |tree: &Tree| [2, 3].map(|at| tree.entries(at).unwrap()).concat();
+        for _ in 0..100 {
+            let action = draw(&mut random);
+            if act(&mut swept, action).is_ok() {
+                act(&mut unswept, action).unwrap();
+            }
+            swept.sweep(|_| false);
+            let spaces =
+                named(&swept).into_iter().map(|(_, file)| swept.attributes(file).unwrap().taken);
+            assert_eq!(swept.taken(), spaces.sum::<u64>(), "seed {seed}");
+        }
+        assert!(swept.durable() == unswept.durable(), "seed {seed}");
+        swept.sync_all();
+        swept.sweep(|_| false);
+        assert_eq!(
+            (4..104).filter(|file| swept.attributes(*file).is_ok()).count(),
+            named(&swept).len()
+        );
+    }
+}

@@ -11,6 +11,7 @@ mod classes;
 mod clock;
 mod disk;
 mod disk_classes;
+mod disk_limitations;
 mod echo;
 mod fake_environment;
 mod holding;

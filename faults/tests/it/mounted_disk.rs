@@ -16,7 +16,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// A mount that only this thread can see, and the connection to its controller.
-struct Mounted {
+pub(crate) struct Mounted {
     place: tempfile::TempDir,
     line: BufReader<UnixStream>,
 }
@@ -26,7 +26,7 @@ impl Mounted {
         Self::with(Promises::Posix, |mount, _| mount)
     }
 
-    fn with(promises: Promises, set_up: impl FnOnce(Mount, &Path) -> Mount) -> Self {
+    pub(crate) fn with(promises: Promises, set_up: impl FnOnce(Mount, &Path) -> Mount) -> Self {
         let place = tempfile::tempdir().unwrap();
         let mount = set_up(Mount::new(place.path(), promises, 64 << 20).unwrap(), place.path());
         let (line, theirs) = UnixStream::pair().unwrap();
@@ -43,12 +43,12 @@ impl Mounted {
         serde_json::from_str(&text).unwrap()
     }
 
-    fn tell(&mut self, order: DiskCommand) -> Result<DiskReply, String> {
+    pub(crate) fn tell(&mut self, order: DiskCommand) -> Result<DiskReply, String> {
         writeln!(self.line.get_mut(), "{}", serde_json::to_string(&order).unwrap()).unwrap();
         self.hear()
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.place.path().join(name)
     }
 }
@@ -264,10 +264,14 @@ fn a_disk_stops_at_its_crash_point() {
 }
 
 /// Runs Python in the mounted folder. Python has a call for everything that the tests below need.
-fn python(mounted: &Mounted, program: &str) -> Command {
+pub(crate) fn python(mounted: &Mounted, program: &str) -> Command {
+    python_in(mounted.place.path(), program)
+}
+
+pub(crate) fn python_in(folder: &Path, program: &str) -> Command {
     let mut command = Command::new("python3");
     let imports = "import ctypes, fcntl, mmap, os, socket, stat, sys\n";
-    command.args(["-I", "-c", &format!("{imports}{program}")]).current_dir(mounted.place.path());
+    command.args(["-I", "-c", &format!("{imports}{program}")]).current_dir(folder);
     command
 }
 
@@ -338,6 +342,7 @@ for entry in os.scandir('many'):
     os.unlink(entry)
 os.rmdir('many')
 os.chown('a', 12, 34)
+os.chmod('.', 0o777)
 os.setgid(56)
 os.setuid(78)
 open('own', 'w').write('x')
@@ -490,7 +495,7 @@ fn ext4_finishes_a_replacement_by_itself_within_its_commit_interval() {
 }
 
 impl Mounted {
-    fn watch(&mut self, command: &WatchCommand) -> Sightings {
+    pub(crate) fn watch(&mut self, command: &WatchCommand) -> Sightings {
         writeln!(self.line.get_mut(), "{}", serde_json::json!(command)).unwrap();
         let mut text = String::new();
         self.line.read_line(&mut text).unwrap();

@@ -3,17 +3,19 @@
 //! The shutdown ioctl stops the file system without a last commit, and the next mount replays the journal. Between the
 //! operations, the real side also gets commits and writebacks of which the model hears nothing. `EXT4_SEQUENCES` sets the
 //! number of sequences.
+//!
+//! Two more tests run one program on the image and on a mounted model, and compare what it prints.
 
-use crate::mounted_disk::with_mounts;
+use crate::mounted_disk::{Mounted, python_in, with_mounts};
 use faults::Random;
 use faults::disk::model::{ROOT, Tree};
-use faults::disk::{Image, Promises, Torn};
+use faults::disk::{DiskCommand, Image, Promises, Torn};
 use nix::errno::Errno;
 use nix::libc;
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -34,6 +36,8 @@ enum Step {
         length: usize,
         value: u8,
     },
+    /// Writes a value with `O_DSYNC`, at an offset and with a length.
+    SyncWrite(&'static str, u8, u64, usize),
     Resize(&'static str, u64),
     /// Preallocates this many bytes at the end.
     Allocate(&'static str, u64),
@@ -60,6 +64,7 @@ fn draw(random: &mut Random, value: u8) -> Step {
         (14, write(false, None)),
         (10, write(false, Some(place))),
         (10, write(true, None)),
+        (8, Step::SyncWrite(file, value, place, length)),
         (6, Step::Resize(file, place)),
         (3, Step::Allocate(file, 1 + place)),
         (14, Step::Rename(file, other)),
@@ -101,6 +106,11 @@ fn play_in_model(tree: &mut Tree, step: Step) -> Result<(), Errno> {
             tree.close(inode);
             Ok(())
         }
+        Step::SyncWrite(file, value, offset, length) => {
+            let inode = find(tree, file)?;
+            tree.write(inode, offset, &vec![value; length])?;
+            tree.sync_range(inode, (offset, length as u64))
+        }
         Step::Resize(file, size) => {
             let inode = find(tree, file)?;
             tree.resize(inode, size).map(|()| tree.close(inode))
@@ -134,6 +144,11 @@ fn play_on_ext4(root: &Path, step: Step) -> std::io::Result<()> {
                 .truncate(truncates)
                 .open(root.join(file))?;
             file.write_all_at(&vec![value; length], offset.unwrap_or(file.metadata()?.len()))
+        }
+        Step::SyncWrite(file, value, offset, length) => {
+            let file =
+                File::options().write(true).custom_flags(libc::O_DSYNC).open(root.join(file))?;
+            file.write_all_at(&vec![value; length], offset)
         }
         Step::Resize(file, size) => open(file)?.set_len(size),
         Step::Allocate(file, length) => {
@@ -254,18 +269,20 @@ fn describe(root: &Path) -> String {
     format!("{:?}", Vec::from_iter(files.map(|(file, bytes)| (file, runs(bytes)))))
 }
 
+fn with_ext4(test: impl FnOnce(Ext4) + Send + 'static) {
+    with_mounts(|| match Ext4::new() {
+        Ok(disk) => test(disk),
+        Err(why) => {
+            let needs = "an ext4 image needs mkfs.ext4 and a loop device";
+            let mut output = std::io::stderr();
+            writeln!(output, "skipped [root]: {needs}: {why}").unwrap();
+        }
+    });
+}
+
 #[test]
 fn both_models_can_leave_whatever_real_ext4_leaves() {
-    with_mounts(|| {
-        let say = |text: String| writeln!(std::io::stderr(), "{text}").unwrap();
-        let disk = match Ext4::new() {
-            Ok(disk) => disk,
-            Err(why) => {
-                return say(format!(
-                    "skipped [root]: an ext4 image needs mkfs.ext4 and a loop device: {why}"
-                ));
-            }
-        };
+    with_ext4(|disk| {
         let sequences = std::env::var("EXT4_SEQUENCES").map_or(20, |count| count.parse().unwrap());
         let (mut between, mut most, mut missing) = (0, 0, Vec::new());
         for seed in 0..sequences {
@@ -288,5 +305,106 @@ fn both_models_can_leave_whatever_real_ext4_leaves() {
         println!(
             "{between} of {sequences} outcomes were neither the synced nor the latest state; the rarest took {most} attempts"
         );
+    });
+}
+
+/// Evaluates each line, and prints its value or its error.
+const EVALUATOR: &str = "
+from os import *
+libc, MIB = ctypes.CDLL(None, use_errno=True), 1 << 20
+def call(name: str, *values: object) -> int:
+    wide = [ctypes.c_long(one) if isinstance(one, int) else one for one in values]
+    return getattr(libc, name)(*wide) and ctypes.get_errno()
+for line in sys.argv[1].strip().splitlines():
+    try:
+        print(line, '->', eval(line))
+    except OSError as error:
+        print(line, '->', error.strerror)
+";
+
+fn evaluate(folder: &Path, lines: &str) -> String {
+    let output = python_in(folder, EVALUATOR).arg(lines).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+const CALLS: &str = "
+mkdir('d'), mkdir('d/e'), mkdir('f'), stat('d').st_nlink, system('ls -a d | grep -qFx ..')
+call('renameat2', -100, b'd/e', -100, b'f/e', 1), stat('d').st_nlink, stat('f').st_nlink
+mkfifo('d/p'), call('renameat2', -100, b'd/p', -100, b'f/e', 2), stat('d').st_nlink, stat('f').st_nlink
+(d := open('d/p', 0)), rmdir('d/p'), fstat(d).st_nlink, stat('d').st_nlink
+link('f/e', 'pipe'), stat('pipe').st_nlink, stat('pipe').st_mode
+socket.socket(socket.AF_UNIX).bind('socket'), stat('socket').st_nlink, stat('socket').st_mode
+mknod('device', 0o20600, makedev(240, 3)), stat('device').st_rdev
+(a := open('a', O_CREAT | O_RDWR)), rename('pipe', 'a'), fstat(a).st_nlink, write(a, b'x'), pread(a, 9, 0)
+(t := open('.', O_TMPFILE | O_RDWR, 0o600)), write(t, b'x'), fstat(t).st_nlink
+call('linkat', t, b'', -100, b't', 0x1000), fstat(t).st_nlink, stat('t').st_size
+call('linkat', open('.', O_TMPFILE | O_RDWR | O_EXCL), b'', -100, b'u', 0x1000)
+setxattr(t, 'user.a', b'1' * 300), setxattr('d', 'user.b', b''), getxattr(t, 'user.a'), 'user.b' in listxattr('d')
+setxattr(t, 'user.a', b'2', XATTR_CREATE)
+setxattr(t, 'user.b', b'2', XATTR_REPLACE)
+setxattr(t, 'user.b', bytes(9000))
+setxattr(t, 'other.b', b'2')
+removexattr(t, 'user.a'), getxattr(t, 'user.a')
+ftruncate(t, 1 << 40), pwrite(t, b'y', 8 * MIB), fsync(t), fstat(t).st_blocks
+lseek(t, 0, SEEK_HOLE), lseek(t, 4 * MIB, SEEK_DATA), lseek(t, 16 * MIB, SEEK_HOLE)
+lseek(t, 16 * MIB, SEEK_DATA)
+(m := mmap.mmap(t, 4096, offset=32 * MIB)).write(b'z'), lseek(t, 32 * MIB, SEEK_DATA), m.close()
+ftruncate(t, 1 << 50)
+ftruncate(t, 9000), call('fallocate', t, 1, 0, MIB), fstat(t).st_size, fstat(t).st_blocks
+ftruncate(t, 9000), fstat(t).st_blocks, call('fallocate', t, 3, 4096, 4096), fstat(t).st_blocks
+call('fallocate', t, 16, 0, 10000), fstat(t).st_size, pread(t, 1, 0), call('sync_file_range', t, 0, 0, 7)
+fcntl.flock(t, fcntl.LOCK_EX), fcntl.flock(open('t', 0), fcntl.LOCK_SH | fcntl.LOCK_NB)
+len(fcntl.ioctl(t, 0x80086601, bytes(8))), len(fcntl.ioctl(t, 0x80087601, bytes(8))), isatty(t)
+utime(t, (1, 2)), stat('t').st_atime, stat('t').st_mtime, stat('t').st_ctime > 2
+stat('x' * 256)
+chmod(t, 0o6750), chown(t, 1, 2), stat('t').st_mode
+chown('d', 1, 2), chmod('d', 0o2755), mkdir('d/g'), stat('d/g').st_gid, stat('d/g').st_mode
+setuid(78), open('t', 0)
+";
+
+#[test]
+fn a_mounted_disk_answers_calls_as_real_ext4_does() {
+    with_ext4(|disk| {
+        let mounted = Mounted::with(Promises::Ext4, |mount, _| mount);
+        let [ours, real] = [&mounted.path(""), &disk.mount_point].map(|root| evaluate(root, CALLS));
+        ours.lines().zip(real.lines()).for_each(|(ours, real)| assert_eq!(ours, real));
+    });
+}
+
+/// Each file gets two changes that no large page holds both of. Only the one at 4 MiB is synced.
+const BEFORE_LOSS: &str = "
+(f := [open(name, O_CREAT | O_RDWR) for name in 'abcde'])
+[(pwrite(one, b'o', 0), pwrite(one, b'o', 4 * MIB), ftruncate(one, 5 * MIB), fsync(one)) for one in f]
+(t := open('.', O_TMPFILE | O_RDWR)), write(t, b'n'), call('linkat', t, b'', -100, b't', 0x1000)
+setxattr(t, 'user.a', b'n'), fsync(t), [pwrite(one, b'u', 0) for one in f]
+pwrite(open('a', O_WRONLY | O_DSYNC), b'n', 4 * MIB)
+pwrite(open('b', O_WRONLY | O_SYNC), b'n' * (MIB + 9), 4 * MIB)
+pwritev(f[2], [b'n'], 4 * MIB, RWF_DSYNC)
+(m := mmap.mmap(f[3], 2 * MIB, offset=3 * MIB)).seek(MIB), m.write(b'n'), m.flush(MIB, 1)
+(p := mmap.mmap(-1, 4096)).write(b'n'), pwrite(open('e', O_WRONLY | O_DIRECT | O_DSYNC), p, 4 * MIB)
+setxattr(t, 'user.a', b'u')
+";
+const AFTER_LOSS: &str = "
+[(pread(open(name, 0), 1, 0), pread(open(name, 0), 1, 4 * MIB), stat(name).st_size) for name in 'abcdet']
+getxattr('t', 'user.a'), stat('t').st_nlink
+";
+
+#[test]
+fn a_sync_of_a_range_keeps_what_it_keeps_on_real_ext4() {
+    with_ext4(|disk| {
+        // Either side may keep more on a busy machine, so there are several attempts.
+        let attempt = |number: u32| {
+            let mut mounted = Mounted::with(Promises::Ext4, |mount, _| mount);
+            let roots = [mounted.path(""), disk.mount_point.join(number.to_string())];
+            fs::create_dir(&roots[1]).unwrap();
+            assert_eq!(evaluate(&roots[0], BEFORE_LOSS), evaluate(&roots[1], BEFORE_LOSS));
+            disk.cut_power();
+            mounted.tell(DiskCommand::Lose { torn: Torn::Nothing, seed: 1 }).unwrap();
+            let [ours, real] = roots.map(|root| evaluate(&root, AFTER_LOSS));
+            println!("ours: {ours}real: {real}");
+            ours == real && !real.contains("b'u'")
+        };
+        assert!((0..5).any(attempt));
     });
 }

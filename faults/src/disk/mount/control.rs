@@ -2,7 +2,7 @@
 
 use super::Mount;
 use crate::disk::crash_point::CrashPoint;
-use crate::disk::{DiskCommand, DiskCounters, DiskReply, Torn};
+use crate::disk::{DiskCommand, DiskCounters, DiskReply, Sightings, Torn, WatchCommand};
 use crate::random::Random;
 use serde::Serialize;
 use std::io::{Error, ErrorKind, Read, Result, Write};
@@ -49,7 +49,10 @@ impl Mount {
         while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
             let text: Vec<u8> = line.drain(..=end).collect();
             if let Ok(command) = serde_json::from_slice(&text) {
-                let sightings = self.watch.execute(command);
+                let sightings = match command {
+                    WatchCommand::Limitations => self.report_limitations(),
+                    command => self.watch.execute(command),
+                };
                 self.answer_due();
                 send_reply(control, Ok(sightings))?;
             } else if let Some(answer) = self.execute(serde_json::from_slice(&text)?) {
@@ -60,6 +63,12 @@ impl Mount {
             return Err(Error::other("a command is too long"));
         }
         Ok(true)
+    }
+
+    fn report_limitations(&self) -> Sightings {
+        let ages =
+            self.limitations.iter().map(|(limitation, first)| (*limitation, first.elapsed()));
+        Sightings { limitations: ages.collect(), ..Sightings::default() }
     }
 
     /// Executes a command. Returns `None` if the reply is deferred.
@@ -80,7 +89,7 @@ impl Mount {
                 self.clear();
                 self.pending.iter_mut().for_each(|pending| pending.due = None);
                 let calls = self.listener.iter_mut().flat_map(|listener| &mut listener.calls);
-                calls.for_each(|(_, due)| *due = Instant::now());
+                calls.for_each(|call| call.due = Instant::now());
                 self.answer_due();
             }
             DiskCommand::Lose { torn, seed } => {
@@ -123,7 +132,9 @@ impl Mount {
         if self.tripwire.as_ref().is_some_and(|wire| !wire.is_set()) {
             self.sync_all();
         }
-        self.listener.iter_mut().for_each(|listener| listener.calls.clear());
+        // A caller that is still alive is not part of the node.
+        self.listener.iter_mut().for_each(|listener| _ = listener.release(|_| true));
+        self.synced_all = None;
         let (kept_bytes, lost_bytes) = self.watch.lose_power(&mut self.tree);
         let before = (torn == Torn::Nothing).then(|| self.tree.durable().digest());
         let mut lost = self.tree.lose(torn, &mut Random::new(seed, TORN_STREAM));

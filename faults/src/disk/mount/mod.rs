@@ -5,26 +5,32 @@
 //! for a reply. Every `KILLED_CHECK_INTERVAL`, the loop therefore releases the waiting threads that were killed, and
 //! discards their requests. A power loss depends on this, because it kills all processes while the disk hangs.
 //!
-//! The kernel caches neither names nor attributes of the mount, and drops its cached content of a file when the file
+//! The kernel caches neither names nor the attributes of files, and drops its cached content of a file when the file
 //! is opened, so processes see the true content after a power loss. Writes are passed on at once, so the writes of a
 //! killed process are kept. The kernel passes on changes to mapped pages at `msync`, and at the latest when the process
 //! ends.
+//!
+//! `control` carries out the commands. `syncs` decides what each sync covers, with what `caller` reads about its thread.
 
+mod caller;
 mod control;
+mod syncs;
 
 use super::crash_point::CrashPoint;
 use super::fuse::{self, Arguments, DirectoryEntry, Header, op};
-use super::listener::SyncListener;
+use super::listener::{SyncListener, device_of};
+use super::metadata::Stat;
 use super::model::{ROOT, Tree};
 use super::tripwire::Tripwire;
 use super::watch::Watch;
-use super::{DiskCommand, DiskCounters, Promises, namespace, requests};
+use super::{DiskCommand, DiskCounters, Limitation, Promises, namespace, requests, xattrs};
 use control::{PendingPowerLoss, send_reply};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{getsockopt, sockopt};
-use nix::sys::stat::Mode;
+use nix::sys::stat::{Mode, fstat};
+use nix::sys::statvfs::fstatvfs;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read, Result, Write};
@@ -32,6 +38,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use syncs::HandleSyncs;
 
 /// How often to check whether the threads behind pending requests were killed.
 const KILLED_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -39,8 +46,6 @@ const KILLED_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_WAIT: Duration = Duration::from_secs(1);
 /// Half of the 5 s after which ext4 commits its journal by itself.
 const WRITEBACK_INTERVAL: Duration = Duration::from_millis(2500);
-/// For how long after `sync` or `syncfs` the kernel's writes of mapped pages belong to that call.
-const MAPPED_WRITES_LIMIT: Duration = Duration::from_secs(2);
 /// How many kernel requests to handle before checking the pending requests again. The controller's commands are read
 /// only in iterations that stay below this limit.
 const REQUESTS_PER_TURN: usize = 64;
@@ -52,6 +57,13 @@ pub struct Mount {
     device: File,
     /// The underlying folder that the mount hides.
     covered_folder: OwnedFd,
+    /// The device numbers of the mount and of that folder. Without the mount, they would be one file system.
+    devices: [Option<u64>; 2],
+    /// The size that `statfs` reports. It is the free space of that folder, so a server finds as much as without the mount.
+    apparent_bytes: u64,
+    /// When each limitation first showed.
+    limitations: BTreeMap<Limitation, Instant>,
+    handles: BTreeMap<u64, HandleSyncs>,
     tree: Tree,
     references: BTreeMap<u64, References>,
     pending: Vec<PendingRequest>,
@@ -101,8 +113,14 @@ impl Mount {
         let mut tree = Tree::new(promises, capacity);
         let owner = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
         requests::adopt(&mut tree, ROOT, owner)?;
+        let (covered, space) = (fstat(&covered_folder)?, fstatvfs(&covered_folder)?);
+        tree.set_mode(ROOT, covered.st_mode)?;
         Ok(Self {
             device,
+            devices: [device_of(place), Some(covered.st_dev)],
+            apparent_bytes: capacity.max(space.blocks_available() * space.fragment_size()),
+            limitations: BTreeMap::new(),
+            handles: BTreeMap::new(),
             covered_folder,
             tree,
             references: BTreeMap::new(),
@@ -126,7 +144,7 @@ impl Mount {
     /// Receives [listeners](super::listener) on `inbox`, and carries out the `sync` and `syncfs` calls that they report.
     #[must_use]
     pub fn with_listeners(self, inbox: UnixDatagram) -> Self {
-        Self { listener: Some(SyncListener::new(inbox)), ..self }
+        Self { listener: Some(SyncListener::new(inbox, self.devices)), ..self }
     }
 
     /// Makes everything durable whenever any process may have called `sync` or `syncfs`. `place` is the mount point.
@@ -151,9 +169,8 @@ impl Mount {
         let mut buffer = vec![0; fuse::REQUEST_LIMIT_BYTES];
         let mut line = Vec::new();
         loop {
-            if self.wait(&control)? {
-                self.receive_syncs()?;
-            }
+            let has_news = self.wait(&control)?;
+            self.receive_syncs(has_news)?;
             let mut turns = 0;
             while turns < REQUESTS_PER_TURN && self.read_request(&mut buffer)? {
                 turns += 1;
@@ -183,7 +200,7 @@ impl Mount {
             .flat_map(|listener| &listener.calls)
             .filter(|_| !self.is_stopped());
         let dues = self.pending.iter().filter_map(|pending| pending.due);
-        let next = dues.chain(calls.map(|(_, due)| *due)).min();
+        let next = dues.chain(calls.map(|call| call.due)).min();
         let busy = next.is_some() || !self.pending.is_empty() || self.power_loss.is_some();
         let next =
             next.map_or(KILLED_CHECK_INTERVAL, |due| due.saturating_duration_since(Instant::now()));
@@ -201,21 +218,8 @@ impl Mount {
         }
     }
 
-    fn receive_syncs(&mut self) -> Result<()> {
-        let due = Instant::now() + self.sync_delay;
-        if self.listener.as_mut().map_or(Ok(false), |listener| listener.receive(due))? {
-            self.figures.held += u64::from(self.is_stopped());
-            self.figures.slow_syncs += u64::from(!self.is_stopped() && !self.sync_delay.is_zero());
-        }
-        if self.tripwire.as_mut().map_or(Ok(false), Tripwire::receive)? {
-            self.sync_all();
-        }
-        Ok(())
-    }
-
-    fn sync_all(&mut self) {
-        self.tree.sync_all();
-        self.synced_all = Some(Instant::now());
+    fn note(&mut self, limitation: Limitation) {
+        self.limitations.entry(limitation).or_insert_with(Instant::now);
     }
 
     /// Reads and handles one request from the kernel. Returns `false` if no request is waiting.
@@ -274,7 +278,9 @@ impl Mount {
         if !self.is_stopped() {
             std::mem::take(&mut self.closed).into_iter().for_each(|file| self.tree.close(file));
         }
-        if !self.is_stopped() && self.listener.as_mut().is_some_and(SyncListener::release_due) {
+        if !self.is_stopped()
+            && self.listener.as_mut().is_some_and(|listener| listener.release(|due| due <= now))
+        {
             self.figures.syncs += 1;
             self.sync_all();
         }
@@ -285,12 +291,13 @@ impl Mount {
         for pending in std::mem::take(&mut self.pending) {
             let is_due =
                 pending.due.map_or(!self.is_stopped(), |due| due <= now && !self.is_stopped());
-            if is_dying(pending.header.thread) {
+            // A power loss must not wait for a command that runs beside the node, such as a probe.
+            if self.power_loss.is_some() || caller::is_dying(pending.header.thread) {
                 // A process that ends sets the times of its mapped files. The kernel would keep an error, and give it
                 // to the next process that syncs such a file. The request is discarded all the same.
                 let reply = match pending.header.operation {
                     op::SETATTR => self.tree.stat(pending.header.inode).map(fuse::attributes_reply),
-                    _ => Err(Errno::EINTR),
+                    _ => Err(Errno::EIO),
                 };
                 self.send(pending.header.unique, reply);
             } else if is_due {
@@ -312,6 +319,9 @@ impl Mount {
             op::INTERRUPT => {}
             _ => {
                 let result = self.operate(header, arguments);
+                if let Err(errno) = result {
+                    self.note_error(errno, header, arguments);
+                }
                 self.send(header.unique, result);
             }
         }
@@ -325,21 +335,26 @@ impl Mount {
     fn forget(&mut self, header: Header, mut arguments: Arguments<'_>) -> nix::Result<()> {
         if header.operation == op::FORGET {
             let count = arguments.u64()?;
-            self.references.entry(header.inode).or_default().release_lookups(count);
+            self.release(header.inode, count, 0);
         } else {
             let several = arguments.u32()?;
             arguments.u32()?;
             for _ in 0..several {
                 let (inode, count) = (arguments.u64()?, arguments.u64()?);
-                self.references.entry(inode).or_default().release_lookups(count);
+                self.release(inode, count, 0);
             }
         }
-        self.sweep();
         Ok(())
     }
 
-    fn sweep(&mut self) {
-        self.references.retain(|_, references| references.lookups + references.opens > 0);
+    /// Takes back lookups and opens of an inode.
+    fn release(&mut self, inode: u64, lookups: u64, opens: u64) {
+        let left = self.references.entry(inode).or_default();
+        left.lookups = left.lookups.saturating_sub(lookups);
+        left.opens = left.opens.saturating_sub(opens);
+        if left.lookups + left.opens == 0 {
+            self.references.remove(&inode);
+        }
         self.tree.sweep(|inode| self.references.contains_key(&inode));
     }
 
@@ -359,7 +374,7 @@ impl Mount {
                 let named = requests::add_name(&mut self.tree, header, fields)?;
                 self.entry(named)
             }
-            op::CREATE => {
+            op::CREATE | op::TMPFILE => {
                 let made = requests::add_name(&mut self.tree, header, fields)?;
                 Ok([self.entry(made)?, self.open(made, header)?].concat())
             }
@@ -368,15 +383,15 @@ impl Mount {
             }
             op::OPEN | op::OPENDIR => self.open(inode, header),
             op::RELEASE | op::RELEASEDIR => {
-                self.listings.remove(&fields.u64()?);
-                let references = self.references.entry(inode).or_default();
-                references.opens = references.opens.saturating_sub(1);
+                let handle = fields.u64()?;
+                self.listings.remove(&handle);
+                self.handles.remove(&handle);
                 if self.is_stopped() {
                     self.closed.push(inode);
                 } else {
                     self.tree.close(inode);
                 }
-                self.sweep();
+                self.release(inode, 0, 1);
                 Ok(Vec::new())
             }
             op::READ => {
@@ -384,25 +399,23 @@ impl Mount {
                 self.tree.read(inode, offset, size.min(fuse::WRITE_LIMIT_BYTES))
             }
             op::READDIR => self.read_directory(inode, fields),
-            op::WRITE => {
-                let is_writeback = requests::is_writeback(header, *fields);
-                let written = requests::write(&mut self.tree, inode, fields);
-                let is_recent = |synced: Instant| synced.elapsed() < MAPPED_WRITES_LIMIT;
-                if is_writeback && self.synced_all.is_some_and(is_recent) {
-                    self.tree.sync_data(inode)?;
-                }
-                self.count_no_space(written)
+            op::WRITE => self.write(header, arguments),
+            op::FALLOCATE => requests::allocate(&mut self.tree, inode, fields).map(empty_body),
+            op::LSEEK => self.seek(header, fields),
+            op::IOCTL => requests::control(fields),
+            op::GETXATTR | op::LISTXATTR => xattrs::read(&self.tree, header, fields),
+            op::SETXATTR | op::REMOVEXATTR => {
+                xattrs::change(&mut self.tree, header, fields).map(empty_body)
             }
-            op::FALLOCATE => {
-                let allocated = requests::allocate(&mut self.tree, inode, fields);
-                self.count_no_space(allocated).map(empty_body)
-            }
-            op::FSYNC => self.sync(inode, requests::is_data_sync(fields)?),
+            op::FSYNC => self.sync(header, fields).map(empty_body),
             op::FSYNCDIR => {
                 self.figures.syncs += 1;
                 self.tree.sync_directory(inode).map(empty_body)
             }
-            op::STATFS => Ok(fuse::statfs_reply(self.tree.capacity(), self.tree.taken())),
+            op::STATFS => Ok(fuse::statfs_reply(
+                self.tree.filled.unwrap_or(self.apparent_bytes),
+                self.tree.taken(),
+            )),
             op::DESTROY => Ok(Vec::new()),
             _ => Err(Errno::ENOSYS),
         }
@@ -411,7 +424,8 @@ impl Mount {
     fn entry(&mut self, inode: u64) -> KernelReply {
         let stat = self.tree.stat(inode)?;
         self.references.entry(inode).or_default().lookups += 1;
-        Ok(fuse::lookup_reply(stat))
+        // The kernel itself takes the one link of a new temporary file away.
+        Ok(fuse::lookup_reply(Stat { links: stat.links.max(1), ..stat }))
     }
 
     /// Opens an inode. The number of the request serves as the handle, because it is unique.
@@ -429,36 +443,39 @@ impl Mount {
         Ok(fuse::directory_reply(&self.listings[&handle], from, limit))
     }
 
-    /// Counts the result if it is `ENOSPC`.
-    fn count_no_space<T>(&mut self, result: nix::Result<T>) -> nix::Result<T> {
-        if result.as_ref().err() == Some(&Errno::ENOSPC) {
-            let full = self.tree.is_filled();
-            let count = if full { &mut self.figures.refused } else { &mut self.figures.overflowed };
-            *count += 1;
+    fn seek(&self, header: Header, fields: &mut Arguments<'_>) -> KernelReply {
+        let (_handle, offset) = (fields.u64()?, fields.u64()?);
+        let wants_data = fields.u32()?.cast_signed() == nix::libc::SEEK_DATA;
+        let content = self.tree.file(header.inode)?.live();
+        let without_holes =
+            (offset < content.size()).then_some(if wants_data { offset } else { content.size() });
+        let mut found = content.seek(offset, wants_data);
+        // The kernel may still hold what the caller has written into a hole through a mapping.
+        if found != without_holes && caller::mapped_bytes(header, 0..u64::MAX).is_some() {
+            found = without_holes;
         }
-        result
+        Ok(found.ok_or(Errno::ENXIO)?.to_ne_bytes().to_vec())
     }
 
-    fn sync(&mut self, inode: u64, only_data: bool) -> KernelReply {
-        self.figures.syncs += 1;
-        let fails = self.sync_failure.is_some_and(|command| {
-            let wants_new_file = command == DiskCommand::FailNewFileSync;
-            self.tree.is_dirty(inode) && self.tree.has_news(inode) != wants_new_file
-        });
-        if fails {
-            self.sync_failure.take_if(|command| *command != DiskCommand::FailEverySync);
-            self.figures.failed_syncs += 1;
-            self.tree.fail_sync(inode)?;
-            return Err(Errno::EIO);
+    /// Counts a failed request, if it would have succeeded on a healthy ext4.
+    fn note_error(&mut self, errno: Errno, header: Header, arguments: Arguments<'_>) {
+        match (header.operation, errno) {
+            (op::WRITE | op::FALLOCATE, Errno::ENOSPC) if self.tree.is_filled() => {
+                self.figures.refused += 1
+            }
+            (op::WRITE | op::FALLOCATE, Errno::ENOSPC) => {
+                self.figures.overflowed += 1;
+                self.note(Limitation::NoSpace);
+            }
+            (op::FALLOCATE, Errno::EOPNOTSUPP) => self.note(Limitation::Fallocate),
+            (op::IOCTL, Errno::EOPNOTSUPP) => self.note(Limitation::Ioctl),
+            (op::SETXATTR, _) if xattrs::sets_access_list(arguments) => {
+                self.note(Limitation::AccessList)
+            }
+            (op::RENAME2, Errno::EINVAL) => self.note(Limitation::Whiteout),
+            (_, Errno::EILSEQ) => self.note(Limitation::Encoding),
+            _ => {}
         }
-        if only_data { self.tree.sync_data(inode) } else { self.tree.sync_file(inode) }
-            .map(empty_body)
-    }
-}
-
-impl References {
-    fn release_lookups(&mut self, count: u64) {
-        self.lookups = self.lookups.saturating_sub(count);
     }
 }
 
@@ -471,20 +488,6 @@ fn can_hang(header: Header, arguments: Arguments<'_>) -> bool {
     !ends.contains(&header.operation)
         && !matches!(header.operation, op::INIT | op::DESTROY)
         && !requests::is_writeback(header, arguments)
-}
-
-/// Returns whether a thread has exited or has a pending SIGKILL.
-fn is_dying(thread: i32) -> bool {
-    const SIGKILL: u64 = 1 << (nix::libc::SIGKILL - 1);
-    if thread <= 0 {
-        return false;
-    }
-    let Ok(status) = std::fs::read_to_string(format!("/proc/{thread}/status")) else { return true };
-    let pending = status.lines().filter_map(|line| {
-        let value = line.strip_prefix("SigPnd:").or_else(|| line.strip_prefix("ShdPnd:"))?;
-        u64::from_str_radix(value.trim(), 16).ok()
-    });
-    pending.fold(0, |all, one| all | one) & SIGKILL != 0
 }
 
 fn empty_body(_: ()) -> Vec<u8> {

@@ -1,0 +1,296 @@
+//! Receives the calls `sync` and `syncfs` of a node, which the kernel does not pass on to FUSE.
+//!
+//! Before its exec, a node installs a seccomp filter and sends the filter's *listener* to its disk. The filter stays with
+//! all descendants. It suspends both calls until the disk has carried them out, and then lets the kernel make the real
+//! call. The filter also shows the calls that ext4 has and that the kernel refuses without asking FUSE.
+//!
+//! Until the disk has received a call, a signal can interrupt it, which no real `sync` allows. The disk cannot prevent
+//! that, but notices it (`latch.rs`).
+//!
+//! The filter is installed with `CAP_SYS_ADMIN` instead of `no_new_privs`, so setuid programs keep working. Without the
+//! listener, both calls fail with `ENOSYS`; the listener ends only with the disk. Where there is no listener, the disk has a
+//! tripwire instead (`tripwire.rs`).
+
+mod latch;
+
+use super::Limitation;
+use latch::Latch;
+use nix::errno::Errno;
+use nix::fcntl::{AT_FDCWD, AtFlags};
+use nix::libc::{self, sock_filter};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
+use std::collections::BTreeMap;
+use std::io::{IoSliceMut, Result};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::time::Instant;
+
+/// The `AUDIT_ARCH` of x86-64, x86, arm64 and arm, each with its numbers of `sync` and `syncfs`.
+const CALLS: [(u32, u32, u32); 4] = [
+    (0xc000_003e, 162, 306),
+    (0x4000_0003, 36, 344),
+    (0xc000_00b7, 81, 267),
+    (0x4000_0028, 36, 373),
+];
+/// The `AUDIT_ARCH` of this program.
+const OWN_ARCH: u32 = CALLS[if cfg!(target_arch = "x86_64") { 0 } else { 2 }].0;
+/// The modes of `fallocate` that collapse a range, insert one, and write zeros.
+const REFUSED_MODES: u32 = 0x08 | 0x20 | 0x80;
+const FS_IOC_FIEMAP: u32 = 0xc020_660b;
+/// The maximum size of a datagram, in bytes. A datagram holds a path and little else.
+const DATAGRAM_LIMIT_BYTES: usize = 16 * 1024;
+
+/// Installs the filter in the calling thread, and returns its listener. Makes only system calls.
+///
+/// # Errors
+/// Before Linux 5.19, without `CAP_SYS_ADMIN`, on other processors, or if the thread has a listener already.
+pub fn install() -> Result<OwnedFd> {
+    const NUMBER_OFFSET: u32 = 0;
+    const ARCH_OFFSET: u32 = 4;
+    const SECOND_ARGUMENT_OFFSET: u32 = 24;
+    if !cfg!(any(target_arch = "x86_64", target_arch = "aarch64")) {
+        return Err(Errno::ENOSYS.into());
+    }
+    let step = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
+    let load = |offset| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset, 0, 0);
+    let skip =
+        |value, if_equal, if_not| step(libc::BPF_JMP | libc::BPF_JEQ, value, if_equal, if_not);
+    let end = |action| step(libc::BPF_RET, action, 0, 0);
+    let notify = end(libc::SECCOMP_RET_USER_NOTIF);
+    let tests = CALLS.into_iter().flat_map(|(arch, sync, syncfs)| {
+        [
+            load(ARCH_OFFSET),
+            skip(arch, 0, 4),
+            load(NUMBER_OFFSET),
+            skip(sync, 1, 0),
+            skip(syncfs, 0, 1),
+            notify,
+        ]
+    });
+    let refused = [
+        (libc::SYS_fallocate, step(libc::BPF_JMP | libc::BPF_JSET, REFUSED_MODES, 0, 1)),
+        (libc::SYS_ioctl, skip(FS_IOC_FIEMAP, 0, 1)),
+    ];
+    let refused = refused.into_iter().flat_map(|(number, test)| {
+        let call = [
+            load(ARCH_OFFSET),
+            skip(OWN_ARCH, 0, 5),
+            load(NUMBER_OFFSET),
+            skip(number as u32, 0, 3),
+        ];
+        call.into_iter().chain([load(SECOND_ARGUMENT_OFFSET), test, notify])
+    });
+    let mut steps = [end(libc::SECCOMP_RET_ALLOW); CALLS.len() * 6 + 2 * 7 + 1];
+    steps.iter_mut().zip(tests.chain(refused)).for_each(|(place, step)| *place = step);
+    let program = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
+    // Like the real calls, a received call ignores all signals but SIGKILL. The filter must not slow down the processor.
+    let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
+        | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
+        | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    // SAFETY: the program describes `steps`, and the kernel only reads both.
+    let fd = unsafe {
+        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program)
+    };
+    // SAFETY: the call has just created this descriptor, and nothing else owns it.
+    Ok(unsafe { OwnedFd::from_raw_fd(Errno::result(fd)? as RawFd) })
+}
+
+/// Returns whether the kernel lets a process with `CAP_SYS_ADMIN` [`install`] the filter.
+/// A filter cannot be removed, so another thread tries it.
+#[must_use]
+pub fn is_available() -> bool {
+    let probe = std::thread::Builder::new()
+        .spawn(|| nix::sys::prctl::set_no_new_privs().is_ok() && install().is_ok());
+    probe.is_ok_and(|probe| probe.join().unwrap_or(false))
+}
+
+/// Sends a datagram with a descriptor. Makes only system calls.
+///
+/// # Errors
+/// If the receiver is gone.
+pub fn send_descriptor(socket: RawFd, text: &[u8], fd: BorrowedFd<'_>) -> Result<()> {
+    let mut part = libc::iovec { iov_base: text.as_ptr().cast_mut().cast(), iov_len: text.len() };
+    let (mut space, length) = ([0_u64; 4], size_of::<RawFd>() as u32);
+    // SAFETY: zeros are an empty message. `space` is aligned, and holds a header and a descriptor. The kernel only reads.
+    Errno::result(unsafe {
+        let mut message: libc::msghdr = std::mem::zeroed();
+        (message.msg_iov, message.msg_iovlen) = (&raw mut part, 1);
+        (message.msg_control, message.msg_controllen) =
+            (space.as_mut_ptr().cast(), libc::CMSG_SPACE(length) as _);
+        let header = libc::CMSG_FIRSTHDR(&raw const message);
+        ((*header).cmsg_level, (*header).cmsg_type) = (libc::SOL_SOCKET, libc::SCM_RIGHTS);
+        (*header).cmsg_len = libc::CMSG_LEN(length) as _;
+        libc::CMSG_DATA(header).cast::<RawFd>().write_unaligned(fd.as_raw_fd());
+        libc::sendmsg(socket, &raw const message, libc::MSG_NOSIGNAL)
+    })?;
+    Ok(())
+}
+
+/// Receives a datagram without waiting. Returns `None` if there is none, or if it carries no descriptor.
+///
+/// # Errors
+/// If the socket is broken.
+pub fn receive_descriptor(socket: BorrowedFd<'_>) -> Result<Option<(Vec<u8>, OwnedFd)>> {
+    let mut buffer = vec![0; DATAGRAM_LIMIT_BYTES];
+    let mut space = nix::cmsg_space!(RawFd);
+    let mut slices = [IoSliceMut::new(&mut buffer)];
+    let flags = MsgFlags::MSG_CMSG_CLOEXEC | MsgFlags::MSG_DONTWAIT;
+    let message = match recvmsg::<()>(socket.as_raw_fd(), &mut slices, Some(&mut space), flags) {
+        Err(Errno::EAGAIN) => return Ok(None),
+        message => message?,
+    };
+    let length = message.bytes;
+    let fd = message.cmsgs()?.find_map(|control| match control {
+        ControlMessageOwned::ScmRights(fds) => fds.first().copied(),
+        _ => None,
+    });
+    buffer.truncate(length);
+    // SAFETY: the kernel has just created this descriptor for this process, and nothing else owns it.
+    Ok(fd.map(|fd| (buffer, unsafe { OwnedFd::from_raw_fd(fd) })))
+}
+
+/// Returns the device number of a file without asking its file system, which may be served by the calling thread.
+pub(super) fn device_of(path: &Path) -> Option<u64> {
+    const AT_STATX_DONT_SYNC: AtFlags = AtFlags::from_bits_retain(0x4000);
+    Some(nix::sys::stat::fstatat(AT_FDCWD, path, AT_STATX_DONT_SYNC).ok()?.st_dev)
+}
+
+/// What a disk learns from its listeners.
+pub(super) enum Event {
+    /// A sync of the disk has begun to wait.
+    Sync,
+    /// A call was interrupted before the disk could receive it.
+    Missed,
+    Limited(Limitation),
+}
+
+/// A sync that waits. A thread makes one call at a time.
+pub(super) struct WaitingSync {
+    filter: u64,
+    id: u64,
+    pub(super) due: Instant,
+}
+
+/// The disk's side: the filters of the node and of the commands beside it, and the calls that wait.
+pub(super) struct SyncListener {
+    inbox: UnixDatagram,
+    /// The device of the disk, and that of the folder below it.
+    devices: [Option<u64>; 2],
+    latch: Latch,
+    filters: BTreeMap<u64, Filter>,
+    next_key: u64,
+    pub(super) calls: Vec<WaitingSync>,
+}
+
+impl SyncListener {
+    pub(super) fn new(inbox: UnixDatagram, devices: [Option<u64>; 2]) -> Self {
+        let (filters, next_key, calls) = Default::default();
+        Self { inbox, devices, latch: Latch::new(), filters, next_key, calls }
+    }
+
+    pub(super) fn descriptors(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.filters.values().map(|filter| filter.listener.as_fd()).chain([self.inbox.as_fd()])
+    }
+
+    /// Takes new listeners and calls, without waiting. `has_news` says whether a descriptor is readable.
+    pub(super) fn receive(&mut self, has_news: bool, due: Instant) -> Result<Vec<Event>> {
+        if has_news && let Some((_, listener)) = receive_descriptor(self.inbox.as_fd())? {
+            let is_latched = self.latch.arm(self.next_key, listener.as_fd());
+            self.filters.insert(self.next_key, Filter { listener, is_latched, last_id: None });
+            self.next_key += 1;
+        }
+        self.filters.retain(|_, filter| !(has_news && filter.has(PollFlags::POLLHUP)));
+        let (mut keys, mut events) = (self.latch.take(), Vec::new());
+        let others = self.filters.iter().filter(|(_, filter)| has_news && !filter.is_latched);
+        keys.extend(others.filter(|(_, filter)| filter.has(PollFlags::POLLIN)).map(|(key, _)| key));
+        for key in keys {
+            let id = self.take_call(key, &mut events);
+            self.calls.extend(id.map(|id| WaitingSync { filter: key, id, due }));
+        }
+        Ok(events)
+    }
+
+    /// Receives the call that a filter has announced. Returns its ID if it is a sync of this disk.
+    fn take_call(&mut self, key: u64, events: &mut Vec<Event>) -> Option<u64> {
+        let received = self.filters.get_mut(&key).and_then(|filter| {
+            let call = filter.receive();
+            filter.is_latched = self.latch.arm(key, filter.listener.as_fd());
+            Some((call?, filter))
+        });
+        let Some((libc::seccomp_notif { id, pid, data, .. }, filter)) = received else {
+            events.push(Event::Missed);
+            return None;
+        };
+        if filter.last_id.replace(id).is_some_and(|last| last.wrapping_add(1) != id) {
+            events.push(Event::Missed);
+        }
+        let device = device_of(format!("/proc/{pid}/fd/{}", data.args[0] as i32).as_ref());
+        let is_own = device == self.devices[0];
+        let (_, sync, syncfs) = CALLS.into_iter().find(|(arch, ..)| *arch == data.arch)?;
+        let number = data.nr.cast_unsigned();
+        if number == sync
+            || (number == syncfs && (device.is_none() || self.devices.contains(&device)))
+        {
+            events.extend(
+                (number == syncfs && !is_own).then_some(Event::Limited(Limitation::UnknownRange)),
+            );
+            events.push(Event::Sync);
+            return Some(id);
+        }
+        let refused = if number == libc::SYS_ioctl as u32 {
+            Limitation::Ioctl
+        } else {
+            Limitation::Fallocate
+        };
+        events.extend(is_own.then_some(Event::Limited(refused)));
+        filter.resume(id);
+        None
+    }
+
+    /// Lets the calls go on for whose due time `is_due` holds. Returns whether there were any.
+    pub(super) fn release(&mut self, is_due: impl Fn(Instant) -> bool) -> bool {
+        let waiting = self.calls.len();
+        for call in self.calls.extract_if(.., |call| is_due(call.due)) {
+            self.filters.get(&call.filter).into_iter().for_each(|filter| filter.resume(call.id));
+        }
+        self.calls.len() < waiting
+    }
+}
+
+/// The filter of one process and its descendants.
+struct Filter {
+    listener: OwnedFd,
+    is_latched: bool,
+    /// The kernel numbers the calls, so a gap is a call that was interrupted.
+    last_id: Option<u64>,
+}
+
+impl Filter {
+    fn has(&self, event: PollFlags) -> bool {
+        let mut watched = [PollFd::new(self.listener.as_fd(), PollFlags::POLLIN)];
+        let _ = poll(&mut watched, PollTimeout::ZERO);
+        watched[0].revents().is_some_and(|events| events.contains(event))
+    }
+
+    fn receive(&self) -> Option<libc::seccomp_notif> {
+        // SAFETY: the structure consists of numbers, and the kernel wants them to be zero.
+        let mut call: libc::seccomp_notif = unsafe { std::mem::zeroed() };
+        let listener = self.has(PollFlags::POLLIN).then_some(self.listener.as_raw_fd())?;
+        // SAFETY: the request writes one such structure. It fails if the call has been interrupted.
+        let result =
+            unsafe { libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call) };
+        (result == 0).then_some(call)
+    }
+
+    /// Lets the kernel make the real call.
+    fn resume(&self, id: u64) {
+        let flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32;
+        let mut reply = libc::seccomp_notif_resp { id, val: 0, error: 0, flags };
+        // SAFETY: the request reads one such structure. It fails only if the caller has been killed.
+        unsafe {
+            libc::ioctl(self.listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut reply)
+        };
+    }
+}

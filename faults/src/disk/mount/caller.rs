@@ -1,0 +1,78 @@
+//! What `/proc` shows of a thread that waits for the disk.
+
+use crate::disk::fuse::Header;
+use nix::libc;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+/// How long the disk waits for an answer about a thread.
+const LIMIT: Duration = Duration::from_millis(250);
+
+/// The system call that has caused a sync.
+pub(super) enum SyncCall {
+    /// `fsync` or `fdatasync`.
+    File,
+    /// `msync`, with its addresses.
+    Memory(Range<u64>),
+}
+
+/// Returns `None` for any other call, for a thread of the kernel, and without the right to trace the thread.
+pub(super) fn sync_call(thread: i32) -> Option<SyncCall> {
+    let read = || std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok();
+    let (mut text, start) = (read()?, Instant::now());
+    // The thread has sent its request, but may not have gone to sleep yet.
+    while text.starts_with("running") && start.elapsed() < LIMIT {
+        std::thread::sleep(Duration::from_micros(20));
+        text = read()?;
+    }
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let [number, address, length, .., counter] = words[..] else { return None };
+    // A worker of io_uring shows the call of its creator, but has no program counter.
+    hexadecimal(counter).filter(|counter| *counter != 0)?;
+    let (address, length) = (hexadecimal(address)?, hexadecimal(length)?);
+    match number.parse().ok()? {
+        libc::SYS_fsync | libc::SYS_fdatasync => Some(SyncCall::File),
+        libc::SYS_msync => Some(SyncCall::Memory(address..address.checked_add(length)?)),
+        _ => None,
+    }
+}
+
+/// Returns the smallest range of a request's file that includes all that its caller shares at these addresses.
+pub(super) fn mapped_bytes(header: Header, addresses: Range<u64>) -> Option<Range<u64>> {
+    // Another thread of the caller may hold the lock of its mappings while it waits for this disk.
+    let (sender, receiver) = std::sync::mpsc::sync_channel(1);
+    let read = move || drop(sender.send(std::fs::read(format!("/proc/{}/maps", header.thread))));
+    std::thread::Builder::new().spawn(read).ok()?;
+    let maps = receiver.recv_timeout(LIMIT).ok()?.ok()?;
+    let part = |line: &str| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let [place, rights, offset, _, inode, ..] = words[..] else { return None };
+        let (start, end) = place.split_once('-')?;
+        let (start, end, offset) = (hexadecimal(start)?, hexadecimal(end)?, hexadecimal(offset)?);
+        let (from, to) = (start.max(addresses.start), end.min(addresses.end));
+        let is_hit = from < to && rights.ends_with('s') && inode.parse() == Ok(header.inode);
+        is_hit.then(|| from - start + offset..to - start + offset)
+    };
+    let maps = String::from_utf8_lossy(&maps);
+    maps.lines()
+        .filter_map(part)
+        .reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))
+}
+
+fn hexadecimal(text: &str) -> Option<u64> {
+    u64::from_str_radix(text.trim_start_matches("0x"), 16).ok()
+}
+
+/// Returns whether a thread has exited or has a pending SIGKILL.
+pub(super) fn is_dying(thread: i32) -> bool {
+    const SIGKILL: u64 = 1 << (libc::SIGKILL - 1);
+    if thread <= 0 {
+        return false;
+    }
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{thread}/status")) else { return true };
+    let pending = status.lines().filter_map(|line| {
+        let value = line.strip_prefix("SigPnd:").or_else(|| line.strip_prefix("ShdPnd:"))?;
+        hexadecimal(value.trim())
+    });
+    pending.fold(0, |all, one| all | one) & SIGKILL != 0
+}

@@ -1,0 +1,143 @@
+//! Decides what each sync covers.
+//!
+//! `O_SYNC`, `O_DSYNC`, `RWF_DSYNC` and `msync` cover a range of a file, but FUSE passes each of them on as a sync of the
+//! whole file. The range of a synchronous write is that of the requests which its thread has just sent. The range of an
+//! `msync` is among the arguments of the waiting thread. In doubt, the whole file is synced, and the disk notes that.
+
+use super::caller::{self, SyncCall};
+use super::{KernelReply, Mount};
+use crate::disk::content::{ALL_PAGES, PAGE};
+use crate::disk::fuse::{Arguments, Header};
+use crate::disk::listener::Event;
+use crate::disk::{DiskCommand, Limitation, requests};
+use nix::errno::Errno;
+use nix::libc::{O_DIRECT, O_DSYNC};
+use nix::unistd::{SysconfVar, sysconf};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+/// For how long after `sync` or `syncfs` the kernel's writes of mapped pages belong to that call.
+const MAPPED_WRITES_LIMIT: Duration = Duration::from_secs(2);
+/// After so many calls of `fsync` in a row, the disk stops asking `/proc` about a file that is not mapped. Asking takes
+/// longer than the sync.
+const PLAIN_SYNC_LIMIT: u8 = 16;
+
+/// What is known about the syncs of one open file.
+#[derive(Default)]
+pub(super) struct HandleSyncs {
+    /// The bytes of each thread's synchronous write, until its sync arrives.
+    writes: BTreeMap<i32, Range<u64>>,
+    plain_syncs: u8,
+}
+
+impl Mount {
+    /// Takes the calls of `sync` and `syncfs`. `has_news` says whether a descriptor is readable.
+    pub(super) fn receive_syncs(&mut self, has_news: bool) -> std::io::Result<()> {
+        let due = Instant::now() + self.sync_delay;
+        let events = self.listener.as_mut().map(|listener| listener.receive(has_news, due));
+        for event in events.transpose()?.unwrap_or_default() {
+            match event {
+                Event::Sync if self.is_stopped() => self.figures.held += 1,
+                Event::Sync => self.figures.slow_syncs += u64::from(!self.sync_delay.is_zero()),
+                Event::Limited(limitation) => self.note(limitation),
+                // `sync` returns no error, so its caller relies on it.
+                Event::Missed => {
+                    self.sync_all();
+                    self.note(Limitation::InterruptedSync);
+                }
+            }
+        }
+        if has_news
+            && let Some(tripwire) = &mut self.tripwire
+            && tripwire.receive()?
+        {
+            if tripwire.has_tripped() {
+                self.note(Limitation::UnknownRange);
+            }
+            self.sync_all();
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync_all(&mut self) {
+        self.tree.sync_all();
+        self.synced_all = Some(Instant::now());
+    }
+
+    pub(super) fn write(&mut self, header: Header, fields: Arguments<'_>) -> KernelReply {
+        let (handle, offset, length) = requests::handle_and_range(&mut { fields })?;
+        let ((_, flags), end) = (requests::write_flags(fields)?, offset + length as u64);
+        let is_writeback = requests::is_writeback(header, fields);
+        // ext4 reserves the space of a mapped page before the page changes, so a full disk never drops such a change.
+        let filled = self.tree.filled.take_if(|_| is_writeback);
+        let reply = requests::write(&mut self.tree, header.inode, &mut { fields });
+        self.tree.filled = self.tree.filled.or(filled);
+        let (reply, file) = (reply?, self.tree.file_mut(header.inode)?);
+        if is_writeback {
+            file.is_mapped = true;
+            if self.synced_all.is_some_and(|synced| synced.elapsed() < MAPPED_WRITES_LIMIT) {
+                self.tree.sync_range(header.inode, (offset, length as u64))?;
+                self.note(Limitation::UnknownRange);
+            }
+        } else if flags & O_DSYNC != 0 {
+            let writes = &mut self.handles.entry(handle).or_default().writes;
+            let bytes = writes.entry(header.thread).or_insert(offset..end);
+            *bytes = bytes.start.min(offset)..bytes.end.max(end);
+        } else {
+            file.has_direct_writes |= flags & O_DIRECT != 0;
+        }
+        Ok(reply)
+    }
+
+    pub(super) fn sync(&mut self, header: Header, fields: &mut Arguments<'_>) -> nix::Result<()> {
+        let (inode, handle, only_data) = (header.inode, fields.u64()?, fields.u32()? & 1 != 0);
+        self.figures.syncs += 1;
+        let pages = self.covered_pages(header, handle).unwrap_or_else(|| {
+            self.note(Limitation::UnknownRange);
+            ALL_PAGES
+        });
+        let is_dirty = self.tree.file(inode)?.is_dirty_within(&pages);
+        let fails = self.sync_failure.is_some_and(|command| {
+            let wants_new_file = command == DiskCommand::FailNewFileSync;
+            is_dirty && self.tree.has_news(inode) != wants_new_file
+        });
+        if fails {
+            self.sync_failure.take_if(|command| *command != DiskCommand::FailEverySync);
+            self.figures.failed_syncs += 1;
+            self.tree.file_mut(inode)?.fail_sync(&pages);
+            return Err(Errno::EIO);
+        }
+        self.tree.sync_pages(inode, &pages, only_data)
+    }
+
+    /// Returns the pages that a sync covers, or `None` if that matters and is not certain.
+    fn covered_pages(&mut self, header: Header, handle: u64) -> Option<Range<u64>> {
+        let (file, handle) =
+            (self.tree.file(header.inode).ok()?, self.handles.entry(handle).or_default());
+        let written = handle.writes.remove(&header.thread).and_then(pages_around);
+        let is_plain =
+            written.is_none() && !file.is_mapped && handle.plain_syncs >= PLAIN_SYNC_LIMIT;
+        if is_plain || file.is_clean_outside(&written.clone().unwrap_or_default()) {
+            return Some(ALL_PAGES);
+        }
+        let pages = match caller::sync_call(header.thread) {
+            Some(SyncCall::File) => {
+                handle.plain_syncs = handle.plain_syncs.saturating_add(1);
+                return Some(ALL_PAGES);
+            }
+            Some(SyncCall::Memory(addresses)) => {
+                caller::mapped_bytes(header, addresses).and_then(pages_around)
+            }
+            None => written.filter(|_| header.thread > 0),
+        };
+        handle.plain_syncs = 0;
+        pages.filter(|_| !file.has_direct_writes)
+    }
+}
+
+/// Returns the pages that the kernel writes for these bytes. Its own pages may be larger than those of the model.
+fn pages_around(bytes: Range<u64>) -> Option<Range<u64>> {
+    let unit = u64::try_from(sysconf(SysconfVar::PAGE_SIZE).ok()??).ok()?;
+    Some(bytes.start / unit * unit / PAGE as u64..bytes.end.next_multiple_of(unit) / PAGE as u64)
+}

@@ -1,0 +1,72 @@
+//! The kernel's requests for extended attributes. The kernel has already checked the caller's rights.
+
+use super::fuse::{self, Arguments, Header, op};
+use super::model::Tree;
+use super::requests;
+use nix::errno::Errno;
+use nix::libc::{XATTR_CREATE, XATTR_REPLACE};
+
+/// The space for the names and values of one inode. ext4 has a block, and the rest of the inode.
+const LIMIT_BYTES: usize = 4096 + 96;
+/// The length of an access control list that says no more than a mode. `cp -p` tries one before it calls `chmod`.
+const PLAIN_LIST_BYTES: u32 = 28;
+
+/// Carries out `GETXATTR` or `LISTXATTR`.
+pub(super) fn read(
+    tree: &Tree,
+    header: Header,
+    fields: &mut Arguments<'_>,
+) -> nix::Result<Vec<u8>> {
+    let (limit, _padding) = (fields.u32()? as usize, fields.u32()?);
+    let xattrs = &tree.metadata(header.inode)?.xattrs;
+    let bytes = match header.operation {
+        op::GETXATTR => xattrs.get(fields.name()?).ok_or(Errno::ENODATA)?.clone(),
+        _ => xattrs.keys().flat_map(|name| name.bytes().chain([0])).collect(),
+    };
+    match limit {
+        0 => Ok(fuse::size_reply(bytes.len() as u32)),
+        _ if limit < bytes.len() => Err(Errno::ERANGE),
+        _ => Ok(bytes),
+    }
+}
+
+/// Carries out `SETXATTR` or `REMOVEXATTR`.
+pub(super) fn change(
+    tree: &mut Tree,
+    header: Header,
+    fields: &mut Arguments<'_>,
+) -> nix::Result<()> {
+    let mut xattrs = tree.metadata(header.inode)?.xattrs.clone();
+    if header.operation == op::REMOVEXATTR {
+        let name = fields.name()?;
+        if xattrs.remove(name).is_none() {
+            return if is_access_list(name) { Ok(()) } else { Err(Errno::ENODATA) };
+        }
+    } else {
+        let (size, flags, name) = (fields.u32()?, fields.u32()?.cast_signed(), fields.name()?);
+        if !matches!(name.split_once('.'), Some(("user" | "trusted" | "security", _))) {
+            return Err(Errno::EOPNOTSUPP);
+        }
+        match xattrs.insert(name.to_owned(), fields.bytes(size as usize)?.to_vec()) {
+            Some(_) if flags & XATTR_CREATE != 0 => return Err(Errno::EEXIST),
+            None if flags & XATTR_REPLACE != 0 => return Err(Errno::ENODATA),
+            _ => {}
+        }
+    }
+    if xattrs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > LIMIT_BYTES {
+        return Err(Errno::ENOSPC);
+    }
+    tree.set_xattrs(header.inode, xattrs)?;
+    requests::touch_inode(tree, header.inode)
+}
+
+/// Returns whether a `SETXATTR` sets an access control list that `chmod` cannot replace.
+pub(super) fn sets_access_list(mut fields: Arguments<'_>) -> bool {
+    let (size, _flags, name) = (fields.u32(), fields.u32(), fields.name());
+    name.is_ok_and(is_access_list)
+        && (size, name) != (Ok(PLAIN_LIST_BYTES), Ok("system.posix_acl_access"))
+}
+
+fn is_access_list(name: &str) -> bool {
+    name.starts_with("system.posix_acl_")
+}
