@@ -10,6 +10,7 @@
 //! `recovery` is the one rule that both apply.
 
 mod counts;
+pub(crate) mod disks;
 pub mod event;
 pub mod fatal_error;
 mod folder;

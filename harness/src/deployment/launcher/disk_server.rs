@@ -6,7 +6,8 @@
 //! sockets close when the harness ends, and all mounts disappear when this process exits.
 //!
 //! If the standard input is a socket, each node sends its seccomp listener there when it starts, with its data folder. This
-//! process passes the listener on to that disk. Otherwise the disks use tripwires.
+//! process passes the listener on to that disk. Otherwise the disks use tripwires. A command that runs beside a node sends
+//! its listener on the harness's socket.
 //!
 //! This process does not decide which faults happen to a disk. It only stores the data that nodes write.
 
@@ -80,7 +81,7 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
     let mut disks: Vec<JoinHandle<Result<()>>> = Vec::new();
     let input = std::io::stdin();
     let listeners = getsockopt(&input, sockopt::SockType).is_ok().then(|| input.as_fd());
-    let mut inboxes = BTreeMap::new();
+    let mut inboxes = BTreeMap::<Vec<u8>, UnixDatagram>::new();
     loop {
         let watched = listeners.into_iter().chain([socket.as_fd()]);
         let mut watched: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
@@ -91,7 +92,12 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
         if let Some(ended) = disks.extract_if(.., |disk| disk.is_finished()).next() {
             return ended.join().unwrap_or_else(|_| Err(Error::other("its thread panicked")));
         }
-        if let Some((text, line)) = receive_descriptor(socket.as_fd())? {
+        for source in listeners.into_iter().chain([socket.as_fd()]) {
+            let Some((text, line)) = receive_descriptor(source)? else { continue };
+            if let Some(inbox) = inboxes.get(&text) {
+                send_descriptor(inbox.as_raw_fd(), &[], line.as_fd())?;
+                continue;
+            }
             let request: MountRequest = serde_json::from_slice(&text)?;
             let (sender, inbox) = listeners.map(|_| UnixDatagram::pair()).transpose()?.unzip();
             inboxes.extend(
@@ -99,10 +105,6 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
             );
             let thread = std::thread::Builder::new().name("disk".to_owned());
             disks.push(thread.spawn(move || serve_disk(&request, line.into(), inbox))?);
-        }
-        if let Some((folder, listener)) = listeners.map_or(Ok(None), receive_descriptor)? {
-            let inbox = inboxes.get(&folder).ok_or_else(|| Error::other("a node has no disk"))?;
-            send_descriptor(inbox.as_raw_fd(), &[], listener.as_fd())?;
         }
     }
 }

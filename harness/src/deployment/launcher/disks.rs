@@ -19,6 +19,7 @@ use super::disk_server::{MountRequest, mount};
 use crate::deployment::settings::NodePaths;
 use crate::deployment::supervisor::Supervisor;
 use crate::records::confine;
+use crate::records::disks::CAPACITY_GIB;
 use crate::systems::{FaultProfile, System};
 use faults::confined::Confined;
 use faults::disk::{
@@ -34,9 +35,6 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// The capacity of a disk, in bytes. A disk is kept in memory, which is allocated as the disk
-/// fills.
-const CAPACITY_BYTES: u64 = 1 << 30;
 /// The timeout of a command. Discarding unsynced data takes up to two seconds, because the disk
 /// waits for files to be closed.
 const ORDER_LIMIT: Duration = Duration::from_secs(8);
@@ -140,7 +138,7 @@ impl DiskSet {
             // Below `/proc/PID/root`, an absolute link would lead back to the root of this process.
             let real = paths.data.canonicalize().map_err(text)?;
             let folder = paths.data.clone();
-            let request = MountRequest { folder, promises, capacity: CAPACITY_BYTES };
+            let request = MountRequest { folder, promises, capacity: CAPACITY_GIB << 30 };
             let connection = mount(socket, &request).map_err(text)?;
             connection.set_read_timeout(Some(ORDER_LIMIT)).map_err(text)?;
             connection.set_write_timeout(Some(ORDER_LIMIT)).map_err(text)?;
@@ -161,20 +159,10 @@ impl DiskSet {
 
     /// Copies the files of each node to its real data folder, for inspection after the mounts are
     /// gone.
-    ///
-    /// The run is invalid if a disk became full without a disk-full fault, because even a correct
-    /// system makes no progress then.
     pub(in crate::deployment) fn copy_files(&self) -> Result<(), String> {
-        for node in self.connections.keys() {
-            if self.request(*node, DiskCommand::Keep)?.figures.overflowed > 0 {
-                let capacity = CAPACITY_BYTES >> 20;
-                return Err(format!(
-                    "the disk of {node} was full: under disk faults a node has {capacity} MiB; \
-                     try a shorter `--time` or a lower `--rate`"
-                ));
-            }
-        }
-        Ok(())
+        self.connections
+            .keys()
+            .try_for_each(|node| self.request(*node, DiskCommand::Keep).map(drop))
     }
 }
 

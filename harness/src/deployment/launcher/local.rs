@@ -12,6 +12,7 @@ use crate::deployment::supervisor::{
     NamespacePaths, NodeMarks, Spawn, Supervisor, Surroundings, evidence,
 };
 use crate::systems::{Lifecycle, NodeCommand, NodeSpec, System, Workplace};
+use faults::disk::namespace::DiskAccess;
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
@@ -50,6 +51,25 @@ impl LocalLauncher {
             workplaces: workplaces.collect(),
         })
     }
+
+    /// Lets the commands that run beside a node see its simulated disk, if it has one.
+    pub(in crate::deployment) fn attach_disks(
+        &self,
+        namespaces: &Namespaces,
+    ) -> Result<(), DeployError> {
+        let Some((server, socket)) = self.supervisor.disks_pid().zip(self.supervisor.disks())
+        else {
+            return Ok(());
+        };
+        for (node, mount_point) in
+            self.logs.keys().filter_map(|&node| Some((node, self.disks.mount_point(node)?)))
+        {
+            let failed = |error| DeployError::Disk(format!("the disk of {node}: {error}"));
+            namespaces
+                .attach_disk(node, DiskAccess::new(server, socket, mount_point).map_err(failed)?);
+        }
+        Ok(())
+    }
 }
 
 impl Launcher for LocalLauncher {
@@ -87,7 +107,7 @@ impl Launcher for LocalLauncher {
             workplace.needed.extend(folder.map(Path::to_owned));
         }
         let disk = self.disks.mount_point(node);
-        let surroundings = Surroundings { names, machine, workplace, disk };
+        let surroundings = Surroundings { names, machine, workplace, disk, ..Default::default() };
         let marks = NodeMarks::new(node, network.as_ref().map(|paths| paths.net.as_path()));
         let spawn = Spawn { node, program, args, env, log, network };
         let pid = self.supervisor.spawn_in(spawn, surroundings)?;

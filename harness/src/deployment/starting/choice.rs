@@ -68,6 +68,7 @@ impl Deployment {
                 .and_then(|(all, node)| all.handle(*node));
             supervisor.start_disks(true, host.as_ref().and_then(|host| host.descriptors().0))?;
             let launcher = LocalLauncher::new(supervisor, &**system, nodes)?;
+            traffic.namespaces().map_or(Ok(()), |all| launcher.attach_disks(all))?;
             Ok((Box::new(launcher), traffic))
         })
     }

@@ -23,7 +23,9 @@ use super::launcher::{LaunchError, Launcher, OnWait, Step};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
 use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings};
+use crate::records::disks::CAPACITY_GIB;
 use crate::systems::{NodeAddresses, NodeSpec};
+use faults::disk::{Limitation, WatchCommand};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::path::Path;
@@ -183,9 +185,22 @@ impl Inner {
             (background::REASON.to_owned(), Some(background::ADVICE.to_owned()))
         } else {
             let advice = self.traffic.listen_advice(node, &log_lines);
-            (reason, advice.or_else(|| crate::records::logs::cross_device::advice(&log_lines)))
+            let advice = advice.or_else(|| crate::records::logs::cross_device::advice(&log_lines));
+            (reason, advice.or_else(|| self.disk_advice(node)))
         };
         DeployError::NotReady { node, reason, log_lines, log, advice }
+    }
+
+    /// Names the simulated disk of a node that did not start, because the node itself cannot know of it.
+    fn disk_advice(&self, node: NodeId) -> Option<String> {
+        let disks = self.launcher.disks().filter(|disks| disks.are_mounted())?;
+        let mut seen = disks.watch(node, WatchCommand::Limitations).ok()?.limitations.into_keys();
+        let which =
+            seen.find(|one| *one != Limitation::UnknownRange).map(|one| format!(", which {one}"));
+        Some(format!(
+            "under disk faults, its data is on a simulated disk of {CAPACITY_GIB} GiB{}; compare with `--faults none`",
+            which.unwrap_or_default()
+        ))
     }
 
     fn log(&self, node: NodeId) -> Result<&Path, DeployError> {

@@ -66,6 +66,7 @@ impl Nodes {
         let tails = Tails::start(files, Arc::clone(outbox))?;
         let supervisor = Supervisor::start_own(false, has_disks.then_some(Mounts::Private))?;
         let launcher = LocalLauncher::new(supervisor, system, &paths)?;
+        launcher.attach_disks(network.namespaces())?;
         let (followed, harness) = (Arc::clone(&tails), Arc::clone(outbox));
         launcher.on_exit(Box::new(move |ProcessExit { node, pid, status }| {
             let exited = FromAgent::Exited { node, pid, status };
