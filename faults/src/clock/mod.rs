@@ -1,29 +1,31 @@
 //! Clocks that differ from node to node, for the fault class `clock`.
 //!
-//! Nearly every program reads the time through the kernel's vDSO, a small library that is mapped into each process.
-//! The mapping is private, and `/proc/PID/mem` can write to it. While a node's clocks are wrong, the time functions in
-//! each of its processes jump to code in the unused end of the mapping, which asks the kernel and adds an offset. The
-//! clock of the machine is never changed, and a process runs untouched until its first clock fault.
+//! While a node's clocks are wrong, a thread traces its system calls with `ptrace`, and translates the times in them.
+//! Nearly every program reads the time without a system call, through the kernel's vDSO. That mapping is private to a
+//! process, so its time functions are patched to make the call. All processes of a node thus share one set of clocks.
+//! The clock of the machine is never changed, and a node runs untouched at other times.
 //!
 //! | file | question |
 //! |---|---|
-//! | `table` | how far is each clock of a process off? |
-//! | `code` | what does a process execute in place of the kernel's functions? |
-//! | `vdso` | where do the code and the table go? |
-//! | `hold` | how are the threads of a process kept still during a change? |
-//! | `process` | how is one process brought up to date? |
-//! | `node` | how do all processes of a node follow a skew, and what have they read? |
+//! | `table` | how far is each clock of a node off? |
+//! | `vdso`, `process` | how do readings become system calls? |
+//! | `thread` | how is a stopped thread read and changed? |
+//! | `calls`, `timers` | what is changed in readings, waits and timers? |
+//! | `tracees`, `tracer` | how are threads attached, served and let go? |
+//! | `node` | how do all processes of a node follow a skew? |
 //! | `probe` | does this machine allow all that? |
 //!
-//! No system call is intercepted. So a program that asks the kernel directly gets the machine's time, and the kernel
-//! times all waits by the machine's clocks.
+//! There is no seccomp filter. It would spare the other calls their stops, but could not be removed after the fault.
 
-mod code;
-mod hold;
+mod calls;
 mod node;
 mod probe;
 mod process;
 mod table;
+mod thread;
+mod timers;
+mod tracees;
+mod tracer;
 mod vdso;
 
 pub use crate::released::clock::*;
@@ -44,7 +46,7 @@ pub struct Skew {
 }
 
 /// How often a node has read its clocks during and shortly after clock faults, and how many of these readings were
-/// skewed. The counts are lower bounds, because the last readings of a process end with it.
+/// skewed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
     /// The process that was last seen to read a clock; 0 if there is none.
@@ -55,7 +57,7 @@ pub struct ClockReading {
     pub wall_off: u64,
     /// How far the wall clock was ahead of the machine's clock when the node last read it, in nanoseconds.
     pub wall_ahead_ns: i64,
-    /// How often the node read a steady clock.
+    /// How often the node read a steady clock. Without a drift, most such readings are not seen.
     pub steady_answers: u64,
     /// How many steady clock readings were made during a drift.
     pub steady_off: u64,

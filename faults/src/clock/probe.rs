@@ -35,6 +35,8 @@ fn try_on_child() -> io::Result<()> {
         drop(ours);
         let _ = theirs.read_exact(&mut [0]);
         let _ = theirs.write_all(&[u8::from(SystemTime::now() > ahead)]);
+        // The tracer would reap a child that ends before it is killed.
+        let _ = theirs.read_exact(&mut [0]);
         // SAFETY: ends the child without running the parent's exit handlers.
         unsafe { nix::libc::_exit(0) }
     };
@@ -44,9 +46,9 @@ fn try_on_child() -> io::Result<()> {
         .set(Skew { step_ms: STEP.as_millis() as i64, rate_ppm: 0 })
         .and_then(|()| ours.write_all(&[0]))
         .and_then(|()| ours.read_exact(&mut is_ahead));
-    drop(clock);
     let _ = kill(child, Signal::SIGKILL);
     let _ = nix::sys::wait::waitpid(child, None);
+    drop(clock);
     result?;
     if is_ahead == [1] { Ok(()) } else { Err(io::Error::other("a child read the right time")) }
 }

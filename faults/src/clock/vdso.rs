@@ -1,24 +1,42 @@
 //! The layout of the kernel's vDSO, which is the same in all 64-bit processes of a machine.
 //!
 //! The mapping holds a whole ELF file and is padded to full pages. Programs use only the file's loaded segment, so the
-//! code and its table go to the end of the mapping.
+//! code that replaces the time functions goes to the end of the mapping. That code only makes the system call.
+//!
+//! Most readings are of `CLOCK_MONOTONIC`, and a step leaves that clock alone. So until a drift begins, a *bypass* leads
+//! these readings back into the kernel's function.
 
-use super::code::{CODE_BYTES, FUNCTIONS, JUMP_BYTES, code, jump};
-use super::table::Table;
 use std::sync::LazyLock;
 
+// The numbers of the system calls on x86-64.
+pub(super) const CLOCK_GETTIME: i64 = 228;
+pub(super) const GETTIMEOFDAY: i64 = 96;
+pub(super) const TIME: i64 = 201;
+const FUNCTIONS: [(&str, i64); 3] = [
+    ("__vdso_clock_gettime", CLOCK_GETTIME),
+    ("__vdso_gettimeofday", GETTIMEOFDAY),
+    ("__vdso_time", TIME),
+];
+pub(super) const JUMP_BYTES: usize = 5;
+/// The length of the code for one function.
+const CALL_BYTES: usize = 8;
+const BYPASS_BYTES: usize = 24;
 const SEGMENT_LOAD: usize = 1;
 const SECTION_SYMBOLS: usize = 11;
 
 /// The vDSO as the kernel maps it, and as it is changed. Places are offsets in the mapping.
 pub(super) struct Vdso {
     pub(super) original: Vec<u8>,
-    /// The mapping with the jumps and the code, up to the table.
+    /// The mapping with the jumps and the code.
     pub(super) patched: Vec<u8>,
+    /// Like `patched`, with a jump to the bypass if this vDSO allows one.
+    pub(super) bypassed: Vec<u8>,
     /// The places of the functions that are replaced.
     pub(super) entries: Vec<usize>,
-    /// The place of the code.
+    /// The place of the code, which begins with the bypass.
     pub(super) code: usize,
+    /// The place of the system calls in the code.
+    pub(super) calls: usize,
 }
 
 impl Vdso {
@@ -29,27 +47,62 @@ impl Vdso {
     }
 
     fn read() -> Result<Self, String> {
-        let ours = code().ok_or("clock faults need an x86-64 processor")?;
+        if !cfg!(target_arch = "x86_64") {
+            return Err("clock faults need an x86-64 processor".into());
+        }
         let original = own_mapping().ok_or("this kernel maps no vDSO")?;
         let entries: Option<Vec<usize>> =
-            FUNCTIONS.iter().map(|name| function(&original, name)).collect();
+            FUNCTIONS.iter().map(|(name, _)| function(&original, name)).collect();
         let entries = entries.ok_or("the vDSO of this kernel lacks the usual time functions")?;
-        let code = original.len().saturating_sub(CODE_BYTES + size_of::<Table>());
+        let calls = original.len().saturating_sub(FUNCTIONS.len() * CALL_BYTES);
+        let code = calls.saturating_sub(BYPASS_BYTES);
         if loaded_bytes(&original).is_none_or(|loaded| loaded > code) {
             return Err("the vDSO of this kernel has no room for the code of clock faults".into());
         }
-        let mut patched = [&original[..code], ours].concat();
-        for (&entry, offset) in entries.iter().zip(ours.as_chunks().0) {
-            let target = code + usize::from(u16::from_le_bytes(*offset));
-            patched[entry..entry + JUMP_BYTES].copy_from_slice(&jump(entry, target));
+        let bypass = bypass(&original, entries[0], code);
+        let mut patched = [&original[..code], bypass.as_deref().unwrap_or_default()].concat();
+        patched.resize(calls, 0);
+        for (&entry, (_, call)) in entries.iter().zip(FUNCTIONS) {
+            let jump = jump(entry, patched.len());
+            patched[entry..][..JUMP_BYTES].copy_from_slice(&jump);
+            // mov eax, call; syscall; ret
+            patched.extend([0xb8, call as u8, 0, 0, 0, 0x0f, 0x05, 0xc3]);
         }
-        Ok(Self { original, patched, entries, code })
+        let (mut bypassed, target) = (patched.clone(), bypass.map_or(calls, |_| code));
+        bypassed[entries[0]..][..JUMP_BYTES].copy_from_slice(&jump(entries[0], target));
+        Ok(Self { original, patched, bypassed, entries, code, calls })
     }
+}
 
-    /// Returns the place of the table.
-    pub(super) fn table(&self) -> usize {
-        self.patched.len()
+/// Returns the instruction at `from` that jumps to `to`.
+fn jump(from: usize, to: usize) -> [u8; JUMP_BYTES] {
+    let [a, b, c, d, ..] = to.wrapping_sub(from + JUMP_BYTES).to_le_bytes();
+    [0xe9, a, b, c, d]
+}
+
+/// Returns the bypass for `place`, with the instructions that the jump at `entry` overwrites. `None` if they are unusual.
+fn bypass(elf: &[u8], entry: usize, place: usize) -> Option<Vec<u8>> {
+    // cmp edi, CLOCK_MONOTONIC; jne to the system call that follows the bypass
+    let (mut code, mut next) = (vec![0x83, 0xff, 1, 0x75, BYPASS_BYTES as u8 - 5], entry);
+    while (entry..entry + JUMP_BYTES).contains(&next) {
+        // These are pushes, moves between registers, `endbr64`, and a jump.
+        let length = match elf[next..] {
+            [0x50..=0x57, ..] => 1,
+            [0x41, 0x50..=0x57, ..] | [0x89, 0xc0..=0xff, ..] => 2,
+            [0x48 | 0x49, 0x89, 0xc0..=0xff, ..] => 3,
+            [0xf3, 0x0f, 0x1e, 0xfa, ..] => 4,
+            [0xe9, a, b, c, d, ..] => {
+                next = (next + JUMP_BYTES)
+                    .checked_add_signed(i32::from_le_bytes([a, b, c, d]) as isize)?;
+                break;
+            }
+            _ => return None,
+        };
+        code.extend(&elf[next..][..length]);
+        next += length;
     }
+    code.extend(jump(place + code.len(), next));
+    Some(code)
 }
 
 fn own_mapping() -> Option<Vec<u8>> {

@@ -126,8 +126,9 @@ fn children_and_new_programs_follow_and_other_processes_do_not() {
     clock.set(DAY).unwrap();
     reader.ask("fork 0");
     assert!(reader.is_ahead_by(DAY), "a forked child inherits the skew");
-    reader.ask("exec 0");
-    eventually(|| reader.is_ahead_by(DAY));
+    let first = reader.ask("exec 0");
+    assert!(first > now(ClockId::CLOCK_REALTIME) + 86_000 * SECOND, "its first reading");
+    assert!(reader.is_ahead_by(DAY));
     assert!(other.is_ahead_by(Skew::default()));
     reader.ask("fork 0");
     clock.set(Skew::default()).unwrap();
@@ -188,10 +189,59 @@ fn no_thread_sees_time_go_back_or_loses_a_signal_while_the_rate_changes() {
 }
 
 #[test]
+fn no_wait_fails_or_ends_early_during_or_after_a_drift() {
+    let Some((mut reader, clock)) = Reader::start() else { return };
+    reader.ask("wait 0");
+    for rate_ppm in [0, -500_000, 0, 500_000, 0] {
+        clock.set(Skew { step_ms: 0, rate_ppm }).unwrap();
+        let rounds = reader.ask("rounds 0");
+        eventually(|| reader.ask("rounds 0") >= rounds + 3);
+        assert_eq!(reader.ask("early 0"), 0, "a bit for each way to wait, at {rate_ppm}");
+    }
+    let pid = reader.pid();
+    let is_free = |task: std::fs::DirEntry| {
+        std::fs::read_to_string(task.path().join("status")).unwrap().contains("TracerPid:\t0")
+    };
+    eventually(|| {
+        assert_eq!(reader.ask("early 0"), 0);
+        std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten().all(is_free)
+    });
+}
+
+#[test]
+fn a_wait_for_a_time_of_day_follows_the_steps() {
+    let Some((mut reader, clock)) = Reader::start() else { return };
+    let await_end = |reader: &mut Reader| {
+        eventually(|| {
+            let late = reader.ask("woken 0");
+            assert!(late >= 0, "{late}");
+            late > 0
+        });
+    };
+    for step_ms in [DAY.step_ms, -DAY.step_ms] {
+        clock.set(Skew { step_ms, rate_ppm: 0 }).unwrap();
+        reader.ask("until 100");
+        await_end(&mut reader);
+    }
+    reader.ask("until 3600000");
+    clock.set(Skew::default()).unwrap();
+    await_end(&mut reader);
+}
+
+#[test]
+fn a_new_program_continues_the_steady_clock_of_its_node() {
+    let Some((mut reader, clock)) = Reader::start() else { return };
+    clock.set(Skew { step_ms: 0, rate_ppm: 500_000 }).unwrap();
+    eventually(|| *reader.ahead(ClockId::CLOCK_MONOTONIC).start() > SECOND / 10);
+    let readings = ["clock 1", "exec 1", "clock 1"].map(|command| reader.ask(command));
+    assert!(readings.is_sorted(), "{readings:?}");
+}
+
+#[test]
 fn a_paused_process_stays_paused_and_wakes_up_to_another_time() {
     let Some((mut reader, clock)) = Reader::start() else { return };
     let path = format!("/proc/{}/stat", reader.pid());
-    let is_stopped = || std::fs::read_to_string(&path).unwrap().contains(") T ");
+    let is_stopped = || std::fs::read_to_string(&path).unwrap().to_uppercase().contains(") T ");
     kill(reader.pid(), Signal::SIGSTOP).unwrap();
     eventually(is_stopped);
     reader.send("clock 0");

@@ -8,10 +8,10 @@
 //!
 //! If the system claims a bound on the skew, a step and a rate are reduced so that the wall clock stays within it.
 //!
-//! The fault counts as effective if the node read a clock while the fault lasted. The code in its processes
+//! The fault counts as effective if the node read a clock while the fault lasted. Its tracer
 //! ([`crate::clock`]) counts these readings. It cannot tell whether the difference mattered to the node.
 //!
-//! A clock fault loses and delays nothing, so it does not count towards the fault budget. Leases and timestamp ordering
+//! A clock fault loses nothing, so it does not count towards the fault budget. Leases and timestamp ordering
 //! are most likely to break when the other nodes make progress without the affected node. Clock faults are therefore
 //! scheduled together with a fault that isolates the leader ([`Fault::pairs_with_isolation`]). A stopped node may be
 //! hit too ([`Fault::reaches_stopped`]): it wakes up to a different time, like a machine after suspend.
@@ -143,8 +143,8 @@ impl Fault for Clock {
 
     fn about(&self) -> &'static str {
         "sets the wall clock of nodes, once or back and forth, or makes their clocks run too fast or too slow within \
-         the skew and the drift that the system claims to survive; the steady clocks never jump, and the kernel times \
-         all waits by the machine's clocks"
+         the skew and the drift that the system claims to survive; the steady clocks never jump, and no wait ends \
+         early by the node's clocks"
     }
 
     fn reproduction_step(&self) -> String {

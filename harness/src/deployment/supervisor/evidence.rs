@@ -24,9 +24,13 @@ pub fn thread_states(pid: i32) -> Vec<char> {
 
 /// Returns the state letter of a process: the third field of its `stat` line. The second field, the
 /// name, is in parentheses and may contain any characters.
+///
+/// During a clock fault, every stop shows as `t`. The low byte of field 52 tells a pause, which counts as `T`.
 fn state_of(stat: &str) -> Option<char> {
     let (_, rest) = stat.rsplit_once(')')?;
-    rest.trim_start().chars().next()
+    let signal = || Some(rest.split_whitespace().nth(49)?.parse::<i32>().ok()? & 0xff);
+    let state = rest.trim_start().chars().next()?;
+    Some(if state == 't' && signal() == Some(libc::SIGSTOP) { 'T' } else { state })
 }
 
 /// Returns whether the process's first thread is stopped, and the total CPU time of all its

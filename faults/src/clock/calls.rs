@@ -1,0 +1,254 @@
+//! Makes one system call agree with the node's clocks.
+//!
+//! * A *reading* gets the node's time as its result.
+//! * A wait until a *deadline*, and a new *timer*, get a copy of their argument in the machine's time.
+//! * A wait for a *duration* runs unchanged. If it times out and the node's clock has lost time meanwhile, the thread is
+//!   held for the difference. That needs no argument, so it also covers sockets and waits that began before the fault.
+//!
+//! Tracing wakes threads, and some calls then fail with `EINTR`. They are restarted unless a signal handler runs.
+
+use super::ClockReading;
+use super::table::{Clock, MILLION, Nanos, SECOND, Table};
+use super::thread::{Registers, Request, Thread};
+use super::timers;
+use super::vdso::{CLOCK_GETTIME, GETTIMEOFDAY, TIME};
+use nix::libc::{self, EAGAIN, EINTR, ETIME, ETIMEDOUT};
+
+// The numbers of x86-64, which `libc` lacks when it is compiled for another processor.
+const READ: i64 = 0;
+const CLOSE: i64 = 3;
+const NANOSLEEP: i64 = 35;
+const SETITIMER: i64 = 38;
+const FUTEX: i64 = 202;
+const RESTART_SYSCALL: i64 = 219;
+const TIMER_SETTIME: i64 = 223;
+const CLOCK_NANOSLEEP: i64 = 230;
+const EPOLL_WAIT: i64 = 232;
+const MQ_TIMEDSEND: i64 = 242;
+const MQ_TIMEDRECEIVE: i64 = 243;
+const EPOLL_PWAIT: i64 = 281;
+const TIMERFD_SETTIME: i64 = 286;
+const FUTEX_WAITV: i64 = 449;
+const FUTEX_WAIT: i64 = 455;
+/// `poll`, `select`, `io_getevents`, `pselect6`, `ppoll`, `io_pgetevents` and `epoll_pwait2`.
+const POLLS: [i64; 7] = [7, 23, 208, 270, 271, 333, 441];
+
+/// The kernel's internal errors, with which it restarts an interrupted call.
+const RESTARTS: std::ops::RangeInclusive<i32> = 512..=516;
+/// Restarts the call with its arguments, unless a signal handler runs.
+const ERESTARTNOHAND: i64 = 514;
+/// Continues the call as [`RESTART_SYSCALL`], with the deadline that the kernel has stored.
+const ERESTART_RESTARTBLOCK: i32 = 516;
+const MICROSECOND: Nanos = 1000;
+
+/// A system call, from its first entry to its last exit.
+#[derive(Clone, Copy)]
+pub(super) struct Call {
+    /// The registers as the program has set them.
+    entry: Registers,
+    /// The machine's steady time at the first entry, and the node's.
+    began: (Nanos, Nanos),
+    /// The node's time at which the call times out, if it names one.
+    deadline: Option<(Clock, Nanos)>,
+    /// The argument that has been replaced.
+    replaced: Option<usize>,
+}
+
+/// What follows the exit of a call.
+pub(super) enum Exit {
+    Return,
+    /// The call returns when the node's steady clock shows this time.
+    ReturnAt(Nanos),
+    Restart,
+}
+
+impl Call {
+    pub(super) fn new(registers: &Registers, table: &Table) -> Self {
+        let now = Clock::STEADY.now();
+        let began = (now, table.node_time(Clock::STEADY, now));
+        Self { entry: *registers, began, deadline: None, replaced: None }
+    }
+
+    /// Returns whether a thread that enters a call continues this one, and is not in a signal handler.
+    pub(super) fn is_continued_by(&self, registers: &Registers) -> bool {
+        [self.entry.call(), RESTART_SYSCALL].contains(&registers.call())
+            && self.entry.scratch() == registers.scratch()
+    }
+
+    pub(super) fn has_deadline(&self) -> bool {
+        self.deadline.is_some()
+    }
+
+    pub(super) fn may_read_timer(&self) -> bool {
+        self.entry.call() == READ
+    }
+
+    pub(super) fn enter(&mut self, thread: Thread, registers: &mut Registers, table: &Table) {
+        self.replaced = self.translate(thread, registers, table).map(|(index, value)| {
+            registers.set_argument(index, value);
+            index
+        });
+    }
+
+    /// Returns the argument to replace, and its new value.
+    fn translate(
+        &mut self,
+        thread: Thread,
+        registers: &Registers,
+        table: &Table,
+    ) -> Option<(usize, u64)> {
+        let (arguments, copy) = (registers.arguments(), registers.scratch());
+        if let Some((index, clock)) = deadline_argument(registers) {
+            let deadline = thread.read_time(arguments[index], 1)?;
+            self.deadline = Some((clock, deadline));
+            thread.write_time(copy, table.machine_time(clock, deadline), 1)?;
+            return Some((index, copy));
+        }
+        let (id, has_flag) = (arguments[0] as i32, arguments[1] & 1 != 0);
+        let (index, unit, clock, is_absolute) = match registers.call() {
+            // The kernel would begin the whole timeout again after each restart.
+            EPOLL_WAIT | EPOLL_PWAIT => {
+                let waited = (Clock::STEADY.now() - self.began.0) / MILLION;
+                let timeout = Nanos::from(arguments[3] as i32);
+                return (waited > 0 && timeout > 0).then(|| (3, (timeout - waited).max(0) as u64));
+            }
+            TIMERFD_SETTIME => (2, 1, timers::clock_of_descriptor(thread.0, id)?, has_flag),
+            TIMER_SETTIME => (2, 1, timers::clock_of_timer(thread.0, id)?, has_flag),
+            SETITIMER if id == libc::ITIMER_REAL => (1, MICROSECOND, Clock::STEADY, false),
+            _ => return None,
+        };
+        let clock = if is_absolute { clock } else { Clock::STEADY };
+        let interval = thread.read_time(arguments[index], unit)?;
+        let value = thread.read_time(arguments[index] + 16, unit).filter(|value| *value > 0)?;
+        let value = if is_absolute {
+            table.machine_time(clock, value)
+        } else {
+            table.stretch(clock, value)
+        };
+        // Only the interval of a descriptor can be set back after the fault.
+        let is_descriptor = registers.call() == TIMERFD_SETTIME;
+        thread.write_time(
+            copy,
+            if is_descriptor { table.stretch(clock, interval) } else { interval },
+            unit,
+        )?;
+        thread.write_time(copy + 16, value + unit - 1, unit)?;
+        Some((index, copy))
+    }
+
+    pub(super) fn exit(&self, thread: Thread, registers: &mut Registers, table: &Table) -> Exit {
+        let arguments = self.entry.arguments();
+        if let Some(index) = self.replaced {
+            registers.set_argument(index, arguments[index]);
+        }
+        let Some(error) = registers.error().filter(|_| registers.call() >= 0) else {
+            return Exit::Return;
+        };
+        let (call, now) = (self.entry.call(), Clock::STEADY.now());
+        let due = self.began.1 + (now - self.began.0);
+        let lost = due - table.node_time(Clock::STEADY, now);
+        if error == ERESTART_RESTARTBLOCK && lost > 0 && matches!(call, NANOSLEEP | CLOCK_NANOSLEEP)
+        {
+            // After a signal, the program sleeps for the rest that the kernel reports.
+            let rest = arguments[if call == NANOSLEEP { 1 } else { 3 }];
+            thread.read_time(rest, 1).and_then(|time| thread.write_time(rest, time + lost, 1));
+        }
+        if restart(thread, registers) {
+            return Exit::Restart;
+        }
+        let is_sleep = matches!(
+            call,
+            NANOSLEEP | CLOCK_NANOSLEEP | EPOLL_WAIT | EPOLL_PWAIT | RESTART_SYSCALL
+        );
+        let has_timed_out =
+            error == ETIMEDOUT || (error == 0 && (is_sleep || POLLS.contains(&call)));
+        match self.deadline {
+            Some((clock, deadline))
+                if has_timed_out && table.node_time(clock, clock.now()) < deadline =>
+            {
+                registers.repeat_call();
+                Exit::Restart
+            }
+            None if lost > 0 && (has_timed_out || matches!(error, EAGAIN | ETIME)) => {
+                Exit::ReturnAt(due)
+            }
+            _ => Exit::Return,
+        }
+    }
+}
+
+/// Returns which argument of a call points to a deadline, and on which clock.
+fn deadline_argument(registers: &Registers) -> Option<(usize, Clock)> {
+    let arguments = registers.arguments();
+    let flags = arguments[1] as i32;
+    let (index, clock) = match registers.call() {
+        CLOCK_NANOSLEEP if flags & libc::TIMER_ABSTIME != 0 => (2, Clock::new(arguments[0])?),
+        FUTEX => match flags & libc::FUTEX_CMD_MASK {
+            libc::FUTEX_LOCK_PI => (3, Clock::WALL),
+            libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAIT_REQUEUE_PI | libc::FUTEX_LOCK_PI2 => (
+                3,
+                if flags & libc::FUTEX_CLOCK_REALTIME == 0 { Clock::STEADY } else { Clock::WALL },
+            ),
+            _ => return None,
+        },
+        FUTEX_WAITV => (3, Clock::new(arguments[4])?),
+        FUTEX_WAIT => (4, Clock::new(arguments[5])?),
+        MQ_TIMEDSEND | MQ_TIMEDRECEIVE => (4, Clock::WALL),
+        _ => return None,
+    };
+    (arguments[index] != 0).then_some((index, clock))
+}
+
+/// Returns whether a call was interrupted. If so, it will start again, in a way that shows its deadline.
+pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
+    let Some(error) = registers.error().filter(|_| registers.call() >= 0) else { return false };
+    // After an earlier pause, only the arguments tell that this is the C library's wait for a time of day.
+    let [_, flags, .., bits] = registers.arguments().map(|argument| argument as i32);
+    let wall_wait = libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME;
+    if (registers.call(), flags & !libc::FUTEX_PRIVATE_FLAG, bits)
+        == (RESTART_SYSCALL, wall_wait, -1)
+    {
+        registers.set_call(FUTEX);
+    }
+    let must_change = (error == EINTR && registers.call() != CLOSE)
+        || (error == ERESTART_RESTARTBLOCK && deadline_argument(registers).is_some());
+    // The kernel looks at the internal error only if the thread has something pending.
+    if must_change && thread.control(Request::Interrupt, 0).is_ok() {
+        registers.set_result(-ERESTARTNOHAND);
+    }
+    must_change || RESTARTS.contains(&error)
+}
+
+/// If the call has read a clock, replaces its result by the node's time, and counts the reading.
+pub(super) fn answer(
+    thread: Thread,
+    registers: &mut Registers,
+    table: &Table,
+    reading: &mut ClockReading,
+) -> Option<()> {
+    let [first, second, ..] = registers.arguments();
+    let (clock, address, unit) = match (registers.call(), registers.error()) {
+        (CLOCK_GETTIME, Some(0)) => (Clock::new(first)?, second, 1),
+        (GETTIMEOFDAY, Some(0)) => (Clock::WALL, first, MICROSECOND),
+        (TIME, None) => (Clock::WALL, first, SECOND),
+        _ => return None,
+    };
+    let now = clock.now();
+    let time = table.node_time(clock, now);
+    if unit == SECOND {
+        registers.set_result((time / SECOND) as i64);
+        // The address may be null.
+        thread.write(address, (time / SECOND) as i64);
+    } else {
+        thread.write_time(address, time, unit)?;
+    }
+    if clock.is_wall() {
+        reading.wall_answers += 1;
+        reading.wall_off += u64::from(time != now);
+        reading.wall_ahead_ns = (time - now) as i64;
+    } else {
+        reading.steady_answers += 1;
+        reading.steady_off += u64::from(table.skew.rate_ppm != 0);
+    }
+    Some(())
+}

@@ -1,0 +1,278 @@
+//! The traced threads of one node: how they are attached, what happens when they stop, and how they are let go.
+//!
+//! To detach a waiting thread would interrupt its wait. So a thread is let go only when it returns from a call.
+
+use super::calls::{self, Call, Exit};
+use super::process::Process;
+use super::table::{Clock, MILLION, Nanos, Table};
+use super::thread::{Request, Thread, has_ended, numbers_in};
+use super::timers::{self, Timer};
+use super::vdso::Vdso;
+use super::{ClockReading, Skew};
+use nix::libc::{self, SIGTRAP};
+use std::collections::BTreeMap;
+use std::io;
+use std::time::{Duration, Instant};
+
+/// How long the threads of a process may take to get a processor and stop.
+pub(super) const STOP_LIMIT: Duration = Duration::from_millis(500);
+/// The status of a thread that enters or leaves a system call.
+const CALL_STOP: i32 = SIGTRAP | 0x80;
+
+/// What a thread was doing at its last stop.
+#[derive(Clone, Copy, Default)]
+enum Activity {
+    /// It has not stopped yet.
+    #[default]
+    Unknown,
+    Running,
+    Calling(Call),
+    Restarting(Call),
+    /// It stays stopped until the node's steady clock shows this time.
+    Held(Nanos),
+}
+
+#[derive(Default)]
+struct Tracee {
+    activity: Activity,
+    /// Whether it was patched in the middle of a reading, which will return the machine's time.
+    is_reading: bool,
+}
+
+/// The state of the tracer's thread.
+pub(super) struct Tracees {
+    vdso: &'static Vdso,
+    threads: BTreeMap<Thread, Tracee>,
+    table: Table,
+    /// Whether threads stay traced, and new programs are patched.
+    is_active: bool,
+    /// Whether the steady clocks may be off.
+    has_drift: bool,
+    reading: ClockReading,
+    /// Up to which steady time of the machine the reading includes the current drift.
+    drifted: Nanos,
+}
+
+/// Returns whether a thread with this status was stopped by SIGSTOP or the like.
+pub(super) fn is_pause(status: i32) -> bool {
+    status >> 8 == libc::PTRACE_EVENT_STOP && status & 0xff != SIGTRAP
+}
+
+impl Tracees {
+    pub(super) fn new(vdso: &'static Vdso) -> Self {
+        let (threads, table, is_active, has_drift, reading, drifted) = Default::default();
+        Self { vdso, threads, table, is_active, has_drift, reading, drifted }
+    }
+
+    pub(super) fn reading(&self) -> ClockReading {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.reading.pid))
+            .unwrap_or_default();
+        let process =
+            status.lines().find_map(|line| line.strip_prefix("Tgid:")?.trim().parse().ok());
+        ClockReading { pid: process.unwrap_or(self.reading.pid), ..self.reading }
+    }
+
+    /// Forgets the threads whose end was not reported, and returns whether any others remain.
+    pub(super) fn prune(&mut self) -> bool {
+        self.threads.retain(|thread, _| thread.exists());
+        !self.threads.is_empty()
+    }
+
+    fn processes(&self) -> Vec<i32> {
+        self.threads.keys().filter(|thread| thread.is_process()).map(|thread| thread.0).collect()
+    }
+
+    /// Traces and patches these processes for `skew`. Returns whether any of them was new.
+    pub(super) fn adopt(&mut self, pids: &[i32], skew: Skew) -> io::Result<bool> {
+        let is_down = !self.prune();
+        self.is_active = true;
+        self.has_drift |= skew.rate_ppm != 0;
+        let mut result = Ok(false);
+        for &pid in pids {
+            match self.adopt_process(pid) {
+                Ok(is_new) => result = result.map(|had_new| had_new || is_new),
+                Err(error) if has_ended(&error) => {}
+                Err(error) => {
+                    result = Err(io::Error::new(error.kind(), format!("process {pid}: {error}")))
+                }
+            }
+        }
+        // A new container may have read the machine's time, so a slow clock catches up while its node is down.
+        if is_down && self.table.ahead(Clock::STEADY) < 0 {
+            self.table = Table::default().changed_to(self.table.skew);
+        }
+        result
+    }
+
+    fn adopt_process(&mut self, pid: i32) -> io::Result<bool> {
+        let is_traced = |id| self.threads.contains_key(&Thread(id));
+        match Process::open(self.vdso, pid, self.has_drift) {
+            Ok(process) if process.is_patched && numbers_in(pid, "task").all(is_traced) => {
+                return Ok(false);
+            }
+            Err(error) if !has_ended(&error) => return Err(error),
+            _ => {}
+        }
+        let (places, process) = (self.hold(pid)?, Process::open(self.vdso, pid, self.has_drift)?);
+        for (thread, place) in &places {
+            self.threads.entry(*thread).or_default().is_reading |= process.is_reading_at(*place);
+        }
+        process.patch(places.into_values()).map(|()| !process.is_patched)
+    }
+
+    /// Keeps all threads of a process out of its code until their stops are handled. Returns where each will continue.
+    fn hold(&mut self, pid: i32) -> io::Result<BTreeMap<Thread, u64>> {
+        let (deadline, mut places) = (Instant::now() + STOP_LIMIT, BTreeMap::new());
+        loop {
+            let threads = numbers_in(pid, "task").map(Thread);
+            let new: Vec<Thread> = threads.filter(|thread| !places.contains_key(thread)).collect();
+            if new.is_empty() {
+                return Ok(places
+                    .into_iter()
+                    .filter_map(|(thread, place)| Option::zip(Some(thread), place))
+                    .collect());
+            }
+            for &thread in &new {
+                let activity = self.threads.get(&thread).map(|tracee| &tracee.activity);
+                if matches!(activity, Some(Activity::Calling(call)) if !call.may_read_timer()) {
+                    continue;
+                }
+                match thread.seize() {
+                    Ok(()) => _ = self.threads.entry(thread).or_default(),
+                    // A thread that is ending cannot be traced.
+                    Err(_) if matches!(thread.place(deadline), Ok(None)) => {}
+                    Err(errno) => return Err(errno.into()),
+                }
+            }
+            for thread in new {
+                places.insert(thread, thread.place(deadline)?);
+            }
+        }
+    }
+
+    /// Changes the skew. A slow clock does not begin while a reading of the machine's time is under way.
+    pub(super) fn set(&mut self, skew: Skew) {
+        let must_wait = skew.rate_ppm < 0 && self.threads.values().any(|tracee| tracee.is_reading);
+        let skew = if must_wait { Skew { rate_ppm: 0, ..skew } } else { skew };
+        if skew != self.table.skew {
+            self.change(|table| table.changed_to(skew));
+        }
+    }
+
+    /// Replaces the table, and moves all deadlines that the kernel holds.
+    fn change(&mut self, next: impl FnOnce(Table) -> Table) {
+        let mut armed = Vec::new();
+        for pid in self.processes() {
+            let descriptors = timers::descriptors(pid);
+            if !descriptors.is_empty() && self.hold(pid).is_ok() {
+                armed.extend(descriptors);
+            }
+        }
+        // Processes may share a timer, so all timers are read before any is set.
+        let armed: Vec<Timer> =
+            armed.into_iter().filter_map(|fd| Timer::read(fd, &self.table)).collect();
+        (self.table, self.drifted) = (next(self.table), Clock::STEADY.now());
+        armed.iter().for_each(|timer| timer.set(&self.table));
+        for (thread, tracee) in &self.threads {
+            if matches!(&tracee.activity, Activity::Calling(call) if call.has_deadline()) {
+                let _ = thread.control(Request::Interrupt, 0);
+            }
+        }
+    }
+
+    /// Restores the processes if their clocks agree with the machine's. Returns whether that is done.
+    pub(super) fn release(&mut self) -> bool {
+        if self.is_active && self.table.is_settled() {
+            self.change(|_| Table::default());
+            (self.is_active, self.has_drift) = (false, false);
+            for pid in self.processes() {
+                // A process that keeps the patch reads the right time, only more slowly.
+                let _ = self
+                    .hold(pid)
+                    .and_then(|_| Process::open(self.vdso, pid, self.has_drift)?.restore());
+            }
+        }
+        !self.is_active
+    }
+
+    /// Resumes the held threads that are due. Returns the machine's steady time at which the next one is.
+    pub(super) fn resume_due(&mut self) -> Option<Nanos> {
+        let now = Clock::STEADY.now();
+        let later = self.threads.iter_mut().filter_map(|(thread, tracee)| {
+            let Activity::Held(due) = tracee.activity else { return None };
+            let due = self.table.machine_time(Clock::STEADY, due);
+            if due <= now {
+                tracee.activity = Activity::Running;
+                let _ = thread.control(Request::Resume, 0);
+            }
+            (due > now).then_some(due)
+        });
+        later.min()
+    }
+
+    pub(super) fn on_end(&mut self, thread: Thread) {
+        self.threads.remove(&thread);
+    }
+
+    /// Handles a stop, and resumes the thread. Fails if it has been killed meanwhile.
+    pub(super) fn on_stop(&mut self, thread: Thread, status: i32) -> nix::Result<()> {
+        let before = thread.registers()?;
+        let (tracee, mut registers) = (self.threads.entry(thread).or_default(), before);
+        let (table, mut is_done) = (&self.table, false);
+        tracee.is_reading &= status != CALL_STOP;
+        tracee.activity = match (tracee.activity, status) {
+            _ if status >> 8 == libc::PTRACE_EVENT_EXEC => {
+                let patch = || {
+                    Process::open(self.vdso, thread.0, self.has_drift)?.patch(std::iter::empty())
+                };
+                is_done = !self.is_active || patch().is_err();
+                Activity::Running
+            }
+            (Activity::Calling(call), CALL_STOP) => {
+                let counted = self.reading.steady_off;
+                if calls::answer(thread, &mut registers, table, &mut self.reading).is_some() {
+                    self.reading.pid = thread.0.unsigned_abs().into();
+                }
+                if self.reading.steady_off != counted {
+                    let since = std::mem::replace(&mut self.drifted, Clock::STEADY.now());
+                    let gained =
+                        (self.drifted - since) * Nanos::from(table.skew.rate_ppm) / MILLION;
+                    self.reading.steady_ahead_ns += gained as i64;
+                }
+                match call.exit(thread, &mut registers, table) {
+                    Exit::Restart => Activity::Restarting(call),
+                    Exit::ReturnAt(due) => Activity::Held(due),
+                    Exit::Return => {
+                        is_done = !self.is_active;
+                        Activity::Running
+                    }
+                }
+            }
+            // The kernel presets this error at the entry of a call.
+            (last, CALL_STOP) if registers.error() == Some(libc::ENOSYS) => {
+                let mut call = match last {
+                    Activity::Restarting(call) if call.is_continued_by(&registers) => call,
+                    _ => Call::new(&registers, table),
+                };
+                call.enter(thread, &mut registers, table);
+                Activity::Calling(call)
+            }
+            // The call began when the thread had the machine's time.
+            (Activity::Unknown, _) if calls::restart(thread, &mut registers) => {
+                Activity::Restarting(Call::new(&registers, &Table::default()))
+            }
+            (Activity::Unknown, _) => Activity::Running,
+            (activity, _) => activity,
+        };
+        if registers != before {
+            thread.set_registers(&registers)?;
+        }
+        match tracee.activity {
+            Activity::Held(_) => Ok(()),
+            _ if is_done => thread.control(Request::Detach, 0).map(|()| self.on_end(thread)),
+            _ if is_pause(status) => thread.control(Request::Listen, 0),
+            // A smaller status is a signal, which is passed on.
+            _ => thread.control(Request::Resume, if status < CALL_STOP { status } else { 0 }),
+        }
+    }
+}
