@@ -88,6 +88,39 @@ fn looks_stopped(pid: i32) -> usize {
 }
 
 #[test]
+fn a_server_behind_a_shell_may_shut_down_until_it_is_killed() {
+    let (folder, supervisor) = (Folder::new(), supervisor());
+    for (node, wrapper, is_killed) in [(1, "", false), (2, "setsid", false), (3, "env -i", true)] {
+        let go = folder.path().join(format!("go{node}"));
+        let save = format!(
+            "echo asked; until [ -e {} ]; do sleep 0.02; done; echo saved; exit",
+            go.display()
+        );
+        let server = format!(
+            "trap \"{save}\" TERM; echo $$ >/proc/self/fd/200; while :; do sleep 0.02; done"
+        );
+        let spawn = shell(folder.path(), node, &format!("{wrapper} /bin/sh -c '{server}'; true"));
+        let log = spawn.log.clone();
+        let has_logged = |word| std::fs::read_to_string(&log).unwrap().contains(word);
+        let pid = supervisor.spawn(spawn).unwrap();
+        let server: i32 = supervisor.await_ready(pid, PATIENCE).unwrap().parse().unwrap();
+        supervisor.signal(NodeId(node), NodeSignal::Terminate).unwrap();
+        assert!(
+            comes_true(|| evidence::thread_states(pid).is_empty() && has_logged("asked")),
+            "{wrapper}"
+        );
+        if is_killed {
+            supervisor.signal(NodeId(node), NodeSignal::Kill).unwrap();
+        } else {
+            std::fs::write(go, "").unwrap();
+        }
+        let status = supervisor.await_exit(pid, PATIENCE).unwrap().status;
+        assert_eq!((status == ExitStatus::Signal(9), has_logged("saved")), (is_killed, !is_killed));
+        assert_gone(&[server]);
+    }
+}
+
+#[test]
 fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
     let folder = Folder::new();
     let supervisor = supervisor();

@@ -8,6 +8,7 @@ use super::container::Container;
 use super::docker::{ContainerState, Docker};
 use super::hooks::{Hooks, Task};
 use super::images::Recreation;
+use super::processes::{follow_if_running, follow_start, signal_behind_shell};
 use super::removal::Removal;
 use crate::deployment::assertions::STOP_FAULTS;
 use crate::deployment::launcher::{
@@ -203,6 +204,8 @@ impl ContainerLauncher {
             })?;
         }
         self.exits.lives.lock().remove(&index);
+        let (docker, id) = (self.docker(), &container.id);
+        follow_start(docker, id, container.node, &self.clocks);
         let pid = self.guardian.supervisor.spawn(Spawn {
             node: self.exits.key(index),
             program: self.docker().program.clone(),
@@ -215,7 +218,8 @@ impl ContainerLauncher {
         let deadline = Instant::now() + START_LIMIT;
         while Instant::now() < deadline {
             match self.await_end(index, pid, POLL_INTERVAL) {
-                Err(LaunchError::Timeout { .. }) if !self.follow_if_running(index) => {}
+                Err(LaunchError::Timeout { .. })
+                    if !follow_if_running(docker, id, container.node, &self.clocks) => {}
                 Ok(_) | Err(LaunchError::Timeout { .. }) => {
                     self.update(index, |life| life.is_up = true);
                     self.begin_post_start(index, pid);
@@ -228,17 +232,6 @@ impl ContainerLauncher {
             what: format!("the engine did not start {}", container.name),
             limit: START_LIMIT,
         })
-    }
-
-    /// Returns whether a container runs. If it does and is a node, its processes follow the node's clocks from now on.
-    fn follow_if_running(&self, index: usize) -> bool {
-        let container = &self.containers()[index];
-        let mut seen = self.docker().inspect(&[container.id.as_str()]).unwrap_or_default();
-        let Some(seen) = seen.pop().filter(|seen| seen.state.running) else { return false };
-        if let Some(node) = container.node {
-            self.clocks.follow(node, move || seen.processes());
-        }
-        true
     }
 
     /// Returns what is known about the latest start of a container.
@@ -441,16 +434,18 @@ impl Launcher for Arc<ContainerLauncher> {
         let life =
             life.ok_or_else(|| LaunchError::Refused(DeployError::NotRunning(node).to_string()))?;
         let stop_signal = self.wiring[index].stop_signal.as_deref().unwrap_or("SIGTERM");
+        let (docker, id) = (self.docker(), self.containers()[index].id.as_str());
+        let is_sent = || signal_behind_shell(docker, id, stop_signal);
         let command = match signal {
             NodeSignal::Kill => vec!["kill"],
+            NodeSignal::Terminate if is_sent() => return Ok(life.pid),
             NodeSignal::Terminate => vec!["kill", "--signal", stop_signal],
             NodeSignal::Stop if !life.is_paused => vec!["pause"],
             NodeSignal::Continue if life.is_paused => vec!["unpause"],
             NodeSignal::Stop | NodeSignal::Continue => return Ok(life.pid),
         };
-        let id = self.exits.containers[index].id.as_str();
         // A kill that the engine does not confirm may still take effect.
-        self.docker().call(&[&command[..], &[id]].concat()).map_err(|why| match signal {
+        docker.call(&[&command[..], &[id]].concat()).map_err(|why| match signal {
             NodeSignal::Kill => LaunchError::Timeout {
                 what: format!("{why}; {node} did not end"),
                 limit: KILL_LIMIT,

@@ -8,6 +8,7 @@
 //! | `startup` | the first start, in the order of `depends_on` |
 //! | `hooks` | the files and hooks that Compose provides at a start |
 //! | `launcher` | later starts, signals and exits |
+//! | `processes` | how clocks and signals reach the processes in a container |
 //! | `images` | how a node gets another image |
 //! | `container` | how the user's programs run in a container |
 //! | `upkeep` | what happens to the containers that are no nodes |
@@ -27,6 +28,7 @@ mod labels;
 mod launcher;
 mod layout;
 mod override_file;
+mod processes;
 mod removal;
 mod setup;
 mod startup;

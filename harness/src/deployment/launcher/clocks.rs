@@ -26,7 +26,14 @@ impl NodeClocks {
         node: NodeId,
         lister: impl Fn() -> Vec<i32> + Send + 'static,
     ) {
-        *self.of(node).lister.lock() = Box::new(lister);
+        let tracked = self.of(node);
+        *tracked.lister.lock() = Box::new(lister);
+        tracked.clock.adopt();
+    }
+
+    /// Returns whether a new process of the node must not read a clock before it is [followed](Self::follow).
+    pub(in crate::deployment) fn is_skewed(&self, node: NodeId) -> bool {
+        self.of(node).clock.is_skewed()
     }
 
     /// Returns the processes of all nodes.

@@ -5,6 +5,7 @@
 //! it, the child reports that it is ready by writing one line to a pipe. A child may live in a
 //! network namespace, which it enters first.
 
+use super::ExitStatus;
 use super::log::ChildLog;
 use super::message::{NamespacePaths, Spawn, Surroundings};
 use super::stop_schedule::StopSchedule;
@@ -18,6 +19,7 @@ use history::NodeId;
 use nix::fcntl::OFlag;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::Pid;
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io::Read;
@@ -38,6 +40,10 @@ pub(super) struct Child {
     /// What identifies processes of this child after they have left it.
     pub(super) marks: NodeMarks,
     pub(super) log: ChildLog,
+    /// Once the node has been asked to shut down: the processes outside its group that have been asked too.
+    pub(super) asked: Option<BTreeSet<Pid>>,
+    /// How the child ended, while the rest of its node shuts down.
+    pub(super) status: Option<ExitStatus>,
     ready: Option<File>,
     ready_text: Vec<u8>,
 }
@@ -118,8 +124,16 @@ pub(super) fn start(
     // The kernel's process IDs are at most 2^22, so the conversion cannot fail.
     let pid = i32::try_from(process.id()).map_err(|error| error.to_string())?;
     let ready = Some(File::from(ready));
-    let child =
-        Child { node: spawn.node, stop_schedule: None, marks, log, ready, ready_text: Vec::new() };
+    let child = Child {
+        node: spawn.node,
+        stop_schedule: None,
+        marks,
+        log,
+        asked: None,
+        status: None,
+        ready,
+        ready_text: Vec::new(),
+    };
     Ok((pid, child))
 }
 

@@ -148,6 +148,7 @@ impl SupervisorProcess {
         self.forward_ready_lines()?;
         self.children.values_mut().for_each(|child| child.log.copy());
         self.reap()?;
+        self.report_exits()?;
         self.read_requests()?;
         self.flush()
     }
@@ -181,7 +182,7 @@ impl SupervisorProcess {
         lines.iter().try_for_each(|notice| self.send(notice))
     }
 
-    /// Reaps all children that have ended, and reports those that were nodes. The rest of such a node is killed.
+    /// Reaps all children that have ended.
     fn reap(&mut self) -> Result<(), StopReason> {
         loop {
             let (pid, status) = match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
@@ -196,16 +197,31 @@ impl SupervisorProcess {
             if self.disks.as_ref().is_some_and(|disks| disks.pid == pid.as_raw()) {
                 return Err(StopReason::Disks(format!("their process ended ({status})")));
             }
-            if let Some(mut child) = self.children.remove(&pid.as_raw()) {
-                let has_orphans = self.tree(pid.as_raw(), &child.marks).kill_orphans();
-                if has_orphans && status == ExitStatus::Code(0) {
-                    child.log.append(LEFT_PROCESSES.as_bytes());
-                }
-                // The log must be complete when the harness hears of the exit.
-                drop(child.log);
-                self.send(&Notice::Exited { node: child.node, pid: pid.as_raw(), status })?;
+            if let Some(child) = self.children.get_mut(&pid.as_raw()) {
+                child.status = Some(status);
             }
         }
+    }
+
+    /// Reports the nodes whose first process has ended, and kills their other processes. A node that was asked to shut
+    /// down ends only with its last process, because a shell ends long before the server behind it.
+    fn report_exits(&mut self) -> Result<(), StopReason> {
+        let ended = self.children.iter().filter_map(|(pid, child)| Some((*pid, child.status?)));
+        for (pid, status) in ended.collect::<Vec<_>>() {
+            let Some(mut child) = self.children.remove(&pid) else { continue };
+            let tree = self.tree(pid, &child.marks);
+            if child.asked.as_mut().is_some_and(|asked| tree.terminate_orphans(asked)) {
+                self.children.insert(pid, child);
+                continue;
+            }
+            if tree.kill_orphans() && status == ExitStatus::Code(0) {
+                child.log.append(LEFT_PROCESSES.as_bytes());
+            }
+            // The log must be complete when the harness hears of the exit.
+            drop(child.log);
+            self.send(&Notice::Exited { node: child.node, pid, status })?;
+        }
+        Ok(())
     }
 
     fn read_requests(&mut self) -> Result<(), StopReason> {
@@ -295,6 +311,14 @@ impl SupervisorProcess {
         if let Some(child) = self.children.get_mut(&pid) {
             // Remove the stop schedule, so that its next signal does not undo this one.
             child.stop_schedule = None;
+            match signal {
+                NodeSignal::Terminate => _ = child.asked.get_or_insert_default(),
+                NodeSignal::Kill => {
+                    child.asked = None;
+                    child.status = child.status.and(Some(ExitStatus::Signal(libc::SIGKILL)));
+                }
+                NodeSignal::Stop | NodeSignal::Continue => {}
+            }
         }
         let signal = match signal {
             NodeSignal::Kill => Signal::SIGKILL,
@@ -302,8 +326,6 @@ impl SupervisorProcess {
             NodeSignal::Continue => Signal::SIGCONT,
             NodeSignal::Terminate => Signal::SIGTERM,
         };
-        // The child became a group leader before exec and has not been reaped, so its ID cannot
-        // have been reused.
         self.signal_child(pid, signal).map_err(|errno| format!("send {signal}: {errno}"))?;
         Ok(pid)
     }
@@ -331,7 +353,14 @@ impl SupervisorProcess {
     }
 
     fn signal_child(&self, pid: i32, signal: Signal) -> nix::Result<()> {
-        self.tree(pid, &self.children.get(&pid).ok_or(Errno::ESRCH)?.marks).signal(signal)
+        let child = self.children.get(&pid).ok_or(Errno::ESRCH)?;
+        let tree = self.tree(pid, &child.marks);
+        // The child became a group leader before exec. Its ID can be reused only once it has been reaped.
+        if child.status.is_none() {
+            return tree.signal(signal);
+        }
+        tree.signal_orphans(signal);
+        Ok(())
     }
 
     fn tree<'a>(&self, leader: i32, marks: &'a NodeMarks) -> NodeTree<'a> {
@@ -392,7 +421,7 @@ impl SupervisorProcess {
 
     /// Sends SIGKILL to every process group, which also ends stopped processes.
     fn kill_all(&self) {
-        for pid in self.children.keys() {
+        for (pid, _) in self.children.iter().filter(|(_, child)| child.status.is_none()) {
             // ESRCH only means that the group has already ended.
             let _ = killpg(Pid::from_raw(*pid), Signal::SIGKILL);
         }

@@ -5,11 +5,11 @@
 //! before its children are listed.
 //!
 //! A daemon whose parent has ended becomes a child of the supervisor. Such an orphan belongs to the node in whose
-//! network namespace it lives, or whose name it has in its environment.
+//! process group or network namespace it lives, or whose name it has in its environment.
 
 use history::NodeId;
 use nix::sys::signal::{Signal, kill, killpg};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getpgid};
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -93,6 +93,30 @@ impl NodeTree<'_> {
         !orphans.is_empty()
     }
 
+    /// Sends a signal to a node's remaining processes after its main process has ended.
+    pub(super) fn signal_orphans(&self, signal: Signal) {
+        self.orphans(drop).into_iter().for_each(|pid| send(pid, signal));
+    }
+
+    /// Sends SIGTERM once to each orphan that the signal to the group has missed. A process with a parent is left to
+    /// that parent. Returns whether the node has any process left.
+    pub(super) fn terminate_orphans(&self, asked: &mut BTreeSet<Pid>) -> bool {
+        let mut orphans = self.orphans(drop);
+        let adopted = children(Pid::this());
+        // A process that is ending loses its marks before its children become orphans.
+        orphans.extend(asked.iter().filter(|pid| adopted.contains(pid)));
+        for &pid in orphans.iter().filter(|pid| adopted.contains(pid)) {
+            if !self.is_in_group(pid) && asked.insert(pid) {
+                send(pid, Signal::SIGTERM);
+            }
+        }
+        !orphans.is_empty()
+    }
+
+    fn is_in_group(&self, pid: Pid) -> bool {
+        getpgid(Some(pid)) == Ok(Pid::from_raw(self.leader))
+    }
+
     /// Returns the node's orphans with their descendants. Calls `visit` on each before its children are listed.
     fn orphans(&self, visit: impl Fn(Pid)) -> Vec<Pid> {
         let mut found: Vec<Pid> = Vec::new();
@@ -101,7 +125,7 @@ impl NodeTree<'_> {
             adopted.retain(|pid| {
                 !self.started.contains(&pid.as_raw())
                     && !found.contains(pid)
-                    && self.marks.are_on(*pid)
+                    && (self.is_in_group(*pid) || self.marks.are_on(*pid))
             });
             if adopted.is_empty() {
                 break;
