@@ -88,6 +88,9 @@ impl Inner {
         for (node, pid) in running {
             self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
         }
+        if let Some(commands) = self.launcher.fault_commands() {
+            commands.end(None);
+        }
         self.launcher.close()?;
         Ok(Stopped { forced })
     }

@@ -58,7 +58,9 @@ pub(crate) use clients::PROGRAMS;
 pub use clients::{ClientProfile, ClientSettings, Isolation, Route};
 pub(crate) use clients::{Primary, SetUp, SetUpError};
 pub use companion::Companion;
-pub(crate) use described::{CommandOutput, Lifecycle, NodeFile, RetriedCommand, is_file};
+pub(crate) use described::{
+    Background, CommandOutput, Lifecycle, NodeFile, RetriedCommand, is_file,
+};
 pub use nodes::{
     Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,

@@ -98,3 +98,21 @@ fn a_fault_is_only_for_its_own_kind_of_node() {
         assert!(left.stderr.contains("`wipe` is only for the kind `a`"), "{}", left.stderr);
     }
 }
+
+#[test]
+fn what_inject_leaves_in_the_background_lasts_until_the_heal() {
+    let keys = r#"
+start = "SERVE"
+[faults.hold]
+loses_node = false
+inject = "exec 9>$HARNESS_HERE/lock; flock -w 9 9 && { sleep 600 & }"
+evidence = "! flock -n $HARNESS_HERE/lock true"
+"#;
+    let Some(place) = place_with(keys) else { return };
+    // The second fault gets the lock only if the first heal has freed it.
+    place.file("my.toml", schedule(&[(200, "hold", "n2"), (600, "hold", "n3")]));
+    let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml"));
+    for id in [1, 2] {
+        assert_eq!(receipt(&place, id)["effective"], true, "{left:?}");
+    }
+}

@@ -1,5 +1,6 @@
 //! Calls the `docker` program, with a time limit, and reads what it says about containers.
 
+use crate::deployment::launcher::ExitStatus;
 use crate::systems::call::{self, CallOutput};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -101,6 +102,14 @@ pub(super) struct Inspected {
     pub(super) host_config: HostConfig,
     pub(super) network_settings: NetworkSettings,
     pub(super) mounts: Option<Vec<InspectedMount>>,
+}
+
+/// Converts the exit code of a container. The engine reports a signal as 128 plus its number.
+pub(super) fn exit_status(code: i32) -> ExitStatus {
+    match code - 128 {
+        signal @ 1..=31 => ExitStatus::Signal(signal),
+        _ => ExitStatus::Code(code),
+    }
 }
 
 impl Inspected {

@@ -5,15 +5,15 @@
 //! in receipts. Signals go through the engine, and the engine is asked for the evidence.
 
 use super::container::Container;
-use super::docker::{ContainerState, Docker};
+use super::docker::{ContainerState, Docker, exit_status};
 use super::hooks::{Hooks, Task};
 use super::images::Recreation;
 use super::processes::{follow_if_running, follow_start, signal_behind_shell};
 use super::removal::Removal;
 use crate::deployment::assertions::STOP_FAULTS;
 use crate::deployment::launcher::{
-    DiskSet, EntryPoint, ExitHook, ExitStatus, LaunchError, Launcher, Location, NodeClocks,
-    NodeDisks, NodeSignal, ProcessExit, Step,
+    DiskSet, EntryPoint, ExitHook, ExitStatus, FaultCommands, LaunchError, Launcher, Location,
+    NodeClocks, NodeDisks, NodeSignal, ProcessExit, Step,
 };
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
 use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess};
@@ -81,6 +81,7 @@ impl Drop for Guardian {
 pub(super) struct ContainerLauncher {
     disks: DiskSet,
     clocks: NodeClocks,
+    commands: FaultCommands,
     guardian: Guardian,
     wiring: Vec<LaunchDetails>,
     exits: Arc<Exits>,
@@ -137,10 +138,11 @@ impl ContainerLauncher {
             Arc::new(Exits { docker: guardian.docker.clone(), containers, lives, ended, hook });
         let heard = Arc::clone(&exits);
         guardian.supervisor.on_exit(Box::new(move |exit| heard.record(exit)));
-        let (tasks, warnings, recreation, clocks) = Default::default();
+        let (tasks, warnings, recreation, clocks, commands) = Default::default();
         Self {
             disks,
             clocks,
+            commands,
             guardian,
             wiring,
             exits,
@@ -339,14 +341,6 @@ impl Exits {
         } else {
             Ok(exit_status(state.exit_code))
         }
-    }
-}
-
-/// Converts the exit code of a container. The engine reports a signal as 128 plus its number.
-pub(super) fn exit_status(code: i32) -> ExitStatus {
-    match code - 128 {
-        signal @ 1..=31 => ExitStatus::Signal(signal),
-        _ => ExitStatus::Code(code),
     }
 }
 
@@ -557,6 +551,10 @@ impl Launcher for Arc<ContainerLauncher> {
 
     fn disks(&self) -> Option<&dyn NodeDisks> {
         Some(&self.disks)
+    }
+
+    fn fault_commands(&self) -> Option<&FaultCommands> {
+        Some(&self.commands)
     }
 
     fn clocks(&self) -> Option<&dyn Clocks> {

@@ -12,9 +12,9 @@
 //! command follows, only the health checks that other services depend on are awaited.
 
 use super::container::Container;
-use super::docker::{ContainerState, RestartPolicy};
+use super::docker::{ContainerState, RestartPolicy, exit_status};
 use super::hooks::Task;
-use super::launcher::{ContainerLauncher, exit_status};
+use super::launcher::ContainerLauncher;
 use crate::deployment::launcher::OnWait;
 use crate::deployment::logs::last_lines;
 use crate::deployment::{DeployError, NodeProcess};

@@ -10,6 +10,7 @@ mod clocks;
 mod damage;
 pub mod disk_server;
 mod disks;
+mod fault_commands;
 mod files;
 mod local;
 mod location;
@@ -22,6 +23,7 @@ pub(crate) use super::supervisor::{
 };
 pub(super) use clocks::NodeClocks;
 pub(super) use disks::DiskSet;
+pub(crate) use fault_commands::FaultCommands;
 pub(super) use local::LocalLauncher;
 pub(crate) use location::{ClientsHost, EntryPoint, Location};
 pub(super) use machines::create_machines;
@@ -104,12 +106,15 @@ pub(crate) trait Launcher: Send + Sync {
         peer: Option<IpAddr>,
         is_over: &dyn Fn() -> bool,
     ) -> Result<Option<String>, String> {
-        let command = lifecycle.fault_command(spec, call, peer).ok_or("is not in the file")?;
-        match command.attempt(is_over) {
-            output if output.is_success() => Ok(Some(output.last_line())),
-            output if output.is_cancelled() => Ok(None),
-            output => Err(output.failure()),
-        }
+        let command = lifecycle.fault_command(spec, call, peer);
+        self.fault_commands()
+            .unwrap_or(&FaultCommands::default())
+            .run(spec.node, call, command, is_over)
+    }
+
+    /// Returns what keeps the background processes of faults. Without it, they end with their command.
+    fn fault_commands(&self) -> Option<&FaultCommands> {
+        None
     }
 
     /// Creates the system's [probe](System::probe) for a node.

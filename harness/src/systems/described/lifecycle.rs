@@ -63,6 +63,14 @@ impl RetriedCommand {
         process::run_until(&self.0, is_over)
     }
 
+    /// Like [`Self::attempt`], for a command that may leave processes behind. Returns `None` if it was ended.
+    pub(crate) fn attempt_lasting(
+        self,
+        is_over: &dyn Fn() -> bool,
+    ) -> std::io::Result<Option<(CommandOutput, process::Background)>> {
+        process::run_lasting(self.0, is_over)
+    }
+
     /// Like [`Self::attempt`], and passes the output to `log` as it arrives.
     pub(crate) fn attempt_logged(
         &self,
@@ -250,9 +258,11 @@ impl Lifecycle {
         self.description.own_faults.iter().map(of).max().unwrap_or_default()
     }
 
-    /// Returns how long a command of a fault may take. `None` if the file has no such command.
+    /// Returns how long a command of a fault may take. `None` if there is nothing to do. Even without a command, a heal
+    /// ends what `inject` has left.
     pub(crate) fn limit_of(&self, call: &CommandCall) -> Option<Duration> {
-        self.find_command(call).map(|(_, limit)| limit)
+        let is_needed = call.step == faults::CommandStep::Heal || self.find_command(call).is_some();
+        self.find_fault(call).filter(|_| is_needed).map(|fault| fault.limit)
     }
 
     /// Returns a command of a fault, which runs beside its node. `peer` is the address of another node.
@@ -264,14 +274,16 @@ impl Lifecycle {
     ) -> Option<RetriedCommand> {
         let peer = peer.map(|address| address.to_string()).unwrap_or_default();
         let values = self.node_values(spec).with([(PEER, &peer), (INJECTED, &call.injected)]);
-        Some(RetriedCommand(self.beside(spec, self.find_command(call)?.0, &values)))
+        Some(RetriedCommand(self.beside(spec, self.find_command(call)?, &values)))
     }
 
-    fn find_command(&self, call: &CommandCall) -> Option<(&Command, Duration)> {
-        let mut faults = self.description.own_faults.iter();
-        let fault = faults.find(|fault| fault.class.name() == call.class)?;
-        let (_, command) = fault.commands.iter().find(|(step, _)| *step == call.step)?;
-        Some((command, fault.limit))
+    fn find_fault(&self, call: &CommandCall) -> Option<&OwnFault> {
+        self.description.own_faults.iter().find(|fault| fault.class.name() == call.class)
+    }
+
+    fn find_command(&self, call: &CommandCall) -> Option<&Command> {
+        let mut commands = self.find_fault(call)?.commands.iter();
+        commands.find(|(step, _)| *step == call.step).map(|(_, command)| command)
     }
 
     /// Returns the user's own workload and check.

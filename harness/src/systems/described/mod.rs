@@ -41,8 +41,8 @@ mod variant;
 pub(crate) use file::lifecycle::is_variable_name;
 pub(super) use file::parse;
 pub(crate) use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
-pub(crate) use process::CommandOutput;
 pub(super) use process::run as run_command;
+pub(crate) use process::{Background, CommandOutput};
 pub(crate) use request::Request;
 
 use super::compose::{Project, is_compose_file};

@@ -12,12 +12,15 @@ use crate::systems::call::ExitWatch;
 use crate::values::text::without_colours;
 use faults::netns::NamespaceHandle;
 use nix::poll::{PollFd, PollFlags, poll};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io::Read;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd, RawFd};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// The maximum output of a command, in bytes.
@@ -50,6 +53,10 @@ impl From<NodeCommand> for Program {
 /// Prepares a command to run under a subreaper. [`subreaper::end`] ends the command and the subreaper. The
 /// caller sets the standard streams.
 pub(super) fn command_with_subreaper(program: &Program) -> Command {
+    command_reporting_to(program, None)
+}
+
+fn command_reporting_to(program: &Program, success: Option<RawFd>) -> Command {
     let (command, host) = (&program.command, program.host.clone());
     let mut process = Command::new(&command.program);
     process
@@ -63,7 +70,7 @@ pub(super) fn command_with_subreaper(program: &Program) -> Command {
     let prepare = move || {
         // Enter the host first, because new credentials reset the parent-death signal.
         host.as_ref().map_or(Ok(()), NamespaceHandle::enter)?;
-        subreaper::become_subreaper(harness)
+        subreaper::become_subreaper(harness, success)
     };
     // SAFETY: the closure runs between fork and exec and only makes system calls. It neither
     // allocates memory nor takes a lock.
@@ -79,7 +86,8 @@ pub(super) fn command_with_subreaper(program: &Program) -> Command {
 pub(in crate::systems) fn run(program: &Program, limit: Duration) -> Result<String, String> {
     let deadline = Instant::now() + limit;
     let is_too_long = |output: &CommandOutput| output.stdout.dropped > 0;
-    let output = capture(program, &|output| is_too_long(output) || Instant::now() >= deadline);
+    let output =
+        capture(program, None, &|output| is_too_long(output) || Instant::now() >= deadline);
     let why = match &output.ending {
         _ if is_too_long(&output) => format!("printed more than {OUTPUT_LIMIT_BYTES} bytes"),
         Ending::Exited(status) if status.success() => return Ok(output.stdout.text()),
@@ -91,7 +99,7 @@ pub(in crate::systems) fn run(program: &Program, limit: Duration) -> Result<Stri
 
 /// Runs a command until it ends or `is_over` returns true, and keeps the end of its output.
 pub(super) fn run_until(program: &Program, is_over: &dyn Fn() -> bool) -> CommandOutput {
-    capture(program, &|_| is_over())
+    capture(program, None, &|_| is_over())
 }
 
 /// Like [`run_until`], and passes all output to `log` as it arrives: in whole lines, unless a line is very long.
@@ -117,12 +125,57 @@ pub(super) fn run_logged(
             }
         }
     };
-    let output = capture(program, &|output| {
+    let output = capture(program, None, &|output| {
         pass_on(output, false);
         is_over()
     });
     pass_on(&output, true);
     output
+}
+
+/// The processes that a command has left in the background. Dropping it kills them, and waits for that.
+#[derive(Debug)]
+pub(crate) struct Background(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        if let Some((wanted, thread)) = self.0.take() {
+            drop(wanted);
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Like [`run_until`], for a command that may leave processes behind if it succeeds. A thread of its own keeps the
+/// subreaper alive, and discards what they print. Returns `None` if the command was ended.
+pub(super) fn run_lasting(
+    program: Program,
+    is_over: &dyn Fn() -> bool,
+) -> std::io::Result<Option<(CommandOutput, Background)>> {
+    let (ours, theirs) = UnixStream::pair()?;
+    ours.set_nonblocking(true)?;
+    let ((wanted, is_wanted), (report, reported)) = (mpsc::channel::<()>(), mpsc::sync_channel(2));
+    let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
+        let has_succeeded = Cell::new(false);
+        let output = capture(&program, Some(theirs.as_raw_fd()), &|output| {
+            // The output is complete one read after the success.
+            if has_succeeded.replace((&ours).read_exact(&mut [0]).is_ok()) {
+                let (stdout, stderr) = (output.stdout.clone(), output.stderr.clone());
+                let ending = Ending::Exited(ExitStatus::default());
+                let _ = report.send(CommandOutput { ending, stdout, stderr });
+            }
+            is_wanted.try_recv() == Err(TryRecvError::Disconnected)
+        });
+        let _ = report.send(output);
+    })?;
+    let background = Background(Some((wanted, thread)));
+    loop {
+        match reported.recv_timeout(CANCEL_INTERVAL) {
+            Ok(output) => return Ok(Some((output, background))),
+            Err(RecvTimeoutError::Timeout) if !is_over() => {}
+            Err(_) => return Ok(None),
+        }
+    }
 }
 
 /// How a command ended, and what it printed.
@@ -190,7 +243,7 @@ enum Ending {
 }
 
 /// The last [`OUTPUT_LIMIT_BYTES`] of a stream.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Tail {
     bytes: Vec<u8>,
     /// How many earlier bytes were dropped.
@@ -229,10 +282,14 @@ fn with_quote(message: String, printed: &str) -> String {
     }
 }
 
-fn capture(program: &Program, is_over: &dyn Fn(&CommandOutput) -> bool) -> CommandOutput {
+fn capture(
+    program: &Program,
+    success: Option<RawFd>,
+    is_over: &dyn Fn(&CommandOutput) -> bool,
+) -> CommandOutput {
     let (stdout, stderr) = Default::default();
     let mut output = CommandOutput { ending: Ending::Cancelled, stdout, stderr };
-    let mut process = command_with_subreaper(program);
+    let mut process = command_reporting_to(program, success);
     process.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = match process.spawn() {
         Ok(child) => child,
@@ -363,6 +420,20 @@ mod tests {
         let has_left = || std::fs::metadata(&file).is_ok_and(|file| file.len() > 0);
         assert!(run_until(&sh(&format!("{left}; sleep 1000")), &has_left).is_cancelled());
         assert!(!is_there(number_in(&file)), "after its time");
+    }
+
+    #[test]
+    fn a_background_process_lasts_until_it_is_dropped_unless_its_command_fails() {
+        let folder = tempfile::tempdir().unwrap();
+        for code in [0, 1] {
+            let file = folder.path().join(code.to_string());
+            let command = sh(&format!("{}; echo a; exit {code}", leaving(&file)));
+            let (output, background) = run_lasting(command, &|| false).unwrap().unwrap();
+            assert_eq!((output.is_success(), output.last_line().as_str()), (code == 0, "a"));
+            assert_eq!(is_there(number_in(&file)), code == 0);
+            drop(background);
+            assert!(!is_there(number_in(&file)));
+        }
     }
 
     /// Starts this test program again, as a harness that runs a command until it is killed.

@@ -7,7 +7,8 @@
 //! subreaper, which adopts every orphaned descendant. The subreaper kills all its descendants and then
 //! exits when one of these things happens:
 //! - The program has ended. The subreaper then exits with the same status, so the harness sees how the
-//!   program ended.
+//!   program ended. If the program may leave processes behind and has succeeded, the subreaper reports that
+//!   instead, and stays as long as they do.
 //! - [`end`] was called.
 //! - The thread that started the subreaper has ended, for example because the harness was killed.
 //!
@@ -30,6 +31,7 @@ use nix::sys::stat::Mode;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork, getpid, getppid, read, setpgid};
 use std::io;
+use std::os::fd::RawFd;
 use std::time::{Duration, Instant};
 
 /// How long to wait for the descendants to end after SIGKILL.
@@ -42,11 +44,12 @@ const LIST_BYTES: usize = 4096;
 
 /// Forks. The calling process becomes the subreaper, and the call returns only in the child, which
 /// goes on to exec the program. Must be called between fork and exec. `harness` is the process that
-/// forked the caller.
+/// forked the caller. With `success`, the program may leave processes behind, and that descriptor gets a byte when it has
+/// succeeded.
 ///
 /// # Errors
 /// A system call failed, or the harness has already ended.
-pub(super) fn become_subreaper(harness: Pid) -> io::Result<()> {
+pub(super) fn become_subreaper(harness: Pid, success: Option<RawFd>) -> io::Result<()> {
     // Block all signals first, so that the parent-death signal does not kill the subreaper.
     sigprocmask(SigmaskHow::SIG_BLOCK, Some(&SigSet::all()), None)?;
     set_pdeathsig(Signal::SIGTERM)?;
@@ -56,7 +59,7 @@ pub(super) fn become_subreaper(harness: Pid) -> io::Result<()> {
     // SAFETY: this process has a single thread, because it was forked and has not called exec. Both
     // resulting processes only make system calls until they call exec or exit.
     match unsafe { fork() }? {
-        ForkResult::Parent { child } => watch(child),
+        ForkResult::Parent { child } => watch(child, success),
         ForkResult::Child => {
             sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::empty()), None)?;
             setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
@@ -82,16 +85,21 @@ fn check_parent(parent: Pid) -> io::Result<()> {
 }
 
 /// Runs the subreaper until it exits.
-fn watch(program: Pid) -> ! {
+fn watch(program: Pid, success: Option<RawFd>) -> ! {
     // Close all pipes, because the harness and the readers of the program's output wait until every
     // copy is closed.
     // SAFETY: nothing in this process uses the closed descriptors.
-    let closed = unsafe { faults::netns::descriptors::close_all_but(None) };
+    let closed = unsafe { faults::netns::descriptors::close_all_but(success) };
     let _ = set_name(c"subreaper");
-    let ended = if closed.is_ok() { await_end(program) } else { None };
+    let ended = if closed.is_ok() { await_end(Some(program)) } else { None };
     if ended.is_none() {
         // The program has not been reaped, so its process ID and group ID are not reused.
         let _ = killpg(program, Signal::SIGKILL);
+    }
+    if let (Some(success), Some(WaitStatus::Exited(_, 0))) = (success, ended) {
+        // SAFETY: the descriptor was kept open, and the buffer has one byte.
+        unsafe { libc::write(success, [0_u8].as_ptr().cast(), 1) };
+        await_end(None);
     }
     end_descendants();
     if let Some(WaitStatus::Signaled(_, signal, _)) = ended {
@@ -104,8 +112,8 @@ fn watch(program: Pid) -> ! {
 }
 
 /// Waits until the program ends and returns its status. Returns `None` if the subreaper is told to end
-/// the program.
-fn await_end(program: Pid) -> Option<WaitStatus> {
+/// the program, or has no child left.
+fn await_end(program: Option<Pid>) -> Option<WaitStatus> {
     let mut news = SigSet::empty();
     news.add(Signal::SIGCHLD);
     news.add(Signal::SIGTERM);
@@ -118,7 +126,7 @@ fn await_end(program: Pid) -> Option<WaitStatus> {
                     return None;
                 }
             }
-            Ok(status) if status.pid() == Some(program) => return Some(status),
+            Ok(status) if status.pid() == program => return Some(status),
             Ok(_) | Err(Errno::EINTR) => {}
             Err(_) => return None,
         }
