@@ -461,6 +461,7 @@ pub fn about(path: &str) -> &'static str {
         "messages.jsonl" => "the messages between nodes around the first failure",
         "capture.pcapng" => "the packets, for Wireshark",
         "assertions.jsonl" => "what nodes and programs asserted, and how the programs ended",
+        "disks.json" => "where the simulated disks differed from real ones",
         "deployment.json" => "ports, processes and versions",
         "faults.jsonl" => "a receipt for each fault: asked, in effect, evidence, healed",
         "clients.log" => "what client processes wrote to their standard error, up to a mebibyte",

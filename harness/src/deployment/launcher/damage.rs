@@ -4,9 +4,10 @@
 
 use faults::Random;
 use faults::confined::Confined;
-use faults::disk::{FlippedBit, TruncatedFile};
+use faults::disk::{FlippedBit, TruncatedFile, data_ranges};
 use std::fs::{self, File};
 use std::io::{Error, ErrorKind, Result};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -21,7 +22,7 @@ const MARGIN_BYTES: usize = 64 * 1024;
 /// A block of this many bytes counts as written if one of them is not zero.
 const BLOCK_BYTES: usize = 16;
 /// How many bytes before the damage must be unchanged for the damage to be undone.
-const WITNESS_BYTES: usize = 32;
+const WITNESS_BYTES: u64 = 32;
 /// The ID of the random stream that chooses the place.
 const DAMAGE_STREAM: u64 = 1;
 /// How many files behind a link are searched for data of the node.
@@ -44,8 +45,8 @@ pub(super) struct Place {
     folder: Confined,
     /// The path relative to the data folder.
     path: PathBuf,
-    content: Vec<u8>,
-    offset: usize,
+    file: File,
+    offset: u64,
     bit: u8,
 }
 
@@ -53,14 +54,17 @@ pub(super) struct Place {
 pub(super) struct Undo {
     folder: Confined,
     path: PathBuf,
-    offset: usize,
-    /// The bytes that were at `offset`.
-    original: Vec<u8>,
-    /// The bytes just before `offset`.
+    offset: u64,
+    /// The bytes that the damage replaced or removed.
+    original: Vec<Extent>,
+    /// The length of the file before a truncation.
+    length: Option<u64>,
+    /// The bytes up to and including `offset`, as the damage left them.
     witness: Vec<u8>,
-    /// The byte that the damage left at `offset`; `None` if the file ends there.
-    damaged: Option<u8>,
 }
+
+/// Bytes of a file with their offset. A sparse file may be far larger than the memory, so holes are never read.
+type Extent = (u64, Vec<u8>);
 
 impl Place {
     /// Chooses a place in `folder` or below it. Returns `None` if no file has one within `reach`. Files behind
@@ -68,18 +72,16 @@ impl Place {
     pub(super) fn choose(folder: &Confined, reach: Reach, seed: u64) -> Result<Option<Self>> {
         let mut random = Random::new(seed, DAMAGE_STREAM);
         for path in unless_refused(candidates(folder, reach, &mut random))?.unwrap_or_default() {
-            let content = fs::read(folder.join(&path).path())?;
-            if let Some(offset) = choose_offset(&content, reach, &mut random)
-                && unless_refused(folder.edit(&path))?.is_some()
+            let extents = read_from(&File::open(folder.join(&path).path())?, 0)?;
+            let content: Vec<u8> =
+                Vec::from_iter(extents.iter().map(|(_, bytes)| &bytes[..])).concat();
+            let mut offsets = extents.iter().flat_map(|(at, bytes)| *at..at + bytes.len() as u64);
+            if let Some(offset) =
+                choose_offset(&content, reach, &mut random).and_then(|n| offsets.nth(n))
+                && let Some(file) = unless_refused(folder.edit(&path))?
             {
-                let folder = folder.clone();
-                return Ok(Some(Self {
-                    folder,
-                    path,
-                    content,
-                    offset,
-                    bit: random.below(8) as u8,
-                }));
+                let (folder, bit) = (folder.clone(), random.below(8) as u8);
+                return Ok(Some(Self { folder, path, file, offset, bit }));
             }
         }
         Ok(None)
@@ -87,31 +89,31 @@ impl Place {
 
     /// Flips a bit at this place, with one sync.
     pub(super) fn flip(self) -> Result<(FlippedBit, Undo)> {
-        let byte = self.content[self.offset] ^ (1 << self.bit);
-        write_synced(&self.folder.edit(&self.path)?, self.offset, &[byte])?;
-        let undo = self.undo(1, Some(byte));
-        Ok((FlippedBit { file: self.name(), offset: self.offset as u64, bit: self.bit }, undo))
+        let (offset, byte) = (self.offset, read(&self.file, self.offset..self.offset + 1)?);
+        self.file.write_all_at(&[byte[0] ^ (1 << self.bit)], offset)?;
+        Ok((
+            FlippedBit { file: self.name(), offset, bit: self.bit },
+            self.finish(vec![(offset, byte)], None)?,
+        ))
     }
 
     /// Cuts the file off at this place, with one sync.
     pub(super) fn truncate(self) -> Result<(TruncatedFile, Undo)> {
-        let (length, removed) = (self.offset as u64, self.content.len() - self.offset);
-        let file = self.folder.edit(&self.path)?;
-        file.set_len(length)?;
-        file.sync_all()?;
-        let undo = self.undo(removed, None);
-        Ok((TruncatedFile { file: self.name(), length, removed: removed as u64 }, undo))
+        let (length, before) = (self.offset, self.file.metadata()?.len());
+        let original = read_from(&self.file, length)?;
+        self.file.set_len(length)?;
+        let truncated = TruncatedFile { file: self.name(), length, removed: before - length };
+        Ok((truncated, self.finish(original, Some(before))?))
     }
 
     fn name(&self) -> String {
         self.path.display().to_string()
     }
 
-    fn undo(&self, length: usize, damaged: Option<u8>) -> Undo {
-        let (path, offset) = (self.path.clone(), self.offset);
-        let original = self.content[offset..offset + length].to_vec();
-        let witness = self.content[offset.saturating_sub(WITNESS_BYTES)..offset].to_vec();
-        Undo { folder: self.folder.clone(), path, offset, original, witness, damaged }
+    fn finish(self, original: Vec<Extent>, length: Option<u64>) -> Result<Undo> {
+        let Self { folder, path, file, offset, .. } = self;
+        file.sync_all()?;
+        Ok(Undo { folder, path, offset, original, length, witness: witness(&file, offset)? })
     }
 }
 
@@ -119,15 +121,15 @@ impl Undo {
     /// Restores the original bytes, with one sync. Does nothing and returns `false` if the node has since removed the
     /// file or rewritten the place.
     pub(super) fn apply(&self) -> Result<bool> {
-        let content = match fs::read(self.folder.join(&self.path).path()) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-            content => content?,
+        let is_unchanged = match File::open(self.folder.join(&self.path).path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => false,
+            file => witness(&file?, self.offset)? == self.witness,
         };
-        let is_unchanged =
-            content.get(..self.offset).is_some_and(|before| before.ends_with(&self.witness))
-                && content.get(self.offset).copied() == self.damaged;
         if is_unchanged {
-            write_synced(&self.folder.edit(&self.path)?, self.offset, &self.original)?;
+            let file = self.folder.edit(&self.path)?;
+            self.original.iter().try_for_each(|(at, bytes)| file.write_all_at(bytes, *at))?;
+            self.length.map_or(Ok(()), |length| file.set_len(length))?;
+            file.sync_all()?;
         }
         Ok(is_unchanged)
     }
@@ -233,9 +235,18 @@ fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<us
     Some(number * block + random.below(bytes.len() as u64) as usize)
 }
 
-fn write_synced(file: &File, offset: usize, bytes: &[u8]) -> Result<()> {
-    file.write_all_at(bytes, offset as u64)?;
-    file.sync_all()
+fn witness(file: &File, offset: u64) -> Result<Vec<u8>> {
+    read(file, offset.saturating_sub(WITNESS_BYTES)..file.metadata()?.len().min(offset + 1))
+}
+
+fn read_from(file: &File, offset: u64) -> Result<Vec<Extent>> {
+    let ranges = data_ranges(file)?.into_iter().map(|range| range.start.max(offset)..range.end);
+    ranges.map(|range| Ok((range.start, read(file, range)?))).collect()
+}
+
+fn read(file: &File, range: Range<u64>) -> Result<Vec<u8>> {
+    let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
+    file.read_exact_at(&mut bytes, range.start).map(|()| bytes)
 }
 
 #[cfg(test)]
@@ -312,6 +323,21 @@ mod tests {
             assert_eq!(wipe(&data, later).ok(), link.ends_with("wal").then_some(false));
             assert_eq!(fs::read(file).unwrap(), b"keep");
         }
+    }
+
+    #[test]
+    fn a_file_that_is_larger_than_the_memory_is_cut_and_restored() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, far) = (Confined::entry(folder.path()), 1 << 39);
+        let file = data.join("map").create().unwrap();
+        file.set_len(2 * far).and(file.write_all_at(&[7], far)).unwrap();
+        let (cut, undo) =
+            Place::choose(&data, Reach::Anywhere, 1).unwrap().unwrap().truncate().unwrap();
+        assert_eq!((cut.length, cut.removed, undo.apply().unwrap()), (far, far, true));
+        assert_eq!(
+            (file.metadata().unwrap().len(), read(&file, far..far + 1).unwrap()),
+            (2 * far, vec![7])
+        );
     }
 
     #[test]
