@@ -200,3 +200,20 @@ restart = "echo again; SERVE""#;
     assert!(time("log     again") >= time(", by a fault"), "{printed}");
     assert!((time("log     thread 'a'") - time("exit    a panic")).abs() < 1e-6, "{printed}");
 }
+
+#[test]
+fn a_node_restarts_with_its_wrong_clock_and_can_be_paused() {
+    if let Err(why) = faults::Capability::Clock.check_prerequisites() {
+        return crate::skip::say(&format!("skipped: {why}"));
+    }
+    let keys = "clock_skew = 'any'\nstart = 'date +%s >> $HARNESS_HERE/$HARNESS_NODE; SERVE'";
+    let Some(place) = place_with(keys) else { return };
+    let clock = "[[entry]]\nat = '0s'\nfault = 'clock'\ntarget = 'all'\nfor = '3s'\nhow.step_ms = -86400000\n";
+    let pause = KILL.replace("kill", "pause").replace("300ms", "100ms");
+    place.file("my.toml", format!("{clock}{pause}{}", KILL.replace("300ms", "600ms")));
+    let left = place.harness(&format!("{RUN} --rate 40 --min-time 1s --schedule my.toml"));
+    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    assert_eq!(verdict["coverage"]["faults"]["pause"]["effective"], 1, "{left:?}");
+    let starts: Vec<i64> = place.read("system/n2").lines().flat_map(str::parse).collect();
+    assert!(starts[1] < starts[0] - 80_000, "{starts:?}");
+}

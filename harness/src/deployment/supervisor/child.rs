@@ -18,6 +18,7 @@ use faults::netns::NamespaceHandle;
 use history::NodeId;
 use nix::fcntl::OFlag;
 use nix::sys::signal::{SigSet, Signal};
+use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -88,7 +89,7 @@ pub(super) fn start(
         .append(true)
         .open(&spawn.log)
         .map_err(|error| format!("open its log {}: {error}", spawn.log.display()))?;
-    let Surroundings { names, machine, workplace, .. } = surroundings;
+    let Surroundings { names, machine, workplace, is_held, .. } = surroundings;
     if let Some(account) = workplace.as_ref().and_then(|workplace| workplace.account.as_ref()) {
         // Some servers open `/dev/stdout` anew, which only the owner of the log may do.
         std::os::unix::fs::fchown(&log, Some(account.uid), None)
@@ -110,6 +111,16 @@ pub(super) fn start(
     if spawn.program == Path::new(OWN_PROGRAM) {
         command.arg0(own_name());
     }
+    if is_held {
+        // A traced child stops at its exec. A SIGSTOP before the exec would block `spawn`.
+        let trace = || {
+            // SAFETY: the request takes no argument.
+            let result = unsafe { libc::ptrace(libc::PTRACE_TRACEME, 0, 0_usize, 0_usize) };
+            if result < 0 { Err(std::io::Error::last_os_error()) } else { Ok(()) }
+        };
+        // SAFETY: the closure only makes a system call.
+        unsafe { command.pre_exec(trace) };
+    }
     if let Some(join_disks) = join_disks {
         join_disks(&mut command);
     }
@@ -123,6 +134,9 @@ pub(super) fn start(
     })?;
     // The kernel's process IDs are at most 2^22, so the conversion cannot fail.
     let pid = i32::try_from(process.id()).map_err(|error| error.to_string())?;
+    if is_held {
+        pause_at_exec(pid);
+    }
     let ready = Some(File::from(ready));
     let child = Child {
         node: spawn.node,
@@ -135,6 +149,14 @@ pub(super) fn start(
         ready_text: Vec::new(),
     };
     Ok((pid, child))
+}
+
+/// Turns the stop of a traced child, whose exec is under way, into an ordinary pause. Does nothing if the child ends.
+fn pause_at_exec(pid: i32) {
+    let flags = WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+    let _ = waitid(Id::Pid(Pid::from_raw(pid)), flags);
+    // SAFETY: the request takes no address.
+    unsafe { libc::ptrace(libc::PTRACE_DETACH, pid, 0_usize, libc::SIGSTOP as usize) };
 }
 
 /// Runs a command of the harness, and returns whether it succeeded within `limit`.

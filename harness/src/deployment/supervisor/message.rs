@@ -42,6 +42,9 @@ pub(crate) struct Surroundings {
     pub(crate) workplace: Option<Workplace>,
     /// The folder of the simulated disk that receives the node's calls of `sync` and `syncfs`.
     pub(crate) disk: Option<PathBuf>,
+    /// Whether the node is paused before its first instruction, until SIGCONT.
+    #[serde(default)]
+    pub(crate) is_held: bool,
 }
 
 /// The namespaces that a node enters before exec. Each path is a link below `/proc` to an open
