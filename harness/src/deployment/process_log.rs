@@ -52,8 +52,7 @@ pub struct NodeExit {
     /// Why the process ended.
     pub cause: ExitCause,
     /// The lines of the node's log that best explain why it ended: its fatal error, or else the
-    /// last lines. Empty unless the cause is [`ExitCause::Unexplained`] or
-    /// [`ExitCause::Permitted`].
+    /// last lines. Empty if the cause is [`ExitCause::Fault`] or [`ExitCause::Stop`].
     pub log: Vec<String>,
 }
 
@@ -308,8 +307,8 @@ impl ProcessLog {
             self.in_background.insert(node);
         }
         let log = match cause {
-            ExitCause::Unexplained | ExitCause::Permitted => log,
-            ExitCause::Fault | ExitCause::Stop | ExitCause::NotReady => Vec::new(),
+            ExitCause::Unexplained | ExitCause::Permitted | ExitCause::NotReady => log,
+            ExitCause::Fault | ExitCause::Stop => Vec::new(),
         };
         self.push(NodeEvent::Exit(NodeExit { node, pid, at, status, cause, log }));
         true

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `advice` | which change to the run would help |
 //! | `errors` | what did the clients say when operations did not succeed |
+//! | `limits` | may the simulated machine have caused a failure |
 
 pub(super) mod advice;
 pub(super) mod errors;
+pub(super) mod limits;
 
 #[cfg(test)]
 mod tests;

@@ -71,7 +71,7 @@ pub(in crate::verdicts) fn note_durability(
 }
 
 /// Names the nodes that had written data and never synced when they last lost power.
-fn never_synced(receipts: &[Receipt]) -> Option<String> {
+pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> {
     let reports = receipts.iter().map(|one| Vec::<DiskReport>::deserialize(&one.evidence["lost"]));
     let mut suspects = BTreeMap::new();
     for DiskReport { node, answer } in reports.flatten().flatten() {

@@ -30,7 +30,7 @@ pub use load::{CheckInput, original_directory, read_plan};
 pub(crate) use load::{locate, read_cluster_events};
 pub(crate) use memory::resident as resident_bytes;
 
-use super::causes::advice;
+use super::causes::{advice, limits};
 use super::coverage::{Conditions, coverage_of, note_stalled_rounds, outages};
 use super::power::note_unseen_answers;
 use super::{clients::clients, crashes::crashes, protocol::protocol};
@@ -374,6 +374,7 @@ fn list_checks(
     let sharded = sharded.zip(folder).map(|(plan, folder)| (plan, records::shards::read(folder)));
     let shard_records = sharded.as_ref().and_then(|(_, records)| records.as_deref().ok());
     let shard_records = shard_records.unwrap_or_default();
+    let disks = folder.and_then(records::disks::read);
     if let Some(plan) = plan {
         let observations = &records::Observation::of_kind(facts.observations, plan.watched_kind());
         let watched = &Facts { observations, ..*facts };
@@ -393,6 +394,7 @@ fn list_checks(
         if has_operations {
             outages::note_durability(&mut coverage, conditions, &plan.fault_budget);
         }
+        limits::note_unseen_syncs(&mut coverage, receipts, disks.as_deref().unwrap_or_default());
         let reads = figures.reads_across_leader_change;
         checks.extend(promises::checks(statements, facts));
         checks.push(upgrades::name_in_crashes(crashes(facts), facts, plan, receipts));
@@ -421,6 +423,7 @@ fn list_checks(
         let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
         checks.extend(earlier.filter(|c| c.is(CheckName::Run) && c.verdict == Verdict::Error));
     }
+    limits::excuse(&mut checks, facts, disks.as_deref());
     (checks, figures)
 }
 
