@@ -1,13 +1,14 @@
-//! Withdraws the accusations that a limit of the simulated machine may have caused. Such a check becomes unknown.
+//! Withdraws the accusations that a limit of the harness may have caused. Such a check becomes unknown.
 
 use crate::records::disks::DiskNote;
 use crate::records::logs::cross_device;
 use crate::records::{ExitCause, Observed, fatal_error};
+use crate::values::exit_status::ExitStatus;
 use crate::verdicts::coverage::outages::never_synced;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::disk::Limitation;
-use faults::{Fault, PowerLoss, Receipt};
+use faults::{Budget, Fault, PowerLoss, Receipt, Upgrade, registry};
 use history::{Nanos, NodeId};
 
 /// How much later than its event a note may be dated.
@@ -37,7 +38,7 @@ pub(in crate::verdicts) fn excuse(
             Some(Assertions | Crashes | Programs | Recovery | Replicas)
         );
         let crash = crash.filter(|_| check.is(Crashes));
-        let failed = crash.map(|(time, ..)| time).or_else(|| first_violation(check));
+        let failed = first_failure(check, facts);
         let explains = |note: &&DiskNote| {
             failed.is_none_or(|time| note.time.0 <= time.0.saturating_add(NOTE_DELAY_NANOS))
                 && match note.limitation {
@@ -56,11 +57,47 @@ pub(in crate::verdicts) fn excuse(
             Some(Limitation::NoSpace) => "a shorter `--time` or a lower `--rate` needs less space",
             _ => "a run without disk faults, such as `--faults kill`, uses the real disk",
         };
-        check.verdict = Verdict::Unknown;
-        check.message = format!("{}; but {why}", check.message);
-        check.hints = Vec::from_iter(notes.map(|_| hint.to_owned()));
-        check.violations.clear();
+        withdraw(check, &why, notes.map(|_| hint));
     }
+}
+
+/// Makes the invalid checks unknown whose first failure followed an upgrade that had to kill its node, unless the
+/// system must survive kills anyway: the run asked for some, or it is a durable cluster.
+pub(in crate::verdicts) fn excuse_forced_stop(
+    checks: &mut [Check],
+    facts: &Facts<'_>,
+    budget: &Budget,
+) {
+    let kills = |class: &String| registry::by_name(class).is_some_and(Fault::tests_crashes);
+    if facts.requested.iter().any(kills)
+        || facts.nodes > 1 && budget.crash >= usize::from(facts.nodes)
+    {
+        return;
+    }
+    let killed = ExitStatus::Signal(libc::SIGKILL).to_string();
+    let steps = Vec::from_iter(facts.injections.iter().filter(|one| one.fault == Upgrade.name()));
+    let forced = facts.observations.iter().find_map(|one| match &one.what {
+        Observed::Exit { node, cause: ExitCause::Fault, status, .. } if *status == killed => steps
+            .iter()
+            .any(|step| step.nodes.contains(node) && (step.began..=step.start).contains(&one.time))
+            .then_some((one.time, node)),
+        _ => None,
+    });
+    let Some((time, node)) = forced else { return };
+    let why = format!("{node} did not shut down in time for its upgrade, and was killed");
+    let hint = "let the node stop at SIGTERM or by `stop`; if it must survive a kill, add `kill` to the faults";
+    for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid) {
+        if first_failure(check, facts).is_none_or(|failed| time <= failed) {
+            withdraw(check, &why, Some(hint));
+        }
+    }
+}
+
+fn withdraw(check: &mut Check, why: &str, hint: Option<&str>) {
+    check.verdict = Verdict::Unknown;
+    check.message = format!("{}; but {why}", check.message);
+    check.hints = Vec::from_iter(hint.map(str::to_owned));
+    check.violations.clear();
 }
 
 /// Says in the check `coverage` that power losses may have kept too much. It becomes unknown if a node made no sync of
@@ -93,8 +130,11 @@ fn first_crash<'a>(facts: &Facts<'a>) -> Option<(Nanos, NodeId, &'a [String])> {
     })
 }
 
-/// Returns when the earliest violation was complete, if that is known.
-fn first_violation(check: &Check) -> Option<Nanos> {
+/// Returns when the earliest failure of a check was complete, if that is known.
+fn first_failure(check: &Check, facts: &Facts<'_>) -> Option<Nanos> {
+    if check.is(CheckName::Crashes) {
+        return first_crash(facts).map(|(time, ..)| time);
+    }
     let ends = check.violations.iter().enumerate().filter_map(|(at, violation)| {
         let times = violation.operations.iter().map(|row| row.completed.unwrap_or(row.invoked));
         times.max().or_else(|| check.moment(at))
@@ -113,7 +153,26 @@ fn refusal(log: &[String]) -> Option<String> {
 mod tests {
     use super::*;
     use crate::records::Observation;
+    use crate::verdicts::facts::Injection;
     use history::{Header, History, Order};
+
+    #[test]
+    fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let (fault, nodes) = ("upgrade".to_owned(), vec![NodeId(1)]);
+        let injections = &[Injection { fault, nodes, start: Nanos(9), ..Injection::default() }];
+        for (signal, crash, verdict) in
+            [(9, 1, Verdict::Unknown), (15, 1, Verdict::Invalid), (9, 3, Verdict::Invalid)]
+        {
+            let (status, cause) = (ExitStatus::Signal(signal).to_string(), ExitCause::Fault);
+            let what = Observed::Exit { node: NodeId(1), status, cause, log: Vec::new() };
+            let observations = &[Observation { time: Nanos(5), what }];
+            let facts = Facts { nodes: 3, injections, observations, ..Facts::of(&history) };
+            let mut checks = [Check::new("linearizable", Verdict::Invalid, "")];
+            excuse_forced_stop(&mut checks, &facts, &Budget { crash, ..Budget::default() });
+            assert_eq!(checks[0].verdict, verdict);
+        }
+    }
 
     #[test]
     fn a_limit_excuses_only_later_failures_that_it_can_cause() {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `advice` | which change to the run would help |
 //! | `errors` | what did the clients say when operations did not succeed |
-//! | `limits` | may the simulated machine have caused a failure |
+//! | `limits` | may the harness itself have caused a failure |
 
 pub(super) mod advice;
 pub(super) mod errors;

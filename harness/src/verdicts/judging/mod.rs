@@ -408,6 +408,7 @@ fn list_checks(
         checks.extend(has_operations.then(|| restores(facts, receipts)).flatten());
         checks.extend((has_operations && !facts.own_clients).then(|| clients(facts)));
         checks.extend(has_protocol_check(&plan.system).then(|| protocol(facts)));
+        limits::excuse_forced_stop(&mut checks, facts, &plan.fault_budget);
         advice::drop_useless_time(&mut checks, facts, is_stalled);
     }
     checks.extend(revisions.as_deref().filter(|_| has_operations).map(verdicts::revisions));
