@@ -1,5 +1,6 @@
 //! Tests the final phases and `--fail-fast` with scripted clients. `runs` tests whole runs in a `simulation`.
 
+mod coverage;
 mod recovery;
 mod runs;
 mod schedules;

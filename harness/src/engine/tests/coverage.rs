@@ -1,0 +1,37 @@
+//! Tests what whole runs count as tested, in simulated time.
+
+use super::simulation::{Reply, Simulation};
+use crate::values::exit::Exit;
+use workloads::KvOperation;
+
+/// Returns a durable cluster that takes the write that tests its start, and no other until its first heal.
+fn read_only_at_first() -> Simulation {
+    Simulation::of_file("durable = true").replying(|call| {
+        let is_read = matches!(call.operation, KvOperation::Read { .. });
+        let is_served = is_read || call.heals > 0 || call.operation.key().starts_with("recovery");
+        if is_served { Reply::Serve } else { Reply::Refuse("rejected") }
+    })
+}
+
+#[test]
+fn only_an_outage_after_writes_of_the_work_tests_durability() {
+    let outage = |at: u32| {
+        format!("[[entry]]\nat = '{at}s'\nfault = 'kill'\ntarget = 'all'\nfor = '100ms'\n")
+    };
+    let early = read_only_at_first().schedule(&outage(1)).run("--time 9s").expect(Exit::Unknown);
+    assert_eq!(early.check("coverage").facts["durability"], "untested");
+    let late = read_only_at_first()
+        .schedule(&(outage(1) + &outage(6)))
+        .run("--time 9s")
+        .expect(Exit::Valid);
+    assert_eq!(late.check("coverage").facts["durability"], "crash");
+}
+
+#[test]
+fn a_run_goes_on_until_a_kill_has_put_a_write_at_risk() {
+    for seed in 1..=4 {
+        let flags = format!("--nodes 1 --keys 1 --faults kill --min-time 1s --seed {seed}");
+        let run = read_only_at_first().run(&flags).expect(Exit::Valid);
+        assert_eq!(run.check("coverage").facts["durability"], "crash");
+    }
+}
