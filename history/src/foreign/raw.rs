@@ -79,6 +79,12 @@ impl RawEvent {
         if f.as_deref() == Some("assign") && map.get("seek-to-beginning?") == Some(&json!(true)) {
             value = Some(json!({"from-beginning": value}));
         }
+        if let (Some(Value::Array(steps)), Some(Value::Array(log))) =
+            (&mut value, map.get("rebalance-log"))
+            && kind == Kind::Ok
+        {
+            mark_rebalances(steps, log);
+        }
         let reads = matches!(f.as_deref(), Some("read" | "r" | "get"));
         if value.is_none() && kind == Kind::Ok && reads && process != RecordedProcess::Nemesis {
             return Err(
@@ -100,6 +106,16 @@ impl RawEvent {
             error: map.get("error").filter(|error| !error.is_null()).map(text),
             is_final: map.get("final?") == Some(&Value::Bool(true)),
         })
+    }
+}
+
+/// Adds the keys of a `:rebalance-log` to each completed poll: `["poll", messages, {"rebalanced": keys}]`.
+fn mark_rebalances(steps: &mut [Value], log: &[Value]) {
+    let keys = Vec::from_iter(log.iter().filter_map(|event| event["keys"].as_array()).flatten());
+    for step in steps.iter_mut().filter_map(Value::as_array_mut) {
+        if !keys.is_empty() && step.len() == 2 && step[0] == "poll" {
+            step.push(json!({"rebalanced": keys}));
+        }
     }
 }
 

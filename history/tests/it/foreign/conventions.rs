@@ -99,6 +99,14 @@ fn an_assign_says_whether_it_seeks_to_the_beginning() {
 }
 
 #[test]
+fn a_poll_says_which_logs_were_rebalanced() {
+    let text = "{:process 0, :type :invoke, :f :poll, :value [[:poll]]}
+        {:process 0, :type :ok, :f :poll, :value [[:poll {}]], :rebalance-log [{:keys [4]} {:keys [5]}]}\n";
+    let history = history::read_foreign(text.as_bytes(), &named(Format::Edn, "kafka")).unwrap();
+    assert!(all_said(&history)[0].ends_with(r#"[["poll",{},{"rebalanced":[4,5]}]]"#));
+}
+
+#[test]
 fn any_micro_operation_may_be_spelled_out() {
     let text =
         txt(&[("txn", "[[:append 1 1]]", "nil"), ("txn", "[[:read 1 nil]]", "[[:read 1 [1]]]")]);

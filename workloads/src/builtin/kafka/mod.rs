@@ -17,6 +17,7 @@ use crate::promise::{answer_and_end, shortened};
 use crate::properties::{AnswerSource, Properties};
 use crate::{ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
 use checker::CheckResult;
+use checker::transactions::Level;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -82,7 +83,8 @@ impl Workload for Kafka {
             true => steps::decode(&history.operations)?,
             false => decode::LogHistory::decode(&history.operations)?,
         };
-        let isolated = history.header.consistency.as_deref() != Some("read-uncommitted");
+        let level = history.header.consistency.as_deref().and_then(Level::from_name);
+        let isolated = level.is_none_or(|level| level.implies(Level::ReadCommitted));
         Ok(rules::judge(logs, isolated).into())
     }
 

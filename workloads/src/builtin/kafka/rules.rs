@@ -5,13 +5,14 @@
 //! 2. An offset has one message, and a message has one offset.
 //! 3. A poll skips no message that is known to any client.
 //! 4. A consumer that resumes from the committed offset skips only committed messages.
-//! 5. Every message comes from a send that may have happened.
+//! 5. Every message comes from a send that may have happened. At `read-uncommitted`, its transaction may abort.
 //!
 //! Only the first broken rule is reported. Otherwise a counterexample, which omits most sends,
 //! would also be reported for rule 5. A message that no poll returns may be lost or merely late, so
 //! it makes the verdict unknown.
 
 use super::decode::{LogHistory, LogOperations, Placement, Poll};
+use super::steps::has_steps;
 use super::transactions::{check_aborted, find_cycle, infer_commits, with_commits};
 use crate::Rule;
 use crate::promise::{
@@ -43,7 +44,7 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
     let found = cycle
         .or_else(|| each(&check_aborted).filter(|_| has_transactions))
         .or_else(|| each(&|log| check_offsets(log).map_err(|found| with_commits(found, &commits))))
-        .or_else(|| each(&check_sources));
+        .or_else(|| each(&|log| check_sources(log, isolated)));
     let (mut seen, mut unseen) = (0, 0);
     for log in logs.values().filter(|log| !log.polls.is_empty()) {
         let offsets: HashSet<i64> = polled(log).map(|one| one.offset).collect();
@@ -167,14 +168,15 @@ fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked 
 }
 
 /// Checks rule 5.
-fn check_sources(log: &LogOperations<'_>) -> Checked {
+fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
+    let is_hidden = |send: &Operation| failed(send) && (isolated || !has_steps(send));
     for Poll { messages, .. } in &log.polls {
         let mut proof = Vec::new();
         for one in messages {
             let send = log.sends.get(&one.message).copied();
             proof.extend(send);
-            if send.is_none_or(|send| failed(send) || precedes(one.by, send)) {
-                let why = send.and_then(explain_failure);
+            if send.is_none_or(|send| is_hidden(send) || precedes(one.by, send)) {
+                let why = send.filter(|send| is_hidden(send)).and_then(explain_failure);
                 let why = why.as_deref().unwrap_or("No client had sent that.");
                 proof.push(one.by);
                 let found = PromiseViolation::new(

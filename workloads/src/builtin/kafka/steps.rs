@@ -4,7 +4,8 @@
 //! `[:poll {log [[offset message] …]}]`. A poll does not say at which offset it starts, so that is inferred:
 //!
 //! - A consumer continues after its last poll. That position is unknown after an `assign` or a poll without an answer,
-//!   and for a consumer that subscribes, because the system may move its logs at any time.
+//!   and for a consumer that subscribes, because the system may move its logs at any time. Within one operation, it
+//!   moves only the logs that are marked as `rebalanced`.
 //! - After an `assign` that seeks to the beginning, the position is 0.
 //! - Otherwise the consumer starts at a committed offset, and only polled messages are committed. So it skips no message
 //!   that was never polled, unless a poll without an answer may have taken that message.
@@ -27,6 +28,12 @@ const UNKNOWN: i64 = i64::MIN;
 /// send has a key.
 pub(super) fn has_steps(operation: &Operation) -> bool {
     operation.key.is_none() && matches!(operation.input[0][0].as_str(), Some("send" | "poll"))
+}
+
+/// Returns whether an operation has several steps, or is called a transaction. Jepsen calls a transaction `send` or
+/// `poll` if it has only such steps.
+pub(super) fn is_transaction(operation: &Operation) -> bool {
+    has_steps(operation) && (operation.f == "txn" || operation.input.get(1).is_some())
 }
 
 /// Returns whether the answer has a step with a result for each step of the invocation. A send that only repeats its
@@ -75,7 +82,9 @@ impl<'a> StepReader<'a> {
             "send" | "poll" | "txn" => {}
             f @ ("assign" | "subscribe") => {
                 let seeks = by.input.get("from-beginning").and(answer(by));
-                let (rewind, is_subscribed) = (seeks.map(|_| by), f == "subscribe");
+                let stays = answer(by).is_none()
+                    && self.consumers.get(&by.process).is_some_and(|old| old.is_subscribed);
+                let (rewind, is_subscribed) = (seeks.map(|_| by), f == "subscribe" || stays);
                 let consumer = Consumer { rewind, is_subscribed, ..Consumer::default() };
                 self.consumers.insert(by.process, consumer);
                 return Ok(());
@@ -92,7 +101,7 @@ impl<'a> StepReader<'a> {
             format!("the steps of `{}` are [:send log message] and [:poll], not {found}", by.f)
         };
         let steps = by.input.as_array().ok_or_else(malformed)?;
-        self.history.has_transactions |= by.f == "txn";
+        self.history.has_transactions |= is_transaction(by);
         for (at, step) in steps.iter().enumerate() {
             let result = answer(by).map(|answer| &answer[at]);
             match step.as_array().map(Vec::as_slice) {
@@ -137,7 +146,16 @@ impl<'a> StepReader<'a> {
             return self.forget_position(by);
         };
         let consumer = self.consumers.entry(by.process).or_default();
+        let moved = result.and_then(|step| step[2]["rebalanced"].as_array());
+        if moved.is_some() {
+            (consumer.is_subscribed, consumer.rewind) = (true, None);
+        }
         for (name, messages) in logs {
+            if moved.is_some_and(|moved| moved.iter().any(|log| log_name(log) == name)) {
+                let alone = |one| Poll { from: UNKNOWN, after: None, messages: vec![one] };
+                self.history.log(name).polls.extend(messages.into_iter().map(alone));
+                continue;
+            }
             let Some(last) = messages.last() else { continue };
             let known = consumer.positions.insert(name, (last.offset.saturating_add(1), by));
             // A subscriber keeps its position within one operation.

@@ -1,6 +1,8 @@
 //! One small history for each rule of logs.
 
-use crate::promise::tests::{Line, Line::*, judge, judge_at};
+use crate::promise::tests::{Line, Line::*, history, judge, judge_at};
+use crate::{JudgeOptions, Workload};
+use checker::{Limits, Verdict};
 
 /// Judges `rest` after four sends: two acknowledged, one unknown and one failed.
 #[track_caller]
@@ -129,7 +131,7 @@ fn a_poll_without_an_answer_may_have_taken_a_message() {
 fn the_quotes_of_a_key_count_only_if_they_tell_logs_apart() {
     let logs = |keys: [&str; 2], asked| {
         let lines = [Ok("send", "1", "0"), Ok("send", "2", "0"), Ok("poll", asked, "{}")];
-        let mut operations = crate::promise::tests::history("kafka", &lines).operations;
+        let mut operations = history("kafka", &lines).operations;
         for (send, key) in operations.iter_mut().zip(keys) {
             send.key = Some(key.into());
         }
@@ -140,4 +142,37 @@ fn the_quotes_of_a_key_count_only_if_they_tell_logs_apart() {
     assert_eq!(logs([quoted, "b"], r#"{"7":0}"#), ["7", "b"]);
     assert_eq!(logs([quoted, "b"], r#"{"\"7\"":0}"#), [quoted, "b"]);
     assert_eq!(logs([quoted, "7"], r#"{"7":0}"#), [quoted, "7"]);
+}
+
+#[test]
+fn a_rebalance_excuses_the_order_of_its_logs_but_no_loss() {
+    for (answer, expected) in [
+        (r#"[["poll",{"7":[[0,10],[3,12],[0,10],[1,11]]},{"rebalanced":[7]}]]"#, "valid"),
+        (r#"[["poll",{"7":[[0,10],[0,10]]},{"rebalanced":[8]}]]"#, "invalid: a poll went back"),
+        (r#"[["poll",{"7":[[0,10],[3,12]]},{"rebalanced":[7]}]]"#, "invalid: a poll skipped"),
+    ] {
+        let verdict = judge_steps(&[("poll", r#"[["poll"]]"#, answer)]);
+        assert!(verdict.starts_with(expected), "{answer}: {verdict}");
+    }
+}
+
+#[test]
+fn only_an_uncommitted_read_may_show_a_part_of_a_transaction_of_sends() {
+    let options =
+        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
+    let both = r#"[["send",7,10],["send",8,20]]"#;
+    for (send, committed) in [
+        (Info("send", both), Verdict::Unknown),
+        (Fail("send", both), Verdict::Invalid),
+        (Fail("send", r#"[["send",7,10]]"#), Verdict::Invalid),
+    ] {
+        let poll = Ok("poll", r#"[["poll"]]"#, r#"[["poll",{"7":[[0,10]]}]]"#);
+        let mut history = history("kafka", &[send, poll]);
+        let rulings =
+            ["read-committed", "read-uncommitted", "strong-read-uncommitted"].map(|level| {
+                history.header.consistency = Some(level.to_owned());
+                super::Kafka.judge(&history, &options).unwrap().ruling
+            });
+        assert_eq!(rulings, [committed, Verdict::Valid, Verdict::Valid], "{send:?}");
+    }
 }

@@ -7,7 +7,7 @@
 //! Kafka lets the sends of transactions interleave (G0), so the order of offsets is no dependency.
 
 use super::decode::{LogHistory, LogOperations, Placement};
-use super::steps::{has_steps, log_name, polled};
+use super::steps::{is_transaction, log_name, polled};
 use crate::Rule;
 use crate::decode::answer;
 use crate::promise::{PromiseViolation, explain_failure, process_and_node, truncated};
@@ -34,11 +34,6 @@ impl Dependency<'_> {
 /// Returns the steps in the completion. A transaction whose commit got no answer may have results too.
 fn results(operation: &Operation) -> &Value {
     answer(operation).or_else(|| operation.unusual.as_ref()?.value.as_ref()).unwrap_or(&Value::Null)
-}
-
-/// Returns whether an operation has several steps, or is called a transaction.
-fn is_transaction(operation: &Operation) -> bool {
-    has_steps(operation) && (operation.f == "txn" || operation.input.get(1).is_some())
 }
 
 /// Treats the sends of a transaction of unknown outcome as acknowledged, if a poll returned one of them. Returns one
