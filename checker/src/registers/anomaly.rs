@@ -11,7 +11,8 @@ pub enum AnomalyKind {
     /// The read had to see the other operation, which found or stored a newer value. The only case
     /// is a path from the source of the read through the other operation to the read.
     Stale,
-    /// The final reads miss the other operation, an acknowledged write.
+    /// The final reads miss the other operation, an acknowledged write. Each case is a path from
+    /// the source of a final read to that write, or to a read of it.
     Lost,
     /// The read and the other operation are final reads with different values.
     Diverged,

@@ -4,8 +4,10 @@
 //! 2014). A write that is still open may arrive between two final reads, so its value never counts
 //! as a disagreement.
 
-use super::anomaly::{Anomaly, AnomalyKind, Link, Step};
+use super::anomaly::{Anomaly, AnomalyKind, Link, Step, shortened};
 use super::execution::{Execution, INITIAL, NONE};
+use crate::{Budget, Halt};
+use std::collections::BTreeMap;
 
 /// Returns the final reads of each key.
 fn final_reads(execution: &Execution<'_>) -> Vec<Vec<u32>> {
@@ -54,25 +56,102 @@ fn disagreement(execution: &Execution<'_>, reads: &[u32]) -> Option<Anomaly> {
     None
 }
 
-/// Returns an acknowledged write if all final reads of its key show one value that is certainly
+/// What makes a write newer than another, besides causality.
+#[derive(Clone, Copy)]
+pub(super) struct WriteOrder {
+    /// All sessions share one order, so a value that is read after another is newer.
+    pub(super) is_shared: bool,
+    pub(super) has_real_time: bool,
+}
+
+/// Returns an acknowledged write if each final read of its key shows a value that is certainly
 /// older. The models without real time would allow that: they can order all reads first.
-pub(super) fn lost_write(execution: &Execution<'_>, is_ordered: bool) -> Option<Anomaly> {
-    let value = |read: &u32| execution.operation(execution.at(*read)).read;
-    let agreed = |reads: &Vec<u32>| {
-        let first = reads.iter().min_by_key(|read| execution.at(**read).operation)?;
-        let agree = reads.iter().all(|read| value(read) == value(first));
-        (agree && execution.at(*first).source != NONE).then_some(*first)
-    };
-    let reads: Vec<Option<u32>> = final_reads(execution).iter().map(agreed).collect();
-    execution.places().filter(|(_, access)| access.is_write).find_map(|(write, access)| {
-        let read =
-            reads[access.key as usize].filter(|read| access.end < execution.at(*read).start)?;
-        let is_known = |step: &Step| is_ordered || step.link == Link::Session;
-        let path = match execution.at(read).source {
-            INITIAL => Vec::new(),
-            from if from == access.source => vec![Step { from, to: write, link: Link::ReadFrom }],
-            from => vec![execution.precedence(from, write).filter(is_known)?],
+pub(super) fn lost_write(
+    execution: &Execution<'_>,
+    order: WriteOrder,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Anomaly>, Halt> {
+    let finals = final_reads(execution);
+    let mut accesses = vec![Vec::new(); execution.keys];
+    for (place, access) in execution.places().filter(|one| !finals[one.1.key as usize].is_empty()) {
+        accesses[access.key as usize].push(place);
+    }
+    for (mut reads, accesses) in finals.into_iter().zip(accesses) {
+        // The first read of each value stands for the others.
+        let value = |read: u32| execution.operation(execution.at(read)).read;
+        reads.sort_by_key(|read| (value(*read), execution.at(*read).operation));
+        reads.dedup_by_key(|read| value(*read));
+        reads.sort_by_key(|read| execution.at(*read).operation);
+        let Some(&first) = reads.first() else { continue };
+        let newer = |read: &u32| Successors::new(execution, *read, &accesses, order, budget);
+        let all: Vec<Successors> = reads.iter().map(newer).collect::<Result<_, _>>()?;
+        let is_lost = |write: &&u32| {
+            execution.at(**write).end < execution.at(first).start
+                && all.iter().all(|one| one.writes.contains_key(write))
         };
-        Some(Anomaly::of_read(AnomalyKind::Lost, read, Some(write), path))
-    })
+        if let Some(&write) = all[0].writes.keys().find(is_lost) {
+            let mut paths = Anomaly::of_cycles(all.iter().map(|one| one.path(write)).collect());
+            paths.operations.extend(reads.into_iter().chain([write]));
+            let (read, other) = (Some(first), Some(write));
+            return Ok(Some(Anomaly { kind: AnomalyKind::Lost, read, other, ..paths }));
+        }
+    }
+    Ok(None)
+}
+
+/// What certainly came after the source of a read.
+#[derive(Default)]
+struct Successors {
+    /// The step by which each access follows the source, or another of these accesses.
+    steps: BTreeMap<u32, Step>,
+    /// The newer writes to the key, each with an access in `steps` that stored or found its value.
+    writes: BTreeMap<u32, u32>,
+}
+
+impl Successors {
+    /// `accesses` are those of the read's key.
+    fn new(
+        execution: &Execution<'_>,
+        read: u32,
+        accesses: &[u32],
+        order: WriteOrder,
+        budget: &mut Budget<'_>,
+    ) -> Result<Self, Halt> {
+        let (source, mut found) = (execution.at(read).source, Self::default());
+        let versions = accesses.iter().flat_map(|&place| {
+            let access = execution.at(place);
+            let seen = Some(access.source).filter(|seen| order.is_shared && *seen < INITIAL);
+            access
+                .is_write
+                .then_some(place)
+                .into_iter()
+                .chain(seen)
+                .map(move |write| (write, place))
+        });
+        let versions = Vec::from_iter(versions.filter(|(write, _)| *write != source));
+        let later = source.saturating_add(1)..versions.last().map_or(0, |last| last.1 + 1);
+        budget.spend((accesses.len() + later.len()) as u64)?;
+        for to in later {
+            let access = execution.at(to);
+            let causes = [(access.previous, Link::Session), (access.source, Link::ReadFrom)];
+            let cause =
+                causes.into_iter().find(|one| one.0 == source || found.steps.contains_key(&one.0));
+            found.steps.extend(cause.map(|(from, link)| (to, Step { from, to, link })));
+        }
+        for (write, place) in versions {
+            if order.has_real_time && write == place && source < INITIAL {
+                found.steps.extend(execution.precedence(source, write).map(|step| (write, step)));
+            }
+            if source == INITIAL || found.steps.contains_key(&place) {
+                found.writes.entry(write).or_insert(place);
+            }
+        }
+        Ok(found)
+    }
+
+    fn path(&self, write: u32) -> Vec<Step> {
+        let last = self.steps.get(&self.writes[&write]);
+        let steps = Vec::from_iter(std::iter::successors(last, |step| self.steps.get(&step.from)));
+        shortened(steps.into_iter().rev().copied())
+    }
 }

@@ -14,8 +14,9 @@
 //! ```
 //!
 //! The *source* of a read is the write whose value the read returned. If each value is written
-//! once, the sources are known. Otherwise `sources` searches for them. A history with its sources
-//! is an `execution`, which `route` hands to one of four modules:
+//! once, the sources are known. Otherwise `sources` lists the candidates, and `guesses` and
+//! `backtracking` choose among them. A history with its sources is an `execution`, which `route`
+//! hands to one of four modules:
 //!
 //! | module | models |
 //! |---|---|
@@ -29,9 +30,11 @@
 //! execution stays legal without it.
 
 mod anomaly;
+mod backtracking;
 mod convergence;
 mod dependencies;
 mod execution;
+mod guesses;
 mod model;
 mod operation;
 mod regular;
@@ -48,6 +51,8 @@ pub use operation::Operation;
 pub use regular::StaleRead;
 
 use crate::{Budget, Halt, Limits};
+use convergence::WriteOrder;
+use execution::{Execution, NONE, UNWRITTEN};
 use sources::Candidates;
 
 /// An upper estimate of the memory that a check needs for each operation, without the search.
@@ -67,8 +72,38 @@ pub fn check(
     let mut budget = Budget::new(limits, stop);
     budget.reserve(BYTES_PER_OPERATION * operations.len() as u64)?;
     let candidates = Candidates::new(operations);
-    let anomaly = route::search(&candidates, model, &mut budget)?;
+    let anomaly = guesses::search(&candidates, model, &mut budget)?;
     Ok(anomaly.map(|anomaly| simplify::simplest(anomaly, &candidates, model, &mut budget)))
+}
+
+/// Returns an acknowledged write that is newer than what each final read of its key returned, by
+/// causality or by real time. Most models allow that. A read with several possible sources is
+/// ignored, unless it is final: then it counts as having returned the freshest.
+///
+/// # Errors
+/// When a limit is reached, or `stop` returns true.
+pub fn missing_write(
+    operations: &[Operation],
+    limits: Limits,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Result<Option<Anomaly>, Halt> {
+    let mut budget = Budget::new(limits, stop);
+    budget.reserve(BYTES_PER_OPERATION * operations.len() as u64)?;
+    let candidates = Candidates::new(operations);
+    let mut sources = candidates.freshest();
+    for ((read, source), one) in (0..).zip(&mut sources).zip(operations) {
+        if *source == UNWRITTEN || !one.is_final && candidates.is_ambiguous(read) {
+            *source = NONE;
+        }
+    }
+    let found = Execution::judge(operations, &sources, |execution| {
+        convergence::lost_write(
+            execution,
+            WriteOrder { is_shared: false, has_real_time: true },
+            &mut budget,
+        )
+    })?;
+    Ok(found.filter(|anomaly| anomaly.kind == AnomalyKind::Lost))
 }
 
 /// Returns the reads whose value had been replaced before they began. A read with several possible

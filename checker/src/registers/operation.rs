@@ -1,6 +1,7 @@
 //! An operation on a register.
 
-/// A read, a write, or a successful compare-and-set, which is both.
+/// A read, a write, or a successful compare-and-set, which is both. A refused compare-and-set is a
+/// read of any value but one.
 ///
 /// Sessions and keys are numbered from 0, because their numbers index arrays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,6 +13,8 @@ pub struct Operation {
     pub key: u32,
     /// The value that the operation found.
     pub read: Option<u32>,
+    /// The value that a refused compare-and-set did not find. It has neither `read` nor `write`.
+    pub refused: Option<u32>,
     /// The value that the operation stored.
     pub write: Option<u32>,
     /// When the operation began.
@@ -31,7 +34,8 @@ impl Operation {
     /// unknown.
     pub fn new(session: u32, key: u32, start: u64, end: Option<u64>) -> Self {
         let (is_unknown, end) = (end.is_none(), end.unwrap_or(u64::MAX));
-        Self { session, key, read: None, write: None, start, end, is_final: false, is_unknown }
+        let (read, refused, write) = (None, None, None);
+        Self { session, key, read, refused, write, start, end, is_final: false, is_unknown }
     }
 
     /// Sets the value that the operation found.

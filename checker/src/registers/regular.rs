@@ -87,7 +87,7 @@ pub(super) fn stale_reads(operations: &[Operation], sources: &[u32]) -> Vec<Stal
             open.push(place);
             earliest.truncate(earliest.partition_point(|write| at(write).end <= one.end));
             earliest.push(place);
-        } else if source == INITIAL || source < UNWRITTEN {
+        } else if one.read.is_some() && (source == INITIAL || source < UNWRITTEN) {
             let is_old = |write: &u32| source != INITIAL && at(write).start <= at(&source).end;
             let newer = |writes: &[u32]| writes.len() - writes.partition_point(is_old);
             let versions = (newer(all) - newer(open)) as u32;

@@ -3,22 +3,26 @@
 use super::anomaly::Anomaly;
 use super::execution::Execution;
 use super::model::Model;
-use super::sources::Candidates;
+use super::operation::Operation;
 use super::{convergence, regular, sequential, sessions};
 use crate::{Budget, Halt};
 
 /// The steps for each operation in which the order of a usual sequential store is found.
 const QUICK_STEPS: u64 = 50;
+/// Below this length, checking the sessions is cheaper than looking for such an order.
+const FEW_OPERATIONS: usize = 5000;
+/// The steps that are charged for sorting one operation into an execution.
+const SORTING_STEPS: u64 = 4;
 
-/// Returns an anomaly unless the model holds for some choice of the sources.
-pub(super) fn search(
-    candidates: &Candidates<'_>,
+/// Returns an anomaly unless the model holds for these sources.
+pub(super) fn judge(
+    operations: &[Operation],
+    sources: &[u32],
     model: Model,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Anomaly>, Halt> {
-    let is_regular = model == Model::ReadAfterWrite;
-    let guess = if is_regular { candidates.freshest() } else { candidates.latest() };
-    candidates.search(guess, budget, |execution, budget| decide(execution, model, budget))
+    budget.spend(SORTING_STEPS * sources.len() as u64)?;
+    Execution::judge(operations, sources, |execution| decide(execution, model, budget))
 }
 
 fn decide(
@@ -27,8 +31,12 @@ fn decide(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Anomaly>, Halt> {
     let is_ordered = model == Model::OrderedSequential;
+    let order = convergence::WriteOrder {
+        is_shared: model.implies(Model::Sequential),
+        has_real_time: is_ordered,
+    };
     if model.implies(Model::Causal)
-        && let Some(lost) = convergence::lost_write(execution, is_ordered)
+        && let Some(lost) = convergence::lost_write(execution, order, budget)?
     {
         return Ok(Some(lost));
     }
@@ -41,6 +49,9 @@ fn decide(
     match model {
         Model::ReadAfterWrite => Ok(regular::check(execution)),
         Model::Eventual => Ok(convergence::check(execution)),
+        _ if execution.accesses.len() < FEW_OPERATIONS && !model.implies(Model::Sequential) => {
+            sessions::check(execution, model, budget)
+        }
         _ if is_found(true) || model == Model::Sequential && is_found(false) => Ok(None),
         // A violation of causality needs no search, and has the simpler proof.
         Model::OrderedSequential | Model::Sequential => {

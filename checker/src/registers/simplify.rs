@@ -1,9 +1,9 @@
 //! Makes a proof by cycles easier to read. The other proofs are short paths already.
 
 use super::anomaly::{Anomaly, AnomalyKind};
+use super::guesses::search;
 use super::model::Model;
 use super::operation::Operation;
-use super::route::search;
 use super::sources::Candidates;
 use crate::Budget;
 

@@ -1,38 +1,20 @@
-//! Finds the write that each read returned.
+//! Lists the writes that each read may have returned.
 //!
 //! The candidates of a read are the writes of its value that began before the read ended. Later
-//! writes count only if there are no others, because most models say nothing about real time.
-//!
-//! A read with several candidates is *ambiguous*. An anomaly among the other reads is certain, so
-//! the search looks for one first. It then guesses the remaining sources, and changes one guess
-//! after each anomaly. This is dynamic backtracking (Ginsberg, 1993): a candidate stays excluded
-//! for as long as the other guesses in its anomaly stay, and unrelated guesses are kept.
+//! writes count only if there are no others, because most models say nothing about real time. For
+//! a refused compare-and-set, every value but the expected one fits.
 
-use super::anomaly::Anomaly;
-use super::execution::{Execution, INITIAL, NONE, UNWRITTEN, with_causes};
+use super::execution::{INITIAL, NONE, UNWRITTEN};
 use super::operation::Operation;
-use crate::{Budget, Halt};
-use std::collections::BTreeSet;
 use std::ops::Range;
-
-/// The steps that are charged for sorting one operation into an execution.
-const SORTING_STEPS: u64 = 4;
 
 /// The possible sources of each read.
 pub(super) struct Candidates<'a> {
     pub(super) operations: &'a [Operation],
-    /// The writes, sorted by key, value and start.
+    /// The writes, sorted by key, value and start. For refusals, they follow again by key and start.
     writes: Vec<u32>,
     /// For each operation, its candidates in `writes`.
     ranges: Vec<Range<u32>>,
-}
-
-/// An anomaly that rules out a source of a read, as long as other reads keep their sources.
-struct Exclusion {
-    read: u32,
-    source: u32,
-    others: BTreeSet<u32>,
-    anomaly: Anomaly,
 }
 
 impl<'a> Candidates<'a> {
@@ -59,17 +41,58 @@ impl<'a> Candidates<'a> {
                 ranges[read as usize] = first as u32..(first + count) as u32;
             }
         }
-        Self { operations, writes: writes.into_iter().map(|write| write.1).collect(), ranges }
+        let writes = writes.into_iter().map(|write| write.1).collect();
+        let mut candidates = Self { operations, writes, ranges };
+        if operations.iter().any(|one| one.refused.is_some()) {
+            candidates.add_refusals();
+        }
+        candidates
+    }
+
+    fn add_refusals(&mut self) {
+        let (operations, offset) = (self.operations, self.writes.len());
+        let rank =
+            |write: &u32| (operations[*write as usize].key, operations[*write as usize].start);
+        self.writes.extend_from_within(..);
+        self.writes[offset..].sort_unstable_by_key(|write| (rank(write), *write));
+        for (read, one) in operations.iter().enumerate().filter(|(_, one)| one.refused.is_some()) {
+            let writes = &self.writes[offset..];
+            let first = offset + writes.partition_point(|write| rank(write).0 < one.key);
+            for until in [one.end, u64::MAX] {
+                let end = offset + writes.partition_point(|write| rank(write) <= (one.key, until));
+                self.ranges[read] = first as u32..end as u32;
+                if self.of(read as u32).next().is_some() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Returns the candidates of a read before `position` and from there on, the nearest first.
+    pub(super) fn around(
+        &self,
+        read: u32,
+        position: u32,
+    ) -> (impl Iterator<Item = u32>, impl Iterator<Item = u32>) {
+        let (reader, range) = (&self.operations[read as usize], &self.ranges[read as usize]);
+        let writes = &self.writes[range.start as usize..range.end as usize];
+        let (early, late) = writes.split_at(writes.partition_point(|write| *write < position));
+        let fits = move |source: &u32| {
+            let write = self.operations.get(*source as usize);
+            let value = write.map_or(Some(Operation::INITIAL), |one| one.write);
+            *source != read && reader.refused.map_or(value == reader.read, |not| value != Some(not))
+        };
+        (
+            early.iter().rev().copied().chain([INITIAL]).filter(fits),
+            late.iter().copied().filter(fits),
+        )
     }
 
     /// Returns the candidates of a read, the likeliest first.
-    fn of(&self, read: u32) -> impl Iterator<Item = u32> {
-        let (reader, range) = (&self.operations[read as usize], &self.ranges[read as usize]);
-        let writes = &self.writes[range.start as usize..range.end as usize];
-        let is_early = |write: &u32| !reader.is_unknown || *write < read;
-        let (early, late) = writes.split_at(writes.partition_point(is_early));
-        let writes = early.iter().rev().chain(late).copied().filter(move |write| *write != read);
-        writes.chain((reader.read == Some(Operation::INITIAL)).then_some(INITIAL))
+    pub(super) fn of(&self, read: u32) -> impl Iterator<Item = u32> {
+        let position = if self.operations[read as usize].is_unknown { read } else { NONE };
+        let (early, late) = self.around(read, position);
+        early.chain(late)
     }
 
     pub(super) fn is_ambiguous(&self, read: u32) -> bool {
@@ -79,88 +102,41 @@ impl<'a> Candidates<'a> {
     /// Guesses for each read the candidate that began last.
     pub(super) fn latest(&self) -> Vec<u32> {
         let guess = |read| self.of(read).next().unwrap_or(UNWRITTEN);
-        (0..).zip(self.operations).map(|(at, one)| one.read.map_or(NONE, |_| guess(at))).collect()
+        (0..)
+            .zip(self.operations)
+            .map(|(at, one)| one.read.or(one.refused).map_or(NONE, |_| guess(at)))
+            .collect()
     }
 
     /// Guesses for each read the candidate that ended last. No other candidate is replaced later.
     pub(super) fn freshest(&self) -> Vec<u32> {
-        let rank = |write: u32| {
-            let one = &self.operations[write as usize];
-            // A compare-and-set of unknown outcome would need a source itself.
-            let end = if one.is_unknown && one.read.is_some() { one.start } else { one.end };
-            (one.key, one.write, end)
+        let at = |write: u32| &self.operations[write as usize];
+        // A compare-and-set of unknown outcome would need a source itself.
+        let end = |write: &u32| match at(*write) {
+            one if one.is_unknown && one.read.is_some() => one.start,
+            one => one.end,
         };
-        let mut best = self.writes.clone();
-        for place in 1..best.len() {
-            best[place] = std::cmp::max_by_key(best[place - 1], best[place], |write| rank(*write));
+        let mut is_first = vec![false; self.writes.len() + 1];
+        self.ranges.iter().for_each(|range| is_first[range.start as usize] = true);
+        // For each end of a range: its freshest write, and the freshest one with another value.
+        let mut best: Vec<(u32, Option<u32>)> = Vec::with_capacity(self.writes.len());
+        for (&write, is_first) in self.writes.iter().zip(is_first) {
+            let (old, other) = best.last().copied().filter(|_| !is_first).unwrap_or((write, None));
+            let first = std::cmp::max_by_key(old, write, end);
+            let all = other.into_iter().chain([old, write]);
+            best.push((first, all.filter(|one| at(*one).write != at(first).write).max_by_key(end)));
         }
         let mut sources = self.latest();
         for ((source, range), reader) in sources.iter_mut().zip(&self.ranges).zip(self.operations) {
-            if !range.is_empty() && reader.write != reader.read {
-                *source = best[range.end as usize - 1];
+            if !range.is_empty() && (reader.write.is_none() || reader.write != reader.read) {
+                let (first, other) = best[range.end as usize - 1];
+                *source = if at(first).write == reader.refused {
+                    other.unwrap_or(*source)
+                } else {
+                    first
+                };
             }
         }
         sources
-    }
-
-    /// Returns an anomaly if `decide` finds one for every choice of the sources. The search begins
-    /// with `sources`.
-    pub(super) fn search(
-        &self,
-        mut sources: Vec<u32>,
-        budget: &mut Budget<'_>,
-        decide: impl Fn(&Execution<'_>, &mut Budget<'_>) -> Result<Option<Anomaly>, Halt>,
-    ) -> Result<Option<Anomaly>, Halt> {
-        let judge = |sources: &[u32], budget: &mut Budget<'_>| {
-            budget.spend(SORTING_STEPS * sources.len() as u64)?;
-            Execution::judge(self.operations, sources, |execution| decide(execution, budget))
-        };
-        let if_certain = |(read, source): (u32, &u32)| match self.is_ambiguous(read) {
-            true => NONE,
-            false => *source,
-        };
-        let certain: Vec<u32> = (0..).zip(&sources).map(if_certain).collect();
-        let found = judge(&certain, budget)?;
-        if found.is_some() || certain == sources {
-            return Ok(found.map(|anomaly| with_causes(anomaly, &[&sources])));
-        }
-        let mut exclusions = Vec::new();
-        while let Some(anomaly) = judge(&sources, budget)? {
-            if let Some(proof) =
-                self.change_guess(anomaly, &mut sources, &mut exclusions, budget)?
-            {
-                return Ok(Some(proof));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Gives the last ambiguous read of an anomaly another source. If it has none left, its
-    /// exclusions together rule out an earlier guess. Returns the proof if no guess is left.
-    fn change_guess(
-        &self,
-        mut anomaly: Anomaly,
-        sources: &mut [u32],
-        exclusions: &mut Vec<Exclusion>,
-        budget: &mut Budget<'_>,
-    ) -> Result<Option<Anomaly>, Halt> {
-        let guesses = anomaly.operations.iter().copied().filter(|one| self.is_ambiguous(*one));
-        let mut others: BTreeSet<u32> = guesses.collect();
-        while let Some(read) = others.pop_last() {
-            budget.spend((exclusions.len() + anomaly.operations.len()) as u64)?;
-            exclusions.retain(|one| !one.others.contains(&read));
-            exclusions.push(Exclusion { read, source: sources[read as usize], others, anomaly });
-            let own: Vec<&Exclusion> = exclusions.iter().filter(|one| one.read == read).collect();
-            let excluded: BTreeSet<u32> = own.iter().map(|one| one.source).collect();
-            if let Some(source) = self.of(read).find(|source| !excluded.contains(source)) {
-                sources[read as usize] = source;
-                return Ok(None);
-            }
-            others = own.iter().flat_map(|one| &one.others).copied().collect();
-            let operations = own.iter().flat_map(|one| &one.anomaly.operations).copied().collect();
-            let all = Anomaly { operations, has_other_sources: true, ..own[0].anomaly.clone() };
-            anomaly = with_causes(all, &[]);
-        }
-        Ok(Some(anomaly))
     }
 }

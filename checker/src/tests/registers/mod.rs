@@ -8,7 +8,7 @@ use super::draw::Draw;
 use crate::registers::{Anomaly, AnomalyKind, Link, Model, Operation, check, stale_reads};
 use crate::{Halt, Limits};
 use oracle::{World, worlds};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use store::{DESIGNS, Design};
 
 fn anomaly(history: &[Operation], model: Model) -> Option<Anomaly> {
@@ -43,6 +43,11 @@ fn random_history(seed: u64) -> Vec<Operation> {
         let reads = history[at].write.is_none() || draw.percent(15);
         history[at].read = reads.then(|| values[draw.below(values.len() as u64) as usize]);
     }
+    // Some histories get refusals, and others end in several final reads.
+    for (number, one) in (1..).zip(&mut history).filter(|(_, one)| one.write.is_none()) {
+        one.is_final |= seed % 5 == 1 && number + 2 > count;
+        one.refused = one.read.take_if(|_| seed % 5 == 2 && !one.is_final && draw.percent(40));
+    }
     history
 }
 
@@ -56,9 +61,12 @@ fn assert_is_proof(history: &[Operation], model: Model, proof: &Anomaly) {
             let is_true = match step.link {
                 Link::Session => from.session == to.session && step.from < step.to,
                 Link::RealTime => from.end < to.start,
+                Link::ReadFrom if to.refused.is_some() => {
+                    from.key == to.key && from.write != to.refused
+                }
                 Link::ReadFrom => (from.key, from.write) == (to.key, to.read),
                 Link::Assumed => from.key == to.key && from.write.and(to.write).is_some(),
-                _ => from.key == to.key && from.read.and(to.write).is_some(),
+                _ => from.key == to.key && from.read.or(from.refused).and(to.write).is_some(),
             };
             assert!(is_true, "{step:?} in {proof:?}");
         }
@@ -89,7 +97,8 @@ fn every_model_agrees_with_its_definition() {
         let (kept, broken): (Vec<Model>, Vec<Model>) = Model::ALL.iter().copied().partition(holds);
         separated.extend(kept.iter().flat_map(|kept| broken.iter().map(|broken| (*kept, *broken))));
         let is_causal = |one: &World| {
-            !one.has_lost_write(false) && (one.is_causal_memory() || one.is_causally_convergent())
+            !one.has_lost_write(Model::Causal)
+                && (one.is_causal_memory() || one.is_causally_convergent())
         };
         assert!(kept.contains(&Model::Causal) || !worlds.iter().any(is_causal), "{seed}");
         assert!(kept.contains(&Model::Pram) || !worlds.iter().any(World::is_pipelined), "{seed}");
@@ -178,4 +187,57 @@ fn an_early_wrong_guess_does_not_stall_the_search_for_a_sequential_order() {
     let history = simulated(Design::Buffer, 70_000, 50, 1000, 2);
     let limits = Limits { steps: 10_000_000, ..Limits::default() };
     assert_eq!(check(&history, Model::Sequential, limits, &|| false), Ok(None));
+}
+
+/// Returns a history in three ambiguous forms: with deletes, with refusals, and with twenty values.
+fn ambiguous_forms(history: &[Operation]) -> [Vec<Operation>; 3] {
+    let mapped = |new: fn(u32) -> u32| {
+        let mut all = history.to_vec();
+        let values = all.iter_mut().flat_map(|one| [&mut one.read, &mut one.write]).flatten();
+        values.for_each(|value| *value = new(*value));
+        all
+    };
+    let (mut refusals, mut written) = (history.to_vec(), BTreeMap::new());
+    for one in &mut refusals {
+        written.extend(one.write.map(|value| (one.key, value)));
+        let last = written.get(&one.key).copied().unwrap_or(Operation::INITIAL);
+        one.refused = one.read.take_if(|read| *read != last && one.start % 2 == 0).map(|_| last);
+    }
+    [mapped(|value| if value % 5 == 0 { 0 } else { value }), refusals, mapped(|value| value % 20)]
+}
+
+#[test]
+fn ambiguous_reads_need_a_bounded_number_of_steps_each() {
+    for (design, model, forms) in [
+        (Design::Log, Model::Causal, 3),
+        (Design::Log, Model::OrderedSequential, 3),
+        (Design::Quorum, Model::ReadAfterWrite, 3),
+        (Design::Gossip, Model::Causal, 2),
+        (Design::Fifo, Model::Pram, 2),
+    ] {
+        let all = ambiguous_forms(&simulated(design, 10_000, 5, 2, 1));
+        let limits = Limits { steps: 10_000_000, ..Limits::default() };
+        for (form, history) in all.iter().enumerate().take(forms) {
+            assert_eq!(
+                check(history, model, limits, &|| false),
+                Ok(None),
+                "{design:?} {model:?} {form}"
+            );
+        }
+    }
+}
+
+#[test]
+fn one_wrong_read_is_found_among_thousands_of_candidates() {
+    let at = |time: u32| Operation::new(0, 0, time.into(), Some(time.into()));
+    let pair = |n: u32| [at(2 * n).writing(n % 3), at(2 * n + 1).reading(n % 3)];
+    let mut history = Vec::from_iter((0..5000).flat_map(pair));
+    for (read, refused) in [(Some(1), None), (None, Some(0))] {
+        (history[9001].read, history[9001].refused) = (read, refused);
+        for model in Model::ALL.iter().filter(|model| model.implies(Model::ReadYourWrites)) {
+            let proof = anomaly(&history, *model).unwrap();
+            assert!(proof.operations.contains(&9001) && proof.operations.len() < 9, "{proof:?}");
+            assert_is_proof(&history, *model, &proof);
+        }
+    }
 }

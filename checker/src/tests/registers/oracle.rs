@@ -22,17 +22,19 @@ pub(super) fn worlds(history: &[Operation]) -> Vec<World> {
     let mut worlds = vec![Vec::<Event>::new()];
     for (at, &of) in history.iter().enumerate() {
         let without = if of.end == u64::MAX { worlds.clone() } else { Vec::new() };
-        let parts = [of.read.map(|_| false), of.write.map(|_| true)].into_iter().flatten();
+        let parts =
+            [of.read.or(of.refused).map(|_| false), of.write.map(|_| true)].into_iter().flatten();
         let events = parts.map(|is_write| Event { at, of, is_write, source: None });
         worlds.iter_mut().for_each(|world| world.extend(events.clone()));
         worlds.extend(without);
     }
-    for (at, of) in history.iter().enumerate().filter(|(_, of)| of.read.is_some()) {
+    for (at, of) in history.iter().enumerate().filter(|(_, of)| of.read.or(of.refused).is_some()) {
+        let accepts = |value| of.refused.map_or(of.read == Some(value), |not| not != value);
         let fits = |other: usize| {
-            other != at && (history[other].key, history[other].write) == (of.key, of.read)
+            other != at && history[other].key == of.key && history[other].write.is_some_and(accepts)
         };
         let is_timely = |other: usize| fits(other) && history[other].start <= of.end;
-        let is_initial = of.read == Some(Operation::INITIAL);
+        let is_initial = accepts(Operation::INITIAL);
         let any_timely = is_initial || (0..history.len()).any(is_timely);
         let choices = |world: Vec<Event>| {
             let Some(read) = world.iter().position(|event| event.at == at) else {
@@ -224,21 +226,25 @@ impl World {
         })
     }
 
-    /// Returns whether the final reads of some key agree on a value that an earlier write replaced.
-    pub(super) fn has_lost_write(&self, is_ordered: bool) -> bool {
+    /// Returns whether all final reads of some key show values that one earlier write replaced.
+    pub(super) fn has_lost_write(&self, model: Model) -> bool {
+        let causality = self.causality();
         self.all(|one| one.is_write).into_iter().any(|write| {
-            let of = self.0[write].of;
-            let reads = self.all(|one| one.of.is_final && one.of.key == of.key);
-            let is_older = |source| {
-                let is_swapped = of.read.is_some() && self.0[write - 1].source == Some(source);
-                is_swapped
-                    || self.session_order(source, write)
-                    || is_ordered && self.real_time(source, write)
+            let reads = self.all(|one| one.of.is_final && one.of.key == self.0[write].of.key);
+            let readers = self.all(|one| one.source == Some(write) && model != Model::Causal);
+            let is_older = |source: usize| {
+                let follows = |to: &usize| {
+                    let is_ordered =
+                        model == Model::OrderedSequential && self.0[*to].of.write.is_some();
+                    causality[source][*to] || is_ordered && self.real_time(source, *to)
+                };
+                source != write && readers.iter().chain([&write]).any(follows)
             };
-            reads.first().is_some_and(|&first| {
-                let agree = reads.iter().all(|one| self.0[*one].of.read == self.0[first].of.read);
-                agree && self.real_time(write, first) && self.0[first].source.is_none_or(is_older)
-            })
+            let misses = |read: &usize| {
+                let first = reads.iter().find(|one| self.0[**one].of.read == self.0[*read].of.read);
+                self.real_time(write, *read) && self.0[*first.unwrap()].source.is_none_or(is_older)
+            };
+            !reads.is_empty() && reads.iter().all(misses)
         })
     }
 
@@ -251,8 +257,7 @@ impl World {
                     self.session_order(a, b)
                         || is_ordered && self.0[b].is_write && self.real_time(a, b)
                 };
-                !self.has_lost_write(is_ordered)
-                    && self.is_serial(&self.all(|_| true), true, before)
+                !self.has_lost_write(model) && self.is_serial(&self.all(|_| true), true, before)
             }
             // Lamport (1986): the value of a last write before the read, or of an overlapping one.
             Model::ReadAfterWrite => self.all(|one| !one.is_write).into_iter().all(|read| {
@@ -277,7 +282,7 @@ impl World {
                         || self.is_arbitrated(&[a, b], &self.writes_of(a), |_, _| false, is_visible)
                 })
             }
-            Model::Causal => !self.has_lost_write(false) && self.keeps_guarantees(model),
+            Model::Causal => !self.has_lost_write(model) && self.keeps_guarantees(model),
             _ => self.keeps_guarantees(model),
         }
     }

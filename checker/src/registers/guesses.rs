@@ -1,0 +1,274 @@
+//! Chooses the sources of the reads that have several candidates, the *ambiguous* reads.
+//!
+//! An anomaly among the other reads is certain, so the search looks for one first. It then guesses
+//! that each session reads from one log, as far behind as it can, because an old source obliges
+//! the session to little. Wrong guesses are repaired by a random walk, as in `WalkSAT`: each anomaly
+//! moves one of its reads to a nearby candidate. The walk judges only a window of the history, at
+//! first a small one, so the cost of a repair does not depend on the length of the history.
+//!
+//! The walk proves nothing. A model holds only if the whole history passes, and it is violated only
+//! if `backtracking` says so.
+
+use super::anomaly::{Anomaly, Link};
+use super::backtracking;
+use super::execution::{INITIAL, NONE, UNWRITTEN, with_causes};
+use super::model::Model;
+use super::operation::Operation;
+use super::route::judge;
+use super::sources::Candidates;
+use crate::hash::{Table, hash};
+use crate::{Budget, Halt};
+
+/// How many operations the smallest window has on each side of its middle.
+const SMALLEST_RADIUS: u32 = 32;
+/// The ratio between the sizes of windows.
+const GROWTH: u32 = 4;
+/// After how many moves of one read the walk gives up.
+const MAX_MOVES: u32 = 200;
+/// How often the walk may give up before the whole history is left to `backtracking`.
+const ATTEMPTS: usize = 4;
+/// A history of at most this length needs no walk.
+const SHORT: usize = 16;
+/// The steps for each operation that are spent on the hope that the store has one log.
+const LOG_STEPS: u64 = 400;
+/// How many earlier candidates the first guess looks at.
+const CONCURRENT_WRITES: usize = 16;
+/// Among how many earlier candidates a move looks for a write that a fault has delayed.
+const SLOW_WRITES: usize = 2000;
+
+/// Returns an anomaly unless the model holds for some choice of the sources.
+pub(super) fn search(
+    candidates: &Candidates<'_>,
+    model: Model,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Anomaly>, Halt> {
+    let is_regular = model == Model::ReadAfterWrite;
+    let mut guess = if is_regular { candidates.freshest() } else { candidates.latest() };
+    let keeping = |is_kept: &dyn Fn(u32) -> bool| {
+        let source =
+            |(read, source): (u32, &u32)| match is_kept(read) || !candidates.is_ambiguous(read) {
+                true => *source,
+                false => NONE,
+            };
+        Vec::from_iter((0..).zip(&guess).map(source))
+    };
+    let certain = keeping(&|_| false);
+    let mut found = judge(candidates.operations, &certain, model, budget)?;
+    if found.is_none() && certain != guess && model.has_sessions() && guess.len() > SHORT {
+        let first = oldest(candidates, &certain);
+        let new = |model| Walk {
+            candidates,
+            model,
+            first: &first,
+            sources: first.clone(),
+            moves: Vec::new(),
+        };
+        // The strongest model implies the others, and shows a wrong guess in the smallest window.
+        let in_log = |budget: &mut Budget<'_>| new(Model::OrderedSequential).repair_all(budget);
+        if budget.at_most(LOG_STEPS * first.len() as u64, in_log) == Ok(true) {
+            return Ok(None);
+        }
+        let mut walk = new(model);
+        for attempt in 0..ATTEMPTS {
+            if walk.repair_all(budget)? {
+                return Ok(None);
+            }
+            // The reads that stopped the walk may violate the model without the other guesses.
+            let suspects = keeping(&|read| walk.moves[read as usize] >= MAX_MOVES >> attempt);
+            found = backtracking::search(candidates, suspects, model, budget)?;
+            if found.is_some() {
+                break;
+            }
+        }
+        guess = walk.sources;
+    }
+    if found.is_some() || certain == guess {
+        return Ok(found.map(|anomaly| with_causes(anomaly, &[&guess])));
+    }
+    backtracking::search(candidates, guess, model, budget)
+}
+
+/// Guesses for each read the oldest candidate that a log in real-time order allows, unless the
+/// session certainly reads an even older one afterwards.
+fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
+    let at = |one: u32| &candidates.operations[one as usize];
+    let (mut next, mut versions) = (certain.to_vec(), Table::<(u32, u32), u32>::default());
+    for (source, one) in next.iter_mut().zip(candidates.operations).rev() {
+        let version = versions.entry((one.session, one.key)).or_insert(NONE);
+        if *source != NONE || one.write.is_some() {
+            *version = *source;
+        }
+        *source = *version;
+    }
+    versions.clear();
+    let mut sources = candidates.latest();
+    // The acknowledged writes of each key, and the last write that each session has seen.
+    let (mut logs, mut floors) = (Table::<u32, Vec<u32>>::default(), Table::<u32, u32>::default());
+    for (((read, one), source), next) in
+        (0..).zip(candidates.operations).zip(&mut sources).zip(next)
+    {
+        let (log, floor) =
+            (logs.entry(one.key).or_default(), floors.entry(one.session).or_default());
+        let version = versions.entry((one.session, one.key)).or_insert(INITIAL);
+        if one.write.is_some() || one.is_final {
+            *floor = read;
+        }
+        if candidates.is_ambiguous(read) {
+            let mut seen = log[..log.partition_point(|write| write <= floor)].iter().copied();
+            let last = seen.rfind(|write| write == floor || at(*write).end < at(*floor).start);
+            // A write of unknown outcome probably took effect within the next two writes.
+            let end = |write: u32| match at(write).is_unknown {
+                true => log
+                    .get(log.partition_point(|one| *one < write) + 1)
+                    .map_or(u64::MAX, |one| at(*one).end),
+                false => at(write).end,
+            };
+            let is_current = |source: &u32| {
+                last.is_none_or(|last| *source != INITIAL && end(*source) >= at(last).start)
+            };
+            let same = Some(*version).filter(|one| fits(candidates, read, *one) && is_current(one));
+            let likely = || {
+                let (early, late) = candidates.around(read, *floor + 1);
+                same.into_iter().chain(early.take(CONCURRENT_WRITES).filter(is_current)).chain(late)
+            };
+            // A write that a fault delays usually takes effect just before it ends.
+            let has_ended = |source: &u32| *source == INITIAL || end(*source) <= one.end;
+            let found = likely().find(has_ended).or_else(|| likely().max());
+            *source = found.unwrap_or(*source);
+            if after(next) < after(*source) && fits(candidates, read, next) {
+                *source = next;
+            }
+        }
+        if *source < UNWRITTEN {
+            *floor = (*floor).max(*source);
+        }
+        *version = one.write.map_or(*source, |_| read);
+        log.extend(one.write.filter(|_| !one.is_unknown).map(|_| read));
+    }
+    sources
+}
+
+fn fits(candidates: &Candidates<'_>, read: u32, source: u32) -> bool {
+    candidates.around(read, after(source)).0.next() == Some(source)
+}
+
+/// Returns the position that follows a source.
+fn after(source: u32) -> u32 {
+    if source < UNWRITTEN { source + 1 } else { 0 }
+}
+
+struct Walk<'a> {
+    candidates: &'a Candidates<'a>,
+    model: Model,
+    sources: Vec<u32>,
+    /// How often each read was moved.
+    moves: Vec<u32>,
+    /// The sources with which the walk began.
+    first: &'a [u32],
+}
+
+impl Walk<'_> {
+    /// Returns whether the walk found sources for which the model holds.
+    fn repair_all(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
+        let (count, mut radius) = (self.sources.len() as u32, SMALLEST_RADIUS);
+        self.moves = vec![0; self.sources.len()];
+        while judge(self.candidates.operations, &self.sources, self.model, budget)?.is_some() {
+            for middle in (0..count).step_by(radius as usize) {
+                if !self.repair(middle, radius, budget)? {
+                    return Ok(false);
+                }
+            }
+            if radius >= count {
+                return Ok(false);
+            }
+            radius = radius.saturating_mul(GROWTH);
+        }
+        Ok(true)
+    }
+
+    /// Moves reads until a window has no anomaly. Returns false if the walk gives up.
+    fn repair(&mut self, middle: u32, radius: u32, budget: &mut Budget<'_>) -> Result<bool, Halt> {
+        while let Some(anomaly) = self.judge_window(middle, radius, budget)? {
+            let Some(read) = self.move_read(&anomaly, budget.spent()) else { return Ok(false) };
+            if radius > SMALLEST_RADIUS && !self.repair(read, radius / GROWTH, budget)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Judges the operations of a window together with their sources.
+    fn judge_window(
+        &self,
+        middle: u32,
+        radius: u32,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Anomaly>, Halt> {
+        let window = middle.saturating_sub(radius)
+            ..middle.saturating_add(radius).min(self.sources.len() as u32);
+        let source =
+            |one: u32| if window.contains(&one) { self.sources[one as usize] } else { NONE };
+        let outside =
+            window.clone().map(source).filter(|one| *one < UNWRITTEN && !window.contains(one));
+        let mut kept = Vec::from_iter(outside.chain(window.clone()));
+        kept.sort();
+        kept.dedup();
+        let number = |numbers: &mut Table<u32, u32>, old| {
+            let next = numbers.len() as u32;
+            *numbers.entry(old).or_insert(next)
+        };
+        let (mut sessions, mut keys) = (Table::default(), Table::default());
+        let part = Vec::from_iter(kept.iter().map(|one| {
+            let one = self.candidates.operations[*one as usize];
+            let (session, key) = (number(&mut sessions, one.session), number(&mut keys, one.key));
+            Operation { session, key, is_final: false, ..one }
+        }));
+        let place = |one: u32| kept.binary_search(&one).map_or(one, |place| place as u32);
+        let sources = Vec::from_iter(kept.iter().map(|one| place(source(*one))));
+        let found = judge(&part, &sources, self.model, budget)?;
+        Ok(found.map(|anomaly| anomaly.renumbered(|place| kept[place as usize])))
+    }
+
+    /// Moves one read of an anomaly, and returns it. The read goes back to its first guess, to a write
+    /// that the anomaly names, to a slow write that was still open, or to a nearby candidate: an older
+    /// one if the read only passed on what it saw. The odds were tuned on the stores of the tests.
+    fn move_read(&mut self, anomaly: &Anomaly, mut seed: u64) -> Option<u32> {
+        let mut below = |bound: u32| {
+            seed = hash(seed, &[1, 2]);
+            seed as u32 % bound
+        };
+        let (candidates, named) = (self.candidates, anomaly.operations.iter().copied());
+        let reads = named.clone().filter(|one| candidates.is_ambiguous(*one));
+        let read = reads.min_by_key(|one| self.moves[*one as usize] + below(16))?;
+        let (source, moves) = (&mut self.sources[read as usize], &mut self.moves[read as usize]);
+        let steps = || anomaly.cases.iter().flatten();
+        let is_replaced = |link| matches!(link, Link::Overwrite | Link::AssumedOverwrite);
+        let is_stale = anomaly.read == Some(read)
+            || steps().any(|one| one.from == read && is_replaced(one.link));
+        let is_relay = !is_stale && steps().any(|one| (one.to, one.link) == (read, Link::ReadFrom));
+        let (early, late) = candidates.around(read, after(*source));
+        let distance = 1 + below(1 + *moves / 16) as usize;
+        let (older, newer) = (early.skip(1).take(distance).last(), late.take(distance).last());
+        let nearby = match is_relay == (below(32) > 0) {
+            true => older.or(newer),
+            false => newer.or(older.filter(|_| !is_stale || below(4) == 0)),
+        };
+        let far = match below(4) {
+            0 => Some(self.first[read as usize]),
+            1 => named
+                .filter(|one| one != source && fits(candidates, read, *one))
+                .min_by_key(|_| below(16)),
+            2 if is_stale && *moves > 16 => {
+                let at = |one: u32| candidates.operations.get(one as usize);
+                let overlaps =
+                    |one: &u32| at(*one).map(|one| one.end) >= at(*source).map(|one| one.start);
+                let earlier = candidates.around(read, *source).0.take(SLOW_WRITES);
+                earlier.filter(overlaps).min_by_key(|_| below(16))
+            }
+            _ => None,
+        };
+        *source = far.filter(|one| one != source).or(nearby).unwrap_or(*source);
+        *moves += 1;
+        (*moves < MAX_MOVES).then_some(read)
+    }
+}
