@@ -1,7 +1,4 @@
 //! Converts a history of registers to the numbered operations that the checker takes.
-//!
-//! A refused compare-and-set is left out: it does not show which value it found, and the weaker
-//! models allow it to find an old one.
 
 use crate::decode::register::RegisterDecoder;
 use crate::decode::{Decoded, answer, call, impossible_answer};
@@ -29,8 +26,6 @@ pub(super) struct Collected<'a> {
     /// For each of `operations`, the operation as it was recorded.
     pub(super) recorded: Vec<&'a Operation>,
     pub(super) keys: usize,
-    /// How many refused compare-and-sets were left out.
-    pub(super) refusals: usize,
     /// Whether a process has several sessions.
     pub(super) has_moves: bool,
     /// Whether any read is marked as final.
@@ -53,7 +48,7 @@ impl<'a> Collected<'a> {
         scope: Sessions,
     ) -> Result<Self, DecodeError> {
         let (mut keys, mut values, mut sessions) = (HashMap::new(), HashMap::new(), HashMap::new());
-        let (mut initials, mut impossible, mut refusals) = (Vec::new(), None, 0);
+        let (mut initials, mut impossible) = (Vec::new(), None);
         let mut operations = Vec::with_capacity(history.operations.len());
         let mut recorded = Vec::with_capacity(history.operations.len());
         let unsettled = unanswered_keys(history);
@@ -67,17 +62,14 @@ impl<'a> Collected<'a> {
                 }
             };
             let (end, answer) = call.answer.map(|answer| (answer.end, answer.ret)).unzip();
+            let is_refused = matches!(answer, Some(Ret::Mismatch));
             let (read, write) = match (call.op, answer) {
                 (_, Some(Ret::Value(None))) if history.null_reads_are_unknown => continue,
                 (_, Some(Ret::Value(value))) => (Some(value), None),
                 (Op::Read, _) => continue,
-                (_, Some(Ret::Mismatch)) => {
-                    refusals += 1;
-                    continue;
-                }
                 (Op::Write(value), _) => (None, Some(Some(value))),
                 (Op::Delete, _) => (None, Some(None)),
-                (Op::Cas(from, to), _) => (Some(from), Some(Some(to))),
+                (Op::Cas(from, to), _) => (Some(from), (!is_refused).then_some(Some(to))),
             };
             let name = operation.key.as_deref();
             let key = number(&mut keys, name);
@@ -90,6 +82,7 @@ impl<'a> Collected<'a> {
             let mut one =
                 Numbered::new(number(&mut sessions, (call.process, node)), key, call.start, end);
             (one.read, one.write) = (read.map(&mut value), write.map(&mut value));
+            one.refused = one.read.take_if(|_| is_refused);
             one.is_final = is_marked(operation) && !unsettled.contains(&name);
             operations.push(one);
             recorded.push(operation);
@@ -104,7 +97,6 @@ impl<'a> Collected<'a> {
             lacks_final_answers: !unsettled.is_empty(),
             operations,
             impossible,
-            refusals,
         })
     }
 
@@ -116,6 +108,7 @@ impl<'a> Collected<'a> {
         for (one, recorded) in operations.iter_mut().zip(&self.recorded).rev() {
             is_written[one.key as usize] |= one.write.is_some();
             one.is_final = !is_written[one.key as usize]
+                && one.read.is_some()
                 && readers.insert((one.key, recorded.node.ok_or(one.session)));
         }
         operations

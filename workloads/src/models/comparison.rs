@@ -122,7 +122,8 @@ impl<'a> RegisterHistory<'a> {
         let (median_ns, worst_ns) = median_and_worst(delays.collect());
         let versions = stale.iter().map(|one| u64::from(one.versions));
         let (median_versions, worst_versions) = median_and_worst(versions.collect());
-        let reads = operations.iter().filter(|one| one.write.is_none()).count() as u64;
+        let reads =
+            operations.iter().filter(|one| one.write.or(one.refused).is_none()).count() as u64;
         Staleness {
             reads,
             stale: stale.len() as u64,

@@ -9,6 +9,7 @@ use checker::Violation;
 use checker::registers::{Anomaly, AnomalyKind, Link, Step};
 use history::Operation;
 use serde_json::Value;
+use std::collections::HashSet;
 
 /// How many cases of a proof are told.
 const MAX_CASES: usize = 6;
@@ -33,6 +34,14 @@ pub(super) fn violation(
     let words = Words { collected, names_keys: operations.iter().any(|one| one.key != *key) };
     let (headline, objection, mut sentences) = match (read, other) {
         (Some(read), Some(other)) => words.contradiction(anomaly, read, other),
+        (Some(read), None) if failed(read) => (
+            format!("{}, although the key never had another value", reading(read)),
+            "the key had the expected value",
+            vec![format!(
+                "{} is the initial value, and no operation wrote another.",
+                text(found(read))
+            )],
+        ),
         (Some(read), None) => {
             let is_source =
                 |one: &&Operation| failed(one) && one.key == read.key && stored(one) == found(read);
@@ -42,7 +51,11 @@ pub(super) fn violation(
         }
         (None, _) => words.cycles(anomaly),
     };
-    if anomaly.has_other_sources {
+    if anomaly.has_other_sources && anomaly.operations.iter().any(|one| failed(at(*one))) {
+        sentences.push(
+            "A refused compare-and-set does not show which value it found. The promise is also broken with each other write that it may have seen.".to_owned(),
+        );
+    } else if anomaly.has_other_sources {
         sentences.push(
             "Some values were written more than once. The promise is also broken if the reads returned the other writes of their values.".to_owned(),
         );
@@ -90,9 +103,23 @@ fn key(prefix: &str, operation: &Operation) -> String {
         .map_or(String::new(), |key| format!("{prefix}{}", truncated(key.to_string())))
 }
 
+/// Names the value that an operation found. In a proof, only a refused compare-and-set has failed.
+fn found_text(read: &Operation) -> String {
+    match failed(read) {
+        true => format!("what {} found instead of {}", read.process, text(found(read))),
+        false => text(found(read)),
+    }
+}
+
 /// Returns the beginning of a headline: `c1 on n2 read 3 from key x`.
 fn reading(read: &Operation) -> String {
-    format!("{} read {}{}", process_and_node(read), text(found(read)), key(" from key ", read))
+    let (reader, value) = (process_and_node(read), text(found(read)));
+    match failed(read) {
+        true => {
+            format!("{reader} was refused a compare-and-set from {value}{}", key(" on key ", read))
+        }
+        false => format!("{reader} read {value}{}", key(" from key ", read)),
+    }
 }
 
 impl Words<'_> {
@@ -103,6 +130,7 @@ impl Words<'_> {
             "read" => format!("read{key} → {found}"),
             "write" if self.names_keys => format!("write{key} = {stored}"),
             "write" => format!("write {stored}"),
+            "cas" if failed(one) => format!("refused cas{key} {found} → {stored}"),
             "cas" => format!("cas{key} {found} → {stored}"),
             f => format!("{f}{key}"),
         }
@@ -126,14 +154,19 @@ impl Words<'_> {
             Link::Assumed => format!("{first} comes before {second} in this case."),
             _ => format!(
                 "{first} must come before {second}, which is newer than {}.",
-                text(found(from))
+                found_text(from)
             ),
         }
     }
 
     fn contradiction(&self, anomaly: &Anomaly, read: &Operation, other: &Operation) -> Story {
-        let (did, old, name) = (reading(read), text(found(read)), self.name(other));
-        let (path, new) = (&anomaly.cases[0], text(stored(other).or(found(other))));
+        let (did, old, name) = (reading(read), found_text(read), self.name(other));
+        let (mut path, written) =
+            (anomaly.cases.concat(), stored(other).filter(|_| !failed(other)));
+        let new = written.map_or_else(|| found_text(other), shortened);
+        // The paths from several final reads may share steps.
+        let mut told = HashSet::new();
+        path.retain(|step| told.insert((step.from, step.to)));
         let (headline, objection, conclusion) = match anomaly.kind {
             AnomalyKind::Premature => (
                 format!("{did} before that value was written"),
@@ -148,11 +181,15 @@ impl Words<'_> {
             AnomalyKind::Lost => (
                 format!("The acknowledged write of {new} is missing at the end: {did}"),
                 "an acknowledged write is missing",
-                format!("{name} was acknowledged and is newer than {old}, so the final reads must not return {old}."),
+                match anomaly.cases.len() {
+                    1 => format!("{name} was acknowledged and is newer than {old}, so the final reads must not return {old}."),
+                    _ => format!("{name} was acknowledged and is newer than what each final read returned, so no node has it."),
+                },
             ),
             _ => {
-                let after = match (other.process == read.process, stored(other), path.last()) {
+                let after = match (other.process == read.process, written, path.last()) {
                     (true, Some(_), _) => format!("it had written {new} itself"),
+                    (true, None, _) if failed(other) => "a refusal had shown it a newer value".to_owned(),
                     (true, None, _) => format!("it had read the newer {new}"),
                     (_, _, Some(Step { link: Link::RealTime, .. })) => format!("{new} had been acknowledged"),
                     _ => format!("it had seen an effect of the newer {new}"),
@@ -185,16 +222,11 @@ impl Words<'_> {
         let assumption = |step: &Step| {
             let [from, to] = self.ends(step);
             let older = match step.link {
-                Link::Assumed => stored(from),
-                Link::AssumedOverwrite => found(from),
+                Link::Assumed => text(stored(from)),
+                Link::AssumedOverwrite => found_text(from),
                 _ => return None,
             };
-            Some(format!(
-                "{} took effect{} before {}",
-                text(older),
-                key(" on key ", to),
-                text(stored(to))
-            ))
+            Some(format!("{older} took effect{} before {}", key(" on key ", to), text(stored(to))))
         };
         let mut sentences = Vec::new();
         for case in anomaly.cases.iter().take(MAX_CASES) {

@@ -1,17 +1,19 @@
 //! Judges registers by an isolation level, with each operation as a transaction of its own.
 
-use super::collect::{found, number, stored};
+use super::collect::{Collected, found, number, stored};
 use crate::builtin::transactions::Transactions;
-use crate::promise::select;
+use crate::promise::{FINAL, select};
 use crate::{DecodeError, JudgeOptions, TransactionVerdict, Workload};
-use history::{Header, History, Outcome, Process};
+use history::{Header, Outcome, Process};
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 pub(super) fn judge(
-    history: &History,
+    collected: &Collected<'_>,
     options: &JudgeOptions<'_>,
 ) -> Result<TransactionVerdict, DecodeError> {
+    let (history, all) = (collected.history, collected.operations.iter().zip(&collected.recorded));
+    let finals: HashSet<u64> = all.filter(|one| one.0.is_final).map(|one| one.1.index).collect();
     let is_answer = |value: &Value| !value.is_null() || !history.null_reads_are_unknown;
     let mut transactions =
         select(history, |one| one.f != "read" || found(one).is_some_and(is_answer));
@@ -30,8 +32,9 @@ pub(super) fn judge(
             let write = stored(one).map(|value| json!(["w", key, encoded(value)]));
             Value::from_iter(found.map(|value| json!(["r", key, value])).into_iter().chain(write))
         };
+        let mark = json!(finals.contains(&one.index).then_some(FINAL));
         let (input, answer) =
-            (steps(found(one).and(Some(&Value::Null))), steps(found(one).map(encoded).as_ref()));
+            (steps(found(one).and(Some(&mark))), steps(found(one).map(encoded).as_ref()));
         (one.f, one.key, one.input, one.unusual) = ("txn".into(), None, input, None);
         if let Outcome::Ok { value, .. } = &mut one.outcome {
             *value = answer;

@@ -13,14 +13,18 @@ mod tests;
 
 pub(crate) use collect::early_values;
 
+use crate::builtin::transactions::lost::LONGEST_LAG;
+use crate::builtin::transactions::promise::{Criterion, Promise};
 use crate::decode::register::RegisterDecoder;
 use crate::promise::pluralized;
 use crate::{DecodeError, IsolationResult, JudgeOptions, TransactionVerdict, Workload};
-use checker::registers::{Anomaly, AnomalyKind, Model, Operation, check};
+use checker::registers::{Anomaly, AnomalyKind, Model, Operation, check, missing_write};
+use checker::transactions::Level;
 use checker::{CheckResult, Halt, Limits, UnknownKey, Verdict};
 use collect::{Collected, Sessions};
 use history::{Header, History};
 use std::collections::HashMap;
+use std::time::Duration;
 
 /// The models that are defined only for registers.
 pub(crate) const OWN_MODELS: &[&str] =
@@ -87,7 +91,8 @@ pub(crate) fn judge(
         return Ok(verdict(promise, CheckResult { violations: vec![violation], ..judged }));
     }
     let Some(model) = Model::from_name(promise) else {
-        return if_linearizable().map_or_else(|| isolation::judge(history, options), Ok);
+        return if_linearizable()
+            .map_or_else(|| judge_level(decoder, promise, &collected, options), Ok);
     };
     let short = with_short_search(options, history);
     let mut ruling = decide(&collected, model, &short);
@@ -109,16 +114,85 @@ pub(crate) fn judge(
             return Ok(broken_by_moves(&collected, model, anomaly));
         }
     }
-    let may_lag =
-        matches!(ruling, Ruling::Holds(_)) && collected.has_marks && model != Model::Eventual;
-    let mut verdict = conclude(&collected, model, ruling);
-    if may_lag && let Ruling::Violated(anomaly) = decide(&collected, Model::Eventual, &short) {
-        let headline = explain::violation(&collected, &anomaly).2.headline;
+    let holds = matches!(ruling, Ruling::Holds(_));
+    let mut verdict = conclude(&collected, model.name(), ruling);
+    if holds {
+        warn_of_last_reads(&mut verdict, &collected, &short);
+    }
+    Ok(verdict)
+}
+
+/// Judges by an isolation level. A transaction cannot express a refused compare-and-set, so those
+/// are judged by what the level means for single operations.
+fn judge_level(
+    decoder: &RegisterDecoder,
+    promise: &str,
+    collected: &Collected<'_>,
+    options: &JudgeOptions<'_>,
+) -> Result<TransactionVerdict, DecodeError> {
+    let mut judged = isolation::judge(collected, options)?;
+    if judged.isolation.judgement.ruling != Verdict::Valid {
+        return Ok(judged);
+    }
+    if collected.operations.iter().any(|one| one.refused.is_some()) {
+        let Promise { level, criterion, .. } = Promise::from_name(promise);
+        let implies = |weaker| criterion == Criterion::Level && level.implies(weaker);
+        if implies(Level::StrongSnapshotIsolation) {
+            return Ok(verdict(promise, decoder.judge(collected.history, options)?));
+        }
+        let is_sequential = implies(Level::StrongSessionSnapshotIsolation);
+        // Without sessions, any committed value explains a refusal.
+        let model = if is_sequential { Model::Sequential } else { Model::Eventual };
+        let ruling = decide(collected, model, options);
+        let counts = match &ruling {
+            Ruling::Violated(anomaly) if anomaly.kind == AnomalyKind::Unwritten => {
+                level.implies(Level::ReadCommitted)
+            }
+            Ruling::Violated(_) | Ruling::Halted(_) => is_sequential,
+            Ruling::Holds(_) | Ruling::Unclear(_) => false,
+        };
+        if counts {
+            return Ok(conclude(collected, promise, ruling));
+        }
+    }
+    if judged.warnings.is_empty() {
+        warn_of_last_reads(&mut judged, collected, &with_short_search(options, collected.history));
+    }
+    Ok(judged)
+}
+
+/// Says in a valid verdict if the last reads lack a write, or if the final reads disagree.
+fn warn_of_last_reads(
+    verdict: &mut TransactionVerdict,
+    collected: &Collected<'_>,
+    options: &JudgeOptions<'_>,
+) {
+    let IsolationResult { promise, judgement, .. } = &mut verdict.isolation;
+    let headline = |anomaly: &Anomaly| explain::violation(collected, anomaly).2.headline;
+    let missing =
+        |all: &[Operation]| missing_write(all, options.limits, options.stop).ok().flatten();
+    let is_long = |anomaly: &Anomaly| {
+        let time =
+            |one: Option<u32>| one.map_or(0, |one| collected.recorded[one as usize].invoked.0);
+        Duration::from_nanos(time(anomaly.read).saturating_sub(time(anomaly.other))) >= LONGEST_LAG
+    };
+    let marked = collected.has_marks.then(|| missing(&collected.operations)).flatten();
+    if let Some(lost) =
+        marked.or_else(|| missing(&collected.with_last_reads_final()).filter(is_long))
+    {
+        judgement.message += "; an acknowledged write seems lost";
+        verdict.warnings.push(format!(
+            "a write seems lost, which does not violate {promise}. {}",
+            headline(&lost)
+        ));
+    } else if collected.has_marks
+        && let Ruling::Violated(anomaly) = decide(collected, Model::Eventual, options)
+    {
+        let headline = headline(&anomaly);
         verdict.warnings.push(format!(
             "the final reads violate eventual consistency, which {promise} allows. {headline}"
         ));
     }
-    Ok(verdict)
 }
 
 /// Limits the search to what histories with unique values need.
@@ -178,8 +252,7 @@ fn verdict(promise: &str, judgement: CheckResult) -> TransactionVerdict {
     .into()
 }
 
-fn conclude(collected: &Collected<'_>, model: Model, ruling: Ruling) -> TransactionVerdict {
-    let name = model.name();
+fn conclude(collected: &Collected<'_>, name: &str, ruling: Ruling) -> TransactionVerdict {
     let undecided =
         |why| collected.result(Verdict::Unknown, format!("{name} is not decided: {why}"));
     let judgement = match ruling {
@@ -188,12 +261,6 @@ fn conclude(collected: &Collected<'_>, model: Model, ruling: Ruling) -> Transact
             if keys < collected.keys {
                 message +=
                     &format!(" of {}; the others lack writes or final reads", collected.keys);
-            }
-            if collected.refusals > 0 {
-                message += &format!(
-                    "; {} not judged",
-                    pluralized(collected.refusals, "refused compare-and-set")
-                );
             }
             collected.result(Verdict::Valid, message)
         }

@@ -2,11 +2,12 @@
 
 use crate::{JudgeOptions, RegisterHistory, TransactionVerdict, alternatives, by_name};
 use checker::Verdict::{self, Invalid, Unknown, Valid};
+use checker::registers::Model;
 use history::{Event, Header, History, Order};
 use serde_json::{Value, json};
 
-/// Reads operations such as `0 write x 1`, one after the other. The words `info`, `fail`, `final`
-/// and a node may follow.
+/// Reads operations such as `0 write x 1`, one after the other. The words `info`, `fail`, `final`,
+/// `mismatch` and a node may follow.
 fn history(model: &str, script: &str) -> History {
     let mut events = Vec::new();
     for line in script.split(';') {
@@ -17,7 +18,8 @@ fn history(model: &str, script: &str) -> History {
         let end = option(&["info", "fail"]).map_or(("ok", value), |kind| (kind, input.clone()));
         for (kind, value) in [("invoke", input), end] {
             let event = json!({"index": events.len(), "time": events.len() * 10, "process": process,
-                "type": kind, "f": words[1], "key": words[2], "value": value, "node": option(&["n1", "n2"])});
+                "type": kind, "f": words[1], "key": words[2], "value": value, "node": option(&["n1", "n2"]),
+                "error": option(&["mismatch"]).filter(|_| kind == "fail")});
             events.push(serde_json::from_value::<Event>(event).unwrap());
         }
     }
@@ -194,4 +196,52 @@ fn staleness_is_measured_from_the_first_missed_write() {
     let found = RegisterHistory::new(by_name("kv").unwrap(), &history).unwrap().staleness();
     let expected = json!({"reads": 4, "stale": 3, "median_ns": 50, "worst_ns": 70, "median_versions": 2, "worst_versions": 3});
     assert_eq!(json!(found), expected);
+}
+
+#[test]
+fn a_lost_write_passes_no_model_in_silence() {
+    let writes = "0 write x 1; 0 write x 2; 0 write y 7; 1 read y 7; 1 write x 3";
+    let levels = ["read-committed", "serializable", "strong-session-serializable"];
+    for last in [1, 2] {
+        let script = format!("{writes}; 2 read x 1 final n1; 3 read x {last} final n2");
+        for model in Model::ALL.iter().map(|model| model.name()).chain(levels) {
+            let judged = judge(&history(model, &script)).isolation.judgement;
+            assert!(judged.ruling == Invalid || judged.message.contains("lost"), "{judged:?}");
+        }
+        assert!(told("causal", &script).contains("is missing at the end"));
+        assert_eq!(ruling("strong-session-serializable", &script), Invalid);
+        assert_eq!(ruling("pram", &script), Valid);
+    }
+    let lagging = format!("{writes}; 2 read x 1 final n1; 3 read x 3 final n2");
+    assert_eq!(
+        judge(&history("causal", &lagging)).isolation.judgement.message,
+        "causal holds on 2 keys"
+    );
+}
+
+#[test]
+fn a_refused_compare_and_set_found_another_value() {
+    let own = "0 write x 1; 0 cas x [1,2] fail mismatch";
+    let foreign = "1 write x 1; 0 cas x [1,2] fail mismatch";
+    let unwritten = "0 cas x [null,2] fail mismatch; 0 read x null";
+    for model in Model::ALL.iter().filter(|model| **model != Model::Eventual) {
+        let is_invalid = |script| ruling(model.name(), script) == Invalid;
+        assert_eq!(is_invalid(own), model.implies(Model::ReadYourWrites), "{model:?}");
+        assert_eq!(is_invalid(foreign), *model == Model::ReadAfterWrite, "{model:?}");
+        assert!(is_invalid(unwritten) && !is_invalid("0 write x 1; 0 cas x [1,2] fail"));
+    }
+    for (level, expected) in [
+        ("serializable", [Valid, Valid, Invalid]),
+        ("strong-session-serializable", [Invalid, Valid, Invalid]),
+        ("strong-snapshot-isolation", [Invalid; 3]),
+    ] {
+        assert_eq!(
+            [own, foreign, unwritten].map(|script| ruling(level, script)),
+            expected,
+            "{level}"
+        );
+    }
+    let headline =
+        "c0 was refused a compare-and-set from 1 on key x after it had written 1 itself.";
+    assert!(told("sequential", own).starts_with(headline));
 }

@@ -36,20 +36,20 @@ pub(super) fn judge_collected(
     let mut to_check = LevelsToCheck::new(workload.default_promise(), &history.header);
     let promised = to_check.promise.level;
     let spares_replicas = collected.has_replica_reads && is_beyond_replicas(&to_check);
-    let promises_durability = to_check.promise.is_durable();
-    let finals = if promises_durability { &collected.finals[..] } else { &[] };
-    let Collected { transactions, clock, rewrites, .. } = collected;
-    let lost = Search { transactions, clock, finals };
+    let Collected { transactions, clock, rewrites, finals, .. } = collected;
+    let (promise, operations) = (&to_check.promise.clone(), &history.operations);
+    let rewritten = &Vec::from_iter(rewrites.keys().map(|(key, _)| *key));
+    let lost = Search { transactions, clock, finals, promise, operations, rewritten };
     let mut convergence = Convergence::Untested;
     if let Criterion::Convergence { has_final_reads } = &mut to_check.promise.criterion {
-        convergence = Convergence::of(transactions, &collected.finals);
+        convergence = Convergence::of(transactions, finals);
         *has_final_reads = !matches!(convergence, Convergence::Untested);
     }
     let on_primary = spares_replicas
         .then(|| std::mem::replace(&mut to_check, stated(Level::ReadAtomic, &history.header)));
     let ((mut report, mut cases), losses) = match rewrites.is_empty() {
         true => check_with_losses(&lost, &to_check, options),
-        false => (check_rewritten(history, rewrites, &to_check, options)?, Losses::default()),
+        false => (check_rewritten(history, rewrites, &to_check, options)?, lost.run()),
     };
     let on_primary =
         on_primary.filter(|_| rewrites.is_empty() && holds(&report, Level::ReadAtomic));
@@ -87,7 +87,7 @@ pub(super) fn judge_collected(
         divergence.add_to(&mut verdict, &findings);
     }
     LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
-    verdict.is_durability_in_doubt &= promises_durability;
+    verdict.is_durability_in_doubt &= promise.is_durable();
     Ok((verdict, may_start_otherwise(transactions, &report)))
 }
 
@@ -209,7 +209,9 @@ pub(super) fn judge_streamed<R: Read + Send>(
     let to_check = LevelsToCheck::new(streamed.workload().default_promise(), &streamed.header);
     let StreamedTransactions { transactions, clock, .. } = streamed;
     // The fast reader declines marked reads.
-    let lost = Search { transactions, clock, finals: &[] };
+    let promise = &to_check.promise;
+    let lost =
+        Search { transactions, clock, finals: &[], promise, operations: &[], rewritten: &[] };
     let ((report, cases), losses) = check_with_losses(&lost, &to_check, options);
     // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
     if is_ambiguous(&report, to_check.promise.level) || may_start_otherwise(transactions, &report) {

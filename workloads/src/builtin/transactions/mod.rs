@@ -34,12 +34,12 @@ mod generate;
 mod guesses;
 mod initial;
 pub(super) mod judge;
-mod lost;
+pub(crate) mod lost;
 pub(super) mod marks;
 mod names;
 mod order;
 mod perform;
-pub(super) mod promise;
+pub(crate) mod promise;
 mod stream;
 
 pub use explain::{anomaly_in_words, anomaly_phrase};

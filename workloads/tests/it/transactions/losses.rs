@@ -107,10 +107,13 @@ fn final_reads_accuse_neither_a_lagging_node_nor_an_eventual_system() {
         list("serializable", &[(9_000, FINAL, new), (19_000, FINAL, old)]),
         list("serializable", &[(9_000, FINAL, old), (19_000, FINAL, new)]),
         list("serializable", &[(100, FINAL, old)]),
-        list("eventual", &[(110, FINAL, old)]),
     ] {
         let (ruling, text) = told(&history);
         assert!(ruling == Verdict::Valid && !text.contains("lost"), "{text}");
+    }
+    for model in ["eventual", "pram", "read-your-writes"] {
+        let (ruling, text) = told(&list(model, &[(110, FINAL, old)]));
+        assert!(ruling == Verdict::Valid && text.contains("seems lost: no final read"), "{text}");
     }
 }
 
@@ -155,6 +158,20 @@ fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
             "{rest:?}: {text}"
         );
     }
+}
+
+#[test]
+fn a_write_is_newer_than_what_it_depends_on_through_another_key() {
+    let steps = [
+        (0, r#"[["w","y",5],["w","x",1]]"#, ""),
+        (10, r#"[["r","y",null],["w","z",6]]"#, r#"[["r","y",5],["w","z",6]]"#),
+        (20, r#"[["r","z",null],["w","x",2]]"#, r#"[["r","z",6],["w","x",2]]"#),
+        (30, FINAL, r#"[["r","x",1]]"#),
+    ];
+    let found = verdict(&timed("rw-register", "read-committed", &steps));
+    assert_eq!(found.isolation.judgement.violations[0].operations, [0, 2, 4, 6]);
+    let (ruling, text) = told(&timed("rw-register", "read-uncommitted", &steps));
+    assert!(ruling == Verdict::Valid && text.contains("seems lost"), "{text}");
 }
 
 #[test]

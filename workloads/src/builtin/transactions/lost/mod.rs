@@ -5,7 +5,7 @@
 //!
 //! - **Final reads** (see `marks`) must show every acknowledged write. If none of them shows it, the write is *lost*,
 //!   which violates every level. One final read that shows it is enough, because the others may come from replicas
-//!   that lag.
+//!   that lag. A promise without durability gets a warning.
 //! - **Other reads** may be stale. If the last read of a key lacks a write, the write *seems lost* when a short lag
 //!   cannot explain that: the key went on without the write, or the write has been missing for a long time. This is
 //!   only a warning.
@@ -13,6 +13,7 @@
 //! `lists` and `registers` find the missing writes of a key, and `report` puts them into words. They use only the
 //! checker's arrays and a [`Clock`], so streamed files get the same result.
 
+mod causes;
 mod clock;
 mod lists;
 mod registers;
@@ -21,11 +22,13 @@ mod report;
 pub(super) use clock::Clock;
 pub(super) use report::LossReport;
 
+use super::promise::Promise;
 use checker::transactions::{DataType, History, KeyId, TxnId, ValueId};
+use history::Operation;
 use std::time::Duration;
 
 /// A write that is missing for this long is not explained by the usual lag of a replica.
-const LONGEST_LAG: Duration = Duration::from_secs(2);
+pub(crate) const LONGEST_LAG: Duration = Duration::from_secs(2);
 /// In a history without times, a write must be missing from this many reads instead.
 const FEWEST_MISSES: usize = 2;
 
@@ -43,6 +46,8 @@ pub(super) struct Loss {
 enum Evidence {
     /// No final read shows the write.
     FinalReads,
+    /// Each final read shows a version that is probably older.
+    Outlived,
     /// This value was written after the acknowledgement, on top of a version without the write.
     Overtaken(ValueId),
     /// The write has been missing for this long.
@@ -66,6 +71,11 @@ pub(super) struct Search<'a> {
     pub(super) clock: &'a Clock,
     /// The transactions whose reads are final, in ascending order.
     pub(super) finals: &'a [TxnId],
+    pub(super) promise: &'a Promise,
+    /// The operation of each transaction. Only needed with final reads.
+    pub(super) operations: &'a [Operation],
+    /// The registers whose initial value was written again, in ascending order. They are not searched.
+    pub(super) rewritten: &'a [KeyId],
 }
 
 impl Search<'_> {
@@ -76,6 +86,7 @@ impl Search<'_> {
             DataType::Register => registers::find(self, &mut losses),
         }
         losses.all.sort_by_key(|loss| (loss.writer, loss.key));
+        losses.proof.take_if(|_| !self.promise.is_durable());
         losses
     }
 

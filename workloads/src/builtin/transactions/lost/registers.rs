@@ -2,11 +2,15 @@
 //!
 //! A write that no read shows may simply have been overwritten. It is missing only if a read after its acknowledgement
 //! returned an *older* version. A version is certainly older if it is the initial one, or if the write was built on it:
-//! the writer read that version, or one that was built on it. A version whose writer had finished earlier is only
-//! probably older, because a store may order writes by its own timestamps. That is enough for a warning.
+//! the writer read that version, or one that was built on it, or depends on its writer (see `causes`). A version whose
+//! writer had finished earlier is only probably older, because a store may order writes by its own timestamps. That is
+//! enough for a warning.
 
+use super::causes::Causes;
 use super::{Evidence, Loss, Losses, Search};
-use checker::transactions::{KeyId, StoredAccess, TxnId, ValueId};
+use crate::builtin::transactions::promise::Criterion;
+use checker::transactions::{KeyId, Level, StoredAccess, TxnId, ValueId};
+use std::collections::HashMap;
 
 /// A transaction's accesses to one key.
 #[derive(Clone, Copy)]
@@ -47,9 +51,16 @@ pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
             }
         }
     }
-    for (key, visits) in (0..).zip(&keys) {
-        Register::new(search, key, visits).judge(losses);
+    let keys = (0..).zip(&keys).filter(|(key, _)| search.rewritten.binary_search(key).is_err());
+    let registers = keys.map(|(key, visits)| Register::new(search, key, visits));
+    let (promise, mut causes) = (search.promise, Causes::default());
+    if !search.finals.is_empty() && promise.level.implies(Level::ReadCommitted) {
+        let has_sessions = promise.criterion == Criterion::Level
+            && promise.level.implies(Level::StrongSessionReadCommitted);
+        let pairs = registers.clone().flat_map(|one| one.writers_and_readers()).collect();
+        causes = Causes::new(pairs, if has_sessions { search.operations } else { &[] });
     }
+    registers.for_each(|register| register.judge(&causes, losses));
 }
 
 impl<'a> Register<'a> {
@@ -71,6 +82,18 @@ impl<'a> Register<'a> {
         self.visits[place].txn
     }
 
+    fn writers_and_readers(&self) -> Vec<(TxnId, TxnId)> {
+        let pair = |place: usize| Some((self.txn(self.reads[place]??), self.txn(place)));
+        (0..self.visits.len()).filter_map(pair).collect()
+    }
+
+    /// Returns what depends on the writer of `version`, up to the last acknowledged write of the key.
+    fn effects(&self, version: usize, causes: &Causes) -> HashMap<TxnId, TxnId> {
+        let writers = self.visits.iter().filter(|visit| visit.written.is_some());
+        let end = writers.filter_map(|visit| self.search.transactions.first_after(visit.txn)).max();
+        causes.effects(self.txn(version), end.unwrap_or(0))
+    }
+
     /// Returns the visit at `place`, the writer of the version that it read, and so on.
     fn lineage(&self, place: usize) -> impl Iterator<Item = usize> {
         // The limit ends a cycle, which only an invalid history has.
@@ -78,7 +101,7 @@ impl<'a> Register<'a> {
     }
 
     /// Returns for each visit whether what it wrote is certainly newer than `version`.
-    fn newer_than(&self, version: Version) -> Vec<bool> {
+    fn newer_than(&self, version: Version, causes: &Causes) -> Vec<bool> {
         let count = self.visits.len();
         let Some(version) = version else { return vec![true; count] };
         let mut known: Vec<Option<bool>> = vec![None; count];
@@ -93,7 +116,10 @@ impl<'a> Register<'a> {
             }
         }
         known[version] = Some(false);
-        known.into_iter().map(|is_newer| is_newer == Some(true)).collect()
+        let effects = self.effects(version, causes);
+        (0..count)
+            .map(|at| known[at] == Some(true) || effects.contains_key(&self.txn(at)))
+            .collect()
     }
 
     /// Returns whether the reader at `place` began after the acknowledgement of the write at `writer`, and read a
@@ -108,7 +134,7 @@ impl<'a> Register<'a> {
         precedes(writer, place) && self.reads[place].is_some_and(is_older)
     }
 
-    fn judge(&self, losses: &mut Losses) {
+    fn judge(&self, causes: &Causes, losses: &mut Losses) {
         let places = 0..self.visits.len();
         let reading = places.clone().filter(|place| self.visits[*place].read.is_some());
         let Some(last) = reading.clone().next_back() else { return };
@@ -117,7 +143,7 @@ impl<'a> Register<'a> {
         let readers: Vec<TxnId> = reading.clone().map(|place| self.txn(place)).collect();
         let finals: Vec<usize> =
             reading.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
-        let is_lost = self.newer_than_all(&finals);
+        let is_lost = self.newer_than_all(&finals, causes);
         let other = reading.rev().find(|place| self.reads[*place] != self.reads[last]);
         for place in places.filter(|place| surviving.binary_search(place).is_err()) {
             let Visit { txn: writer, written: Some(value), .. } = self.visits[place] else {
@@ -125,7 +151,9 @@ impl<'a> Register<'a> {
             };
             let loss = |evidence| Loss { writer, key: self.key, value, evidence };
             if is_lost[place] && self.search.precedes(writer, self.txn(finals[0])) {
-                losses.add_proven(loss(Evidence::FinalReads), || self.witnesses(place, &finals));
+                losses.add_proven(loss(Evidence::FinalReads), || {
+                    self.witnesses(place, &finals, causes)
+                });
                 continue;
             }
             let later = |other: &usize| self.search.precedes(writer, self.txn(*other));
@@ -138,13 +166,15 @@ impl<'a> Register<'a> {
                 }
                 None => None,
             };
-            losses.all.extend(evidence.map(loss));
+            let is_outlived =
+                !finals.is_empty() && finals.iter().all(|read| self.misses(*read, place));
+            losses.all.extend(evidence.or(is_outlived.then_some(Evidence::Outlived)).map(loss));
         }
     }
 
     /// Returns for each visit whether what it wrote is certainly newer than all that the final reads, and any reads
     /// after the first of them, returned.
-    fn newer_than_all(&self, finals: &[usize]) -> Vec<bool> {
+    fn newer_than_all(&self, finals: &[usize], causes: &Causes) -> Vec<bool> {
         let count = self.visits.len();
         let Some(first) = finals.first() else { return vec![false; count] };
         let reading = (*first..count).filter(|place| self.visits[*place].read.is_some());
@@ -154,7 +184,10 @@ impl<'a> Register<'a> {
         let mut is_newer = vec![true; count];
         for version in versions {
             let Some(version) = version else { return vec![false; count] };
-            is_newer.iter_mut().zip(self.newer_than(version)).for_each(|(all, one)| *all &= one);
+            is_newer
+                .iter_mut()
+                .zip(self.newer_than(version, causes))
+                .for_each(|(all, one)| *all &= one);
             if !is_newer.contains(&true) {
                 break;
             }
@@ -162,12 +195,19 @@ impl<'a> Register<'a> {
         is_newer
     }
 
-    /// Returns the final readers, and the writers that lead from the versions that they read to the write at `place`.
-    fn witnesses(&self, place: usize, finals: &[usize]) -> Vec<TxnId> {
+    /// Returns the final readers, and the transactions that lead from the versions that they read to the write at `place`.
+    fn witnesses(&self, place: usize, finals: &[usize], causes: &Causes) -> Vec<TxnId> {
         let read: Vec<usize> = finals.iter().filter_map(|reader| self.reads[*reader]?).collect();
         let mut lineage: Vec<usize> = self.lineage(place).collect();
         let oldest = lineage.iter().rposition(|writer| read.contains(writer));
         lineage.truncate(oldest.map_or(0, |oldest| oldest + 1));
-        lineage.iter().chain(finals).map(|place| self.txn(*place)).collect()
+        let mut all = Vec::from_iter(lineage.iter().chain(finals).map(|place| self.txn(*place)));
+        for version in read.into_iter().filter(|version| !lineage.contains(version)) {
+            let effects = self.effects(version, causes);
+            all.extend(std::iter::successors(Some(self.txn(place)), |txn| {
+                effects.get(txn).copied()
+            }));
+        }
+        all
     }
 }

@@ -99,7 +99,8 @@ impl LossReport<'_> {
 
     fn evidence(&self, loss: &Loss) -> String {
         match loss.evidence {
-            Evidence::FinalReads => "No final read shows it".to_owned(),
+            Evidence::FinalReads => "no final read shows it".to_owned(),
+            Evidence::Outlived => "the final reads show only earlier writes".to_owned(),
             Evidence::Overtaken(later) => format!(
                 "the later {} of {} was built on a version without it, and the last read of the key lacks it",
                 self.noun(),
@@ -125,7 +126,7 @@ impl LossReport<'_> {
         vec![
             format!("The acknowledged {} is lost.", self.write(loss)),
             format!("T{writer} had committed before the final reads of key {key} began."),
-            format!("{}{instead}.", self.evidence(loss)),
+            format!("No final read shows it{instead}."),
             "Final reads follow the last fault and go through every node, so a stale read does not explain this."
                 .to_owned(),
             format!("This is a {LOST}, which every level forbids."),

@@ -1,0 +1,43 @@
+//! Finds the transactions that depend on a transaction.
+//!
+//! From read committed on, dependencies form no cycle. So a transaction writes newer versions than all that it depends
+//! on, through whichever keys.
+
+use checker::transactions::TxnId;
+use history::{Operation, Outcome};
+use std::collections::{HashMap, VecDeque};
+
+/// Pairs of a transaction and another that directly depends on it, in ascending order.
+#[derive(Default)]
+pub(super) struct Causes(Vec<(TxnId, TxnId)>);
+
+impl Causes {
+    /// Joins the pairs of a writer and its reader with the order of each process in `sessions`.
+    pub(super) fn new(mut pairs: Vec<(TxnId, TxnId)>, sessions: &[Operation]) -> Self {
+        let mut last = HashMap::new();
+        for (txn, one) in (0..).zip(sessions) {
+            if !matches!(one.outcome, Outcome::Fail { .. }) {
+                pairs.extend(last.insert(one.process, txn).map(|previous| (previous, txn)));
+            }
+        }
+        pairs.sort_unstable();
+        Self(pairs)
+    }
+
+    /// Returns the transactions before `end` that depend on `first`, each with its cause on a shortest path.
+    pub(super) fn effects(&self, first: TxnId, end: TxnId) -> HashMap<TxnId, TxnId> {
+        let (mut effects, mut open) = (HashMap::new(), VecDeque::from([first]));
+        while let Some(cause) = open.pop_front() {
+            let pairs = self.0[self.0.partition_point(|pair| pair.0 < cause)..].iter();
+            for &(_, effect) in
+                pairs.take_while(|pair| **pair < (cause, end)).filter(|pair| pair.1 != first)
+            {
+                effects.entry(effect).or_insert_with(|| {
+                    open.push_back(effect);
+                    cause
+                });
+            }
+        }
+        effects
+    }
+}
