@@ -3,6 +3,7 @@
 
 use super::clocks::NodeClocks;
 use super::disks::DiskSet;
+use super::fault_commands::FaultCommands;
 use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, Step, files};
 use crate::deployment::audit::audit;
 use crate::deployment::error::DeployError;
@@ -26,6 +27,7 @@ pub(in crate::deployment) struct LocalLauncher {
     pub(in crate::deployment) disks: DiskSet,
     supervisor: Supervisor,
     clocks: NodeClocks,
+    commands: FaultCommands,
     logs: BTreeMap<NodeId, PathBuf>,
     /// Has no entry for a node that runs in the working directory of the harness.
     workplaces: BTreeMap<NodeId, Workplace>,
@@ -47,6 +49,7 @@ impl LocalLauncher {
             disks,
             supervisor,
             clocks: NodeClocks::default(),
+            commands: FaultCommands::default(),
             logs,
             workplaces: workplaces.collect(),
         })
@@ -107,12 +110,17 @@ impl Launcher for LocalLauncher {
             workplace.needed.extend(folder.map(Path::to_owned));
         }
         let disk = self.disks.mount_point(node);
-        let surroundings = Surroundings { names, machine, workplace, disk, ..Default::default() };
+        let is_held = self.clocks.is_skewed(node);
+        let surroundings = Surroundings { names, machine, workplace, disk, is_held };
         let marks = NodeMarks::new(node, network.as_ref().map(|paths| paths.net.as_path()));
         let spawn = Spawn { node, program, args, env, log, network };
         let pid = self.supervisor.spawn_in(spawn, surroundings)?;
         if let Some(owner) = self.supervisor.pid() {
             self.clocks.follow(node, move || marks.processes(owner.cast_signed(), pid));
+        }
+        if is_held {
+            // This fails only if the node has been killed meanwhile.
+            let _ = self.supervisor.signal(node, NodeSignal::Continue);
         }
         Ok(pid)
     }
@@ -137,6 +145,10 @@ impl Launcher for LocalLauncher {
     }
 
     fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
+        // The kill may be that of a power loss, and a disk cannot lose its power while a file is open.
+        if signal == NodeSignal::Kill && self.disks.mount_point(node).is_some() {
+            self.commands.end(Some(node));
+        }
         self.supervisor.signal(node, signal)
     }
 
@@ -187,6 +199,10 @@ impl Launcher for LocalLauncher {
 
     fn disks(&self) -> Option<&dyn NodeDisks> {
         Some(&self.disks)
+    }
+
+    fn fault_commands(&self) -> Option<&FaultCommands> {
+        Some(&self.commands)
     }
 
     fn clocks(&self) -> Option<&dyn Clocks> {
