@@ -10,6 +10,7 @@ use crate::records::logs::LogReader;
 use crate::records::recorder::ring;
 use crate::records::{ExitCause, NO_PEER_TRAFFIC, Observed, SURVIVED_PANIC, network, write_text};
 use crate::values::exit::Failure;
+use crate::values::text::without_colours;
 use faults::disk::{Limitation, WatchCommand};
 use faults::packets::{CAPTURE_LIMIT_BYTES, PacketNetwork};
 use history::{Nanos, NodeId};
@@ -197,7 +198,7 @@ fn time_of(panic: &Panic, log: &mut LogReader) -> Option<Nanos> {
     let first = panic.lines.first()?;
     loop {
         let line = log.next_line().ok()??;
-        if String::from_utf8_lossy(&line.bytes).starts_with(first) {
+        if without_colours(&String::from_utf8_lossy(&line.bytes)).starts_with(first) {
             return line.time;
         }
     }
