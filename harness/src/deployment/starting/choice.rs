@@ -68,7 +68,15 @@ impl Deployment {
                 .and_then(|(all, node)| all.handle(*node));
             supervisor.start_disks(true, host.as_ref().and_then(|host| host.descriptors().0))?;
             let launcher = LocalLauncher::new(supervisor, &**system, nodes)?;
-            traffic.namespaces().map_or(Ok(()), |all| launcher.attach_disks(all))?;
+            let has_own_faults =
+                system.lifecycle().is_some_and(|one| !one.longest_fault_commands().is_zero());
+            if let Some(namespaces) = traffic.namespaces() {
+                launcher.attach_disks(namespaces)?;
+            } else if settings.has_disks && has_own_faults {
+                let why =
+                    "own faults cannot see simulated disks otherwise; leave out the disk faults";
+                return Err(DeployError::Namespaces(why.to_owned()));
+            }
             Ok((Box::new(launcher), traffic))
         })
     }
