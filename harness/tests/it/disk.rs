@@ -220,3 +220,24 @@ fn a_durable_store_is_accused_only_if_it_does_not_sync() {
         assert!(!verdict.contains("no operation succeeded during a fault"), "{verdict}");
     });
 }
+
+/// The command of the fault leaves a file, and the store then stops unless it can allocate 2 GiB.
+#[test]
+fn an_own_fault_reaches_the_disk_and_no_node_is_blamed_for_its_size() {
+    const GROW: &str = "os.path.exists(path + '.grow') and os.system(f'fallocate -l 2G {path}.grow') and os._exit(1)";
+    const FAULT: &str = "faults.grow = { loses_node = false, inject = 'cp {data}/log {data}/log.grow && sync -f {data}', \
+                         evidence = 'test -e {data}/log.grow' }";
+    const SCHEDULE: &str = "entry = [{ at = '0s', fault = 'disk-slow', target = 'n1', for = '50ms', how.ms = 1 }, \
+                            { at = '500ms', fault = 'grow', target = 'n1', for = '50ms' }]";
+    if !has_disks() {
+        return;
+    }
+    let place = Place::new();
+    write_store(&place, GROW);
+    place.file("tiny.toml", place.read("tiny.toml") + FAULT);
+    place.file("grow.toml", SCHEDULE);
+    let left = place.harness("run --system tiny.toml --nodes 1 --clients 2 --rate 100 --min-time 1s --schedule grow.toml");
+    assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
+    let verdict = place.read("results/latest/verdict.json");
+    assert!(verdict.contains("; but the simulated disk of n1 ran out of space"), "{verdict}");
+}
