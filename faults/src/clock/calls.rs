@@ -18,6 +18,7 @@ use nix::libc::{self, EAGAIN, EINTR, ETIME, ETIMEDOUT};
 const READ: i64 = 0;
 const CLOSE: i64 = 3;
 const NANOSLEEP: i64 = 35;
+const ALARM: i64 = 37;
 const SETITIMER: i64 = 38;
 const FUTEX: i64 = 202;
 const RESTART_SYSCALL: i64 = 219;
@@ -175,6 +176,10 @@ impl Call {
             _ => Exit::Return,
         }
     }
+}
+
+pub(super) fn sets_alarm(registers: &Registers) -> bool {
+    matches!(registers.call(), ALARM | SETITIMER | TIMER_SETTIME)
 }
 
 /// Returns which argument of a call points to a deadline, and on which clock.

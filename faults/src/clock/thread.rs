@@ -157,6 +157,16 @@ impl Thread {
         }
     }
 
+    /// Returns the thread's process, or the thread itself if it has ended.
+    pub(super) fn process(self) -> Self {
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", self.0)).unwrap_or_default();
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix("Tgid:")?.trim().parse().ok())
+            .map_or(self, Self)
+    }
+
     pub(super) fn exists(self) -> bool {
         // SAFETY: the signal 0 is not sent.
         unsafe { libc::syscall(libc::SYS_tkill, self.0, 0) == 0 }

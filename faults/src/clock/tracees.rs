@@ -28,8 +28,8 @@ enum Activity {
     Running,
     Calling(Call),
     Restarting(Call),
-    /// It stays stopped until the node's steady clock shows this time.
-    Held(Nanos),
+    /// It stays stopped until the node's steady clock shows this time, and then gets this signal or none.
+    Held(Nanos, i32),
 }
 
 #[derive(Default)]
@@ -37,6 +37,8 @@ struct Tracee {
     activity: Activity,
     /// Whether it was patched in the middle of a reading, which will return the machine's time.
     is_reading: bool,
+    /// For a process: how far the steady clock was ahead when it last asked for SIGALRM or got it.
+    alarm_ahead: Nanos,
 }
 
 /// The state of the tracer's thread.
@@ -65,11 +67,8 @@ impl Tracees {
     }
 
     pub(super) fn reading(&self) -> ClockReading {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.reading.pid))
-            .unwrap_or_default();
-        let process =
-            status.lines().find_map(|line| line.strip_prefix("Tgid:")?.trim().parse().ok());
-        ClockReading { pid: process.unwrap_or(self.reading.pid), ..self.reading }
+        let pid = Thread(self.reading.pid as i32).process().0.unsigned_abs().into();
+        ClockReading { pid, ..self.reading }
     }
 
     /// Forgets the threads whose end was not reported, and returns whether any others remain.
@@ -199,11 +198,11 @@ impl Tracees {
     pub(super) fn resume_due(&mut self) -> Option<Nanos> {
         let now = Clock::STEADY.now();
         let later = self.threads.iter_mut().filter_map(|(thread, tracee)| {
-            let Activity::Held(due) = tracee.activity else { return None };
+            let Activity::Held(due, signal) = tracee.activity else { return None };
             let due = self.table.machine_time(Clock::STEADY, due);
             if due <= now {
                 tracee.activity = Activity::Running;
-                let _ = thread.control(Request::Resume, 0);
+                let _ = thread.control(Request::Resume, signal);
             }
             (due > now).then_some(due)
         });
@@ -214,9 +213,23 @@ impl Tracees {
         self.threads.remove(&thread);
     }
 
+    /// Returns how much time the node has lost since the last call for this process. The timers behind SIGALRM cannot be
+    /// moved from outside, so the signal is delayed by that much.
+    fn mark_alarm(&mut self, thread: Thread, is_signal: bool) -> Nanos {
+        let Some(process) = self.threads.get_mut(&thread.process()) else { return 0 };
+        let ahead = self.table.ahead(Clock::STEADY);
+        let lost = if is_signal { (process.alarm_ahead - ahead).max(0) } else { 0 };
+        // The time that is lost during the delay must not delay the next signal.
+        process.alarm_ahead = ahead - (self.table.stretch(Clock::STEADY, lost) - lost);
+        lost
+    }
+
     /// Handles a stop, and resumes the thread. Fails if it has been killed meanwhile.
     pub(super) fn on_stop(&mut self, thread: Thread, status: i32) -> nix::Result<()> {
         let before = thread.registers()?;
+        let is_alarm =
+            status == libc::SIGALRM || (status == CALL_STOP && calls::sets_alarm(&before));
+        let lost = if is_alarm { self.mark_alarm(thread, status != CALL_STOP) } else { 0 };
         let (tracee, mut registers) = (self.threads.entry(thread).or_default(), before);
         let (table, mut is_done) = (&self.table, false);
         tracee.is_reading &= status != CALL_STOP;
@@ -241,7 +254,7 @@ impl Tracees {
                 }
                 match call.exit(thread, &mut registers, table) {
                     Exit::Restart => Activity::Restarting(call),
-                    Exit::ReturnAt(due) => Activity::Held(due),
+                    Exit::ReturnAt(due) => Activity::Held(due, 0),
                     Exit::Return => {
                         is_done = !self.is_active;
                         Activity::Running
@@ -257,6 +270,9 @@ impl Tracees {
                 call.enter(thread, &mut registers, table);
                 Activity::Calling(call)
             }
+            (_, libc::SIGALRM) if lost > 0 => {
+                Activity::Held(table.node_time(Clock::STEADY, Clock::STEADY.now()) + lost, status)
+            }
             // The call began when the thread had the machine's time.
             (Activity::Unknown, _) if calls::restart(thread, &mut registers) => {
                 Activity::Restarting(Call::new(&registers, &Table::default()))
@@ -268,7 +284,7 @@ impl Tracees {
             thread.set_registers(&registers)?;
         }
         match tracee.activity {
-            Activity::Held(_) => Ok(()),
+            Activity::Held(..) => Ok(()),
             _ if is_done => thread.control(Request::Detach, 0).map(|()| self.on_end(thread)),
             _ if is_pause(status) => thread.control(Request::Listen, 0),
             // A smaller status is a signal, which is passed on.

@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-static atomic_long steps_back, signals, latest[8], early, rounds[11], woken;
+static atomic_long steps_back, signals, latest[8], early, rounds[12], woken;
 
 static long nanos(clockid_t clock)
 {
@@ -67,6 +67,7 @@ static void *keep_waiting(void *argument)
         case 5: failed = epoll_wait(epoll, &event, 1, 60); break;
         case 6: failed = read(pair[0], &ticks, 1) != -1 || errno != EAGAIN; break;
         case 7: failed = ppoll(NULL, 0, &duration, NULL); break;
+        case 11: ualarm(span / 1000, 0), sigsuspend(&(sigset_t){0}); break;
         default:
             timerfd_settime(timer, way == 9 ? TFD_TIMER_ABSTIME : 0, &times[way - 8], NULL);
             for (long left = way == 10 ? 3 : 1; left > 0 && !failed; left -= ticks)
@@ -81,7 +82,7 @@ static void *keep_waiting(void *argument)
 static long fewest_rounds(void)
 {
     long fewest = rounds[0];
-    for (int way = 1; way < 11; way++)
+    for (int way = 1; way < 12; way++)
         fewest = rounds[way] < fewest ? rounds[way] : fewest;
     return fewest;
 }
@@ -118,6 +119,11 @@ int main(int argc, char **argv)
 {
     char word[16];
     int number;
+    sigset_t blocked;
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGALRM);
+    sigprocmask(SIG_BLOCK, &blocked, NULL);
+    signal(SIGALRM, count);
     signal(SIGRTMAX, count);
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (argc > 1)
@@ -152,7 +158,7 @@ int main(int argc, char **argv)
         else if (!strcmp(word, "until"))
             pthread_create(&thread, NULL, wait_until, (void *)(nanos(CLOCK_REALTIME) + number * 1000000L));
         else if (!strcmp(word, "wait"))
-            for (long way = 0; way < 11; way++)
+            for (long way = 0; way < 12; way++)
                 pthread_create(&thread, NULL, keep_waiting, (void *)way);
         else if (!strcmp(word, "race"))
             while (number--)
