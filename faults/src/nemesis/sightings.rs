@@ -24,7 +24,7 @@ pub(super) async fn watch(
     wanted: &[Moment],
 ) -> Option<(usize, Moment)> {
     let log = environment.moments()?;
-    let Sightings { mut seen, mut reached } = match environment.disks() {
+    let Sightings { mut seen, mut reached, .. } = match environment.disks() {
         // A disk that is broken fails the next fault that needs it.
         Some(disks) => disks.watch(node, command).await.unwrap_or_default(),
         None => Sightings::default(),
