@@ -1,6 +1,7 @@
 //! `--fail-fast`: checks for violations online, and ends the run at the first one.
 //!
-//! [`watch_nodes`] detects node crashes and malformed answers. [`watch`] judges the history while it is recorded.
+//! [`watch_nodes`] detects node crashes, malformed answers and diverged replicas, and [`watch_revisions`] revisions that
+//! contradict each other. [`watch`] judges the history while it is recorded.
 //!
 //! For most workloads, the online checker processes each event once and keeps only what may still matter, so it takes
 //! little CPU time from the nodes. A violation is found a fraction of a second after the last answer that proves it.
@@ -9,7 +10,8 @@
 
 use crate::deployment::{Deployment, PanicSearch};
 use crate::engine::observer::ClusterView;
-use crate::records::recorder::Recorder;
+use crate::records::recorder::{Recorder, RevisionLog};
+use crate::verdicts::{self, Verdict};
 use checker::Limits;
 use history::Header;
 use std::sync::Arc;
@@ -76,6 +78,14 @@ pub(super) async fn watch_nodes(
     }
 }
 
+/// Returns once the revisions of two recent answers contradict each other.
+pub(super) async fn watch_revisions(log: Option<Arc<RevisionLog>>) {
+    let Some(log) = log else { return std::future::pending().await };
+    while verdicts::revisions(&log.take_recent()).verdict != Verdict::Invalid {
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
 struct OnlineWatch {
     recorder: Arc<Recorder>,
     judge: Box<dyn OnlineJudge>,
@@ -97,5 +107,30 @@ impl OnlineWatch {
             self.judge.wait(now)?;
         }
         Ok(self.judge.is_violated())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::Revision;
+    use history::{Nanos, NodeId};
+    use tokio::time::timeout;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_revision_that_goes_back_ends_the_work() {
+        let file = || tempfile::tempfile().unwrap();
+        let recorder = Arc::new(Recorder::start(file(), &Header::new("kv")).unwrap());
+        let log = Arc::new(RevisionLog::start(recorder, file()).unwrap());
+        let answer = |time: u64, revision: u64| {
+            let (begin, end, f, key) =
+                (Nanos(time), Nanos(time), "read".to_owned(), "k".to_owned());
+            log.append(&Revision { begin, end, node: NodeId(1), f, key, revision, wrote: false });
+        };
+        let mut watch = Box::pin(watch_revisions(Some(Arc::clone(&log))));
+        (0..500).for_each(|time| answer(time, time));
+        assert!(timeout(PAUSE * 9, &mut watch).await.is_err());
+        answer(500, 498);
+        assert!(timeout(PAUSE * 9, &mut watch).await.is_ok());
     }
 }

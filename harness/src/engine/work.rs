@@ -180,6 +180,7 @@ async fn await_end(
         Arc::clone(&run.view),
     );
     let watch = fail_fast::watch(recorder, run.workload, run.header.clone());
+    let mut watch_revisions = std::pin::pin!(fail_fast::watch_revisions(run.revisions.clone()));
     let fail_fast = run.options.fail_fast;
     let mut watching = fail_fast && run.load.has_history();
     let broken_assertion = Arc::clone(&run.collector).violation();
@@ -196,6 +197,7 @@ async fn await_end(
             failure = &mut not_a_client => return Err(failure),
             () = &mut end => return Ok(EndReason::Complete),
             () = &mut watch_nodes, if fail_fast => return Ok(EndReason::Violated),
+            () = &mut watch_revisions, if fail_fast => return Ok(EndReason::Violated),
             () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
             seen = &mut watch, if watching => match seen {
                 WatchResult::Violation => return Ok(EndReason::Violated),
