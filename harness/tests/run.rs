@@ -280,6 +280,27 @@ fn a_signal_after_the_work_ends_a_series() {
 }
 
 #[test]
+fn a_signal_ends_all_runs_of_a_parallel_series() {
+    for (sent, code) in [(SIGINT, Some(130)), (Signal::SIGKILL, None)] {
+        let place = Place::new();
+        let run = place
+            .start("--faults none --nodes 1 --clients 1 --rate 50 --time 5m --count 9 --jobs 2");
+        let with = |file: &str, text: &str| {
+            let entries =
+                fs::read_dir(place.results.path()).unwrap().flatten().map(|one| one.path());
+            entries.filter(|run| !run.is_symlink() && holds(&run.join(file), text)).count()
+        };
+        // On a single processor, the second run may have to wait.
+        let runs = std::thread::available_parallelism().unwrap().get().min(2);
+        assert!(comes_true(|| with("history.jsonl", ANSWERED_READ) >= runs));
+        run.signal(sent);
+        assert_eq!(run.exit_code(), code);
+        place.await_nothing_left();
+        assert_eq!(with("verdict.json", "linearizable") >= runs, sent == SIGINT);
+    }
+}
+
+#[test]
 fn a_killed_harness_leaves_no_process_and_a_folder_that_can_be_judged() {
     let place = Place::new();
     let run = place.start("--faults pause --time 5m --seed 5");

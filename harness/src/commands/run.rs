@@ -1,9 +1,10 @@
-//! `harness run`: executes one run, or several in a row.
+//! `harness run`: executes one run, or a series. With `--jobs`, the runs of a series are child processes.
 //!
 //! Each run has its own folder and the next seed. The worst exit code wins, so a violation is never hidden by a later
 //! run. An interruption ends the series, even if it arrives between two runs. With `--until-failure`, the first run
 //! that is invalid or could not be judged ends the series too.
 
+use crate::commands::batch::{RunCommand, RunEnd, RunPool, Throttle};
 use crate::commands::cli::RunArgs;
 use crate::engine::{self, RunResult, Signals};
 use crate::output::terminal::progress::{Progress, busy};
@@ -11,7 +12,8 @@ use crate::output::terminal::style::Style;
 use crate::output::terminal::{self, Terminal, status, summary};
 use crate::plans::Plan;
 use crate::records::event::{Event, Sink};
-use crate::records::{RunFolder, moments};
+use crate::records::stall::{Stalls, WaitMeter};
+use crate::records::{RunFolder, moments, point_latest};
 use crate::systems::compose::starts_containers;
 use crate::values::exit::{Exit, Failure};
 use crate::values::seed::Seed;
@@ -20,7 +22,10 @@ use crate::verdicts::{Verdict, VerdictDocument};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// How soon a series passes a signal on to its child processes.
+const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 
 /// Executes the runs that `args` describes and prints their results.
 ///
@@ -28,6 +33,10 @@ use std::time::Duration;
 /// When the arguments do not resolve to a valid plan, or when the only run could not be judged.
 pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     args.check_count()?;
+    if args.jobs > 1 && !is_series(args) {
+        return Err(Failure::usage("`--jobs` needs a series of runs")
+            .hint("add `--count N` or `--until-failure`"));
+    }
     let first = first_plan(args)?;
     if let Some(path) = moments_file(args).filter(|path| path.exists()) {
         let hint = "remove the file, or name another with `--moments`";
@@ -138,90 +147,209 @@ fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
 
 /// Runs until `--count` is reached or, with `--until-failure`, until a run fails.
 fn several(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Failure> {
-    let mut worst = Exit::Valid;
-    let mut verdicts = Vec::new();
-    let mut conclusion = None;
-    for number in 0..args.count.unwrap_or(u64::MAX) {
-        let (ruling, exit) = match execute_numbered(args, first, number, signals) {
-            Ok((RunResult { verdict, exit }, context)) => {
-                if exit == Exit::Invalid && conclusion.is_none() && !args.output.json {
-                    let style = Style::stdout();
-                    terminal::print(&summary::first_failure(&verdict, &context, &style), exit);
-                    conclusion = Some(summary::series_conclusion(&verdict, &context, &style));
-                }
-                (verdict.verdict, exit)
-            }
-            // The first run had invalid arguments, so every run would fail.
-            Err(failure) if verdicts.is_empty() && failure.exit == Exit::Usage => {
-                return Err(failure);
-            }
-            Err(failure) => {
-                terminal::failure(&failure);
-                (Verdict::Error, failure.exit)
-            }
+    let mut series =
+        Series { args, first, signals, worst: Exit::Valid, verdicts: Vec::new(), conclusion: None };
+    if args.jobs > 1 {
+        series.run_in_parallel()?
+    } else {
+        series.run_in_turn()?
+    }
+    let Series { worst, verdicts, conclusion, .. } = series;
+    let worst = if signals.any() { worst.worse(Exit::Interrupted) } else { worst };
+    if args.output.json {
+        return Ok(worst);
+    }
+    let mut text = summary::series_totals(&verdicts, args.count, &Style::stdout());
+    if args.replay.is_some() {
+        text.push_str(&summary::recurrence(&verdicts, &Style::stdout()));
+    }
+    text.extend(conclusion);
+    Ok(terminal::print(&text, worst))
+}
+
+/// A series in progress. Its runs are numbered from 0.
+struct Series<'a> {
+    args: &'a RunArgs,
+    first: &'a Plan,
+    signals: &'a Signals,
+    worst: Exit,
+    verdicts: Vec<Verdict>,
+    /// What is printed at the end about the first invalid run.
+    conclusion: Option<String>,
+}
+
+impl Series<'_> {
+    fn seed(&self, number: u64) -> Seed {
+        self.first.seed.nth(if self.args.replay.is_some() { 0 } else { number })
+    }
+
+    fn label(&self, number: u64) -> String {
+        let shown = number + 1;
+        self.args.count.map_or(format!("{shown}"), |count| format!("{shown}/{count}"))
+    }
+
+    /// Counts a run, and returns whether it ends the series.
+    fn count(&mut self, verdict: Verdict, exit: Exit) -> bool {
+        self.worst = self.worst.worse(exit);
+        self.verdicts.push(verdict);
+        exit == Exit::Usage
+            || self.args.until_failure && matches!(exit, Exit::Invalid | Exit::Error)
+    }
+
+    /// Prints the line of a judged run, and the first violation of the series.
+    fn show(&mut self, number: u64, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
+        let (style, is_json) = (Style::stdout(), self.args.output.json);
+        let (seed, place) = (self.seed(number).to_string(), folder.root().display().to_string());
+        let line = match is_json {
+            true => summary::json_line(document),
+            false => Ok(summary::one_line(document, &self.label(number), &seed, &place, &style)),
         };
-        worst = worst.worse(exit);
-        verdicts.push(ruling);
-        if signals.any() {
-            worst = worst.worse(Exit::Interrupted);
-            break;
+        // A violation counts even if its line cannot be printed.
+        if let Err(failure) = line.and_then(|line| terminal::to_stdout(&line)) {
+            terminal::failure(&failure);
         }
-        let failed = matches!(exit, Exit::Invalid | Exit::Error);
-        if exit == Exit::Usage || (args.until_failure && failed) {
-            break;
+        if document.verdict == Verdict::Invalid && self.conclusion.is_none() && !is_json {
+            let context = summary::Context { seed: Some(seed), ..context(plan, folder) };
+            terminal::print(&summary::first_failure(document, &context, &style), Exit::Invalid);
+            self.conclusion = Some(summary::series_conclusion(document, &context, &style));
         }
     }
-    if !args.output.json {
-        let mut text = summary::series_totals(&verdicts, args.count, &Style::stdout());
-        if args.replay.is_some() {
-            text.push_str(&summary::recurrence(&verdicts, &Style::stdout()));
+
+    fn run_in_turn(&mut self) -> Result<(), Failure> {
+        for number in 0..self.args.count.unwrap_or(u64::MAX) {
+            let is_last = match self.run_here(number) {
+                Ok(RunResult { verdict, exit }) => self.count(verdict.verdict, exit),
+                // The first run had invalid arguments, so every run would fail.
+                Err(failure) if number == 0 && failure.exit == Exit::Usage => return Err(failure),
+                Err(failure) => {
+                    terminal::failure(&failure);
+                    self.count(Verdict::Error, failure.exit)
+                }
+            };
+            if is_last || self.signals.any() {
+                break;
+            }
         }
-        text.extend(conclusion);
-        worst = terminal::print(&text, worst);
+        Ok(())
     }
-    Ok(worst)
+
+    fn run_here(&mut self, number: u64) -> Result<RunResult, Failure> {
+        let (args, first, seed) = (self.args, self.first, self.seed(number));
+        let plan = if number == 0 || args.replay.is_some() {
+            first.clone()
+        } else if args.request.schedule.is_some() {
+            first.with_seed(seed)
+        } else {
+            Plan::resolve_for(&args.request, seed, first.subject.clone())?
+        };
+        let (finished, folder) = execute_one(args, &plan, self.signals)?;
+        self.show(number, &finished.verdict, &plan, &folder);
+        Ok(finished)
+    }
+
+    fn run_in_parallel(&mut self) -> Result<(), Failure> {
+        let (args, quiet, command) = (self.args, self.args.output.quiet, child_command(self.args)?);
+        announce(self.first, &Terminal::new(quiet));
+        let mut pool = RunPool::new(&args.results, args.jobs, self.signals)?;
+        let mut throttle = Throttle::new(args.jobs.into(), judging::threads());
+        let (mut meter, mut measured) = (WaitMeter::start(), Instant::now());
+        let (mut waiting, mut decisive) = (0..args.count.unwrap_or(u64::MAX), None::<String>);
+        let mut is_stopping = false;
+        loop {
+            if !is_stopping && (decisive.is_some() || self.signals.any()) {
+                (is_stopping, waiting.end) = (true, 0);
+                pool.stop();
+                if pool.running() > 0 {
+                    terminal::announce(
+                        quiet,
+                        "Stopping",
+                        &status::count(pool.running() as u64, "run"),
+                    );
+                }
+            }
+            while pool.running() < throttle.limit()
+                && let Some(number) = waiting.next()
+            {
+                let seed = self.seed(number);
+                terminal::announce(
+                    quiet,
+                    "Starting",
+                    &format!("run {} with seed {seed}", self.label(number)),
+                );
+                let own = if args.replay.is_some() {
+                    command.clone()
+                } else {
+                    command.clone().with("seed", seed)
+                };
+                pool.add(number, own, self.first.time);
+            }
+            if pool.running() == 0 {
+                break;
+            }
+            let time = measured.elapsed();
+            if time >= Throttle::INTERVAL && !waiting.is_empty() {
+                measured = Instant::now();
+                if throttle.measure(
+                    meter.sample(&[], &Stalls::default()).lost,
+                    time,
+                    pool.running(),
+                ) {
+                    let runs = status::count(throttle.limit() as u64, "run");
+                    terminal::announce(
+                        quiet,
+                        "Slowing",
+                        &format!("to {runs} at a time, because nodes wait for the machine"),
+                    );
+                }
+            }
+            if let Some((number, end)) = pool.wait_for(SIGNAL_DELAY)
+                // A run that another run has cut short counts only if it found a violation.
+                && (decisive.is_none() || end.exit != Exit::Interrupted)
+                && self.add_child(number, &end)
+            {
+                decisive.get_or_insert(end.document.run);
+            }
+        }
+        // As without `--jobs`, the run that ended the series is the latest.
+        if let Some(name) = decisive.filter(|name| !name.is_empty())
+            && let Err(error) = point_latest(&args.results, &name)
+        {
+            terminal::failure(&Failure::environment(error.to_string()));
+        }
+        Ok(())
+    }
+
+    /// Prints and counts the run of a child process. Returns whether it ends the series.
+    fn add_child(&mut self, number: u64, end: &RunEnd) -> bool {
+        let RunEnd { document, exit, errors } = end;
+        if *exit == Exit::Interrupted && document.run.is_empty() {
+            self.worst = self.worst.worse(*exit);
+            return false;
+        }
+        self.show(
+            number,
+            document,
+            self.first,
+            &RunFolder::at(&self.args.results.join(&document.run)),
+        );
+        if matches!(exit, Exit::Usage | Exit::Error) {
+            terminal::to_stderr(errors);
+        }
+        self.count(document.verdict, *exit)
+    }
 }
 
-/// Executes one run of a series, numbered from 0, and prints its line.
-fn execute_numbered(
-    args: &RunArgs,
-    first: &Plan,
-    number: u64,
-    signals: &Signals,
-) -> Result<(RunResult, summary::Context), Failure> {
-    let seed = first.seed.nth(number);
-    let plan = if number == 0 || args.replay.is_some() {
-        first.clone()
-    } else if args.request.schedule.is_some() {
-        first.with_seed(seed)
-    } else {
-        Plan::resolve_for(&args.request, seed, first.subject.clone())?
-    };
-    let (finished, folder) = execute_one(args, &plan, signals)?;
-    let shown = number + 1;
-    let of = args.count.map_or(format!("{shown}"), |count| format!("{shown}/{count}"));
-    // A violation counts even if its line cannot be printed.
-    if let Err(failure) = show(args, &finished, &of, &plan, &folder) {
-        terminal::failure(&failure);
+/// Returns the command of each child process, apart from its seed.
+fn child_command(args: &RunArgs) -> Result<RunCommand, Failure> {
+    let mut command = RunCommand::of_series(std::env::args_os())?;
+    if let Some(path) = moments_file(args) {
+        command = command.with("moments", path.display());
     }
-    Ok((finished, context(&plan, &folder)))
-}
-
-fn show(
-    args: &RunArgs,
-    finished: &RunResult,
-    of: &str,
-    plan: &Plan,
-    folder: &RunFolder,
-) -> Result<(), Failure> {
-    let text = if args.output.json {
-        summary::json_line(&finished.verdict)?
-    } else {
-        let place = folder.root().display().to_string();
-        let seed = plan.seed.to_string();
-        summary::one_line(&finished.verdict, of, &seed, &place, &Style::stdout())
-    };
-    terminal::to_stdout(&text)
+    // The first child would change where the link `latest` leads.
+    if let Some(path) = &args.replay {
+        command = command.with("replay", RunFolder::open(path)?.root().display());
+    }
+    Ok(command)
 }
 
 /// Executes one run in its own folder. With `--json`, a failed run prints a document too.

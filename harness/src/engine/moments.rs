@@ -1,15 +1,64 @@
-//! Gives the nemesis the moments that earlier runs have learned, and keeps what it learns.
+//! Gives the nemesis the moments that earlier runs have learned, and keeps what it learns. Runs that go on at the same
+//! time exchange their counts, so that they do not all strike the same moments.
 
 use super::context::RunContext;
-use crate::records::moments;
+use crate::records::{ResultsError, moments};
 use crate::values::exit::Failure;
 use faults::{Catalog, MomentLog};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+const EXCHANGE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The moments of a run that watches them.
 pub(super) struct RunMoments {
     pub(super) log: Arc<Mutex<MomentLog>>,
-    earlier: Catalog,
+    shared: Option<Arc<SharedCatalog>>,
+}
+
+/// A run's link to the file of `--moments`.
+struct SharedCatalog {
+    path: PathBuf,
+    system: String,
+    log: Arc<Mutex<MomentLog>>,
+    /// What the file held after the last exchange.
+    known: Mutex<Catalog>,
+}
+
+impl SharedCatalog {
+    fn open(
+        path: PathBuf,
+        system: String,
+        log: Arc<Mutex<MomentLog>>,
+    ) -> Result<Self, ResultsError> {
+        let known = moments::read_shared(&path, &system)?;
+        log.lock().unwrap_or_else(PoisonError::into_inner).catalog.clone_from(&known);
+        Ok(Self { path, system, log, known: Mutex::new(known) })
+    }
+
+    /// Adds the new counts of this run to the file, and those of other runs to the log.
+    fn exchange(&self) -> Result<(), ResultsError> {
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let log = || self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let (own, mut merged) = (log().catalog.clone(), Catalog::default());
+        moments::update_shared(&self.path, &self.system, |shared| {
+            shared.add_difference(&known, &own);
+            merged.clone_from(shared);
+        })?;
+        log().catalog.add_difference(&own, &merged);
+        *known = merged;
+        Ok(())
+    }
+}
+
+async fn keep_exchanging(shared: Weak<SharedCatalog>) {
+    loop {
+        tokio::time::sleep(EXCHANGE_INTERVAL).await;
+        let Some(shared) = shared.upgrade() else { return };
+        // The last exchange makes up for a failed one, or warns.
+        let _ = tokio::task::spawn_blocking(move || shared.exchange().is_ok()).await;
+    }
 }
 
 impl RunMoments {
@@ -20,20 +69,44 @@ impl RunMoments {
         }
         let mut log = MomentLog::default();
         log.replayed.clone_from(&run.plan.strikes);
-        if let Some(path) = &run.options.moments {
-            log.catalog = moments::read_shared(path, &run.plan.catalog_name())?;
+        let log = Arc::new(Mutex::new(log));
+        let open = |path| SharedCatalog::open(path, run.plan.catalog_name(), Arc::clone(&log));
+        let shared = run.options.moments.clone().map(open).transpose()?.map(Arc::new);
+        if let Some(shared) = &shared {
+            tokio::spawn(keep_exchanging(Arc::downgrade(shared)));
         }
-        Ok(Some(Self { earlier: log.catalog.clone(), log: Arc::new(Mutex::new(log)) }))
+        Ok(Some(Self { log, shared }))
     }
 
     pub(super) fn save(&self, run: &RunContext<'_>) -> Result<(), Failure> {
         let log = self.log.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let add = |shared: &mut Catalog| shared.add_difference(&self.earlier, &log.catalog);
-        if let Some(path) = &run.options.moments
-            && let Err(error) = moments::update_shared(path, &run.plan.catalog_name(), add)
-        {
+        if let Some(Err(error)) = self.shared.as_ref().map(|shared| shared.exchange()) {
             run.warn(format!("later runs will not know the moments of this one: {error}"));
         }
         Ok(moments::write(run.folder, &log)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn runs_learn_from_each_other_and_count_nothing_twice() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = moments::usual_shared_file(folder.path());
+        let struck = |count: u64| -> Catalog {
+            serde_json::from_value(json!({"before sync wal": {"struck": {"kill": count}}})).unwrap()
+        };
+        let open =
+            |()| SharedCatalog::open(path.clone(), "store".to_owned(), Arc::default()).unwrap();
+        let runs = [(); 2].map(open);
+        for (total, run) in (1..=4).zip(runs.iter().cycle()) {
+            run.log.lock().unwrap().catalog.add_difference(&Catalog::default(), &struck(1));
+            run.exchange().unwrap();
+            assert_eq!(run.log.lock().unwrap().catalog, struck(total));
+        }
+        assert_eq!(moments::read_shared(&path, "store").unwrap(), struck(4));
     }
 }

@@ -30,7 +30,7 @@ macro_rules! run_args {
             fn from(old: RunArgs) -> Self {
                 let mut request = Request::default();
                 $(request.$asked = old.$asked;)*
-                Self { request, capture: false, moments: None, $($own: old.$own,)* }
+                Self { request, capture: false, moments: None, jobs: 1, $($own: old.$own,)* }
             }
         }
 

@@ -4,9 +4,12 @@ use crate::commands::cli::{self, Cli, Command, RunArgs};
 use crate::plans::{Plan, Subject};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
+use clap::parser::ValueSource;
+use clap::{Args, CommandFactory};
 use history::shell_word;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::fmt;
 
 /// The flags of a run.
@@ -20,6 +23,41 @@ pub(crate) struct RunCommand {
 }
 
 impl RunCommand {
+    /// Returns what the command line of a series says about each of its runs.
+    pub(crate) fn of_series(words: impl IntoIterator<Item = OsString>) -> Result<Self, Failure> {
+        let matches = Cli::command().try_get_matches_from(words).ok();
+        let typed = matches.as_ref().and_then(|matches| matches.subcommand_matches("run"));
+        let typed =
+            typed.ok_or_else(|| Failure::usage("`--jobs` needs the command `harness run`"))?;
+        let text = |value: &OsStr| {
+            let refuse = || {
+                Failure::usage(format!(
+                    "`--jobs` needs arguments in UTF-8, not {}",
+                    value.display()
+                ))
+            };
+            value.to_str().map(str::to_owned).ok_or_else(refuse)
+        };
+        let mut command = Self::default();
+        for flag in RunArgs::augment_args(clap::Command::new("run")).get_arguments() {
+            let id = flag.get_id().as_str();
+            if typed.value_source(id) != Some(ValueSource::CommandLine) {
+                continue;
+            }
+            let values: Vec<String> =
+                typed.get_raw(id).into_iter().flatten().map(text).collect::<Result<_, _>>()?;
+            command = match flag.get_long() {
+                Some("count" | "until-failure" | "jobs") => command,
+                Some(name) if flag.get_action().takes_values() => {
+                    command.with(name, values.join(","))
+                }
+                Some(name) => command.with_switch(name, true),
+                None => Self { arguments: values, ..command },
+            };
+        }
+        Ok(command)
+    }
+
     pub(crate) fn with(mut self, flag: &str, value: impl ToString) -> Self {
         self.flags.insert(flag.to_owned(), Some(value.to_string()));
         self
@@ -71,5 +109,20 @@ impl fmt::Display for RunCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words: Vec<String> = self.words().iter().map(|word| shell_word(word)).collect();
         write!(f, "harness {}", words.join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_of_a_series_gets_the_flags_that_were_typed() {
+        let line = "harness run -j3 --count 9 --fail-fast --time 5s --faults-on a --faults-on b -- --count 2";
+        let command = RunCommand::of_series(line.split(' ').map(OsString::from)).unwrap();
+        assert_eq!(
+            command.words().join(" "),
+            "run --fail-fast --faults-on=a,b --time=5s -- --count 2"
+        );
     }
 }

@@ -1,12 +1,14 @@
-//! Shared code of `nightly`, `hunt` and `shrink`, which all start many runs and compare their failures.
+//! Shared code of `nightly`, `hunt`, `shrink` and `run --jobs`, which start many runs and compare their failures.
 //!
 //! `command` is the command line of one run, `pool` executes such commands in child processes, and `symptom` describes
-//! a failure without the details that differ between two runs.
+//! a failure without the details that differ between two runs. `throttle` finds out how many runs the machine bears.
 
 mod command;
 mod pool;
 mod symptom;
+mod throttle;
 
 pub(crate) use command::RunCommand;
-pub(crate) use pool::RunPool;
+pub(crate) use pool::{RunEnd, RunPool};
 pub(crate) use symptom::{Symptom, failure_time, symptoms};
+pub(crate) use throttle::Throttle;

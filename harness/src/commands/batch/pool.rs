@@ -6,18 +6,22 @@
 use super::command::RunCommand;
 use crate::engine::Signals;
 use crate::values::duration;
-use crate::values::exit::Failure;
+use crate::values::exit::{Exit, Failure};
 use crate::values::text::label;
 use crate::verdicts::VerdictDocument;
 use crate::verdicts::judging::error_document;
-use nix::sys::{prctl, signal::Signal};
-use nix::unistd::{getpid, getppid};
+use nix::sys::prctl;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::{Pid, getpid, getppid};
 use std::io;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
-use tokio::process::Command;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::process::{Child, Command};
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// How long a run may take beyond its work phase. This exceeds the sum of the time limits of all other phases.
@@ -25,13 +29,23 @@ const GRACE: Duration = Duration::from_secs(900);
 /// The same with `--hosts`, where a failed run also copies the data of its nodes back.
 const GRACE_WITH_HOSTS: Duration = Duration::from_secs(2 * 3_600);
 
+/// What a child process reported.
+pub(crate) struct RunEnd {
+    /// An error if the child gave no verdict.
+    pub(crate) document: VerdictDocument,
+    pub(crate) exit: Exit,
+    /// What the child printed on standard error.
+    pub(crate) errors: String,
+}
+
 /// The runs in progress, each with a caller-supplied tag. Dropping the pool kills them.
 pub(crate) struct RunPool<T> {
-    running: JoinSet<(T, VerdictDocument)>,
+    running: JoinSet<(T, RunEnd)>,
     runtime: Runtime,
     results: PathBuf,
     jobs: usize,
     signals: Signals,
+    is_stopping: watch::Sender<bool>,
 }
 
 impl<T: Send + 'static> RunPool<T> {
@@ -43,11 +57,22 @@ impl<T: Send + 'static> RunPool<T> {
             .build()
             .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
         let (results, jobs, signals) = (results.to_owned(), jobs.into(), signals.clone());
-        Ok(Self { running: JoinSet::new(), runtime, results, jobs, signals })
+        Ok(Self {
+            running: JoinSet::new(),
+            runtime,
+            results,
+            jobs,
+            signals,
+            is_stopping: watch::channel(false).0,
+        })
     }
 
     pub(crate) fn has_room(&self) -> bool {
         self.running.len() < self.jobs
+    }
+
+    pub(crate) fn running(&self) -> usize {
+        self.running.len()
     }
 
     /// Adds a run whose work phase lasts `time`. It starts during the next [`Self::wait`].
@@ -55,9 +80,17 @@ impl<T: Send + 'static> RunPool<T> {
         let command = command.with("results", self.results.display());
         let command = command.with_switch("json", true).with_switch("quiet", true);
         let grace = if command.value("hosts").is_some() { GRACE_WITH_HOSTS } else { GRACE };
+        let is_stopping = self.is_stopping.subscribe();
         let run = async move {
-            let ended = execute(&command, time + grace).await;
-            (tag, ended.unwrap_or_else(|why| error_document("", &Failure::environment(why))))
+            let ended = execute(&command, time + grace, is_stopping).await;
+            (
+                tag,
+                ended.unwrap_or_else(|why| RunEnd {
+                    document: failed(why),
+                    exit: Exit::Error,
+                    errors: String::new(),
+                }),
+            )
         };
         self.running.spawn_on(run, self.runtime.handle());
     }
@@ -68,13 +101,39 @@ impl<T: Send + 'static> RunPool<T> {
             tokio::select! {
                 biased;
                 () = self.signals.reached(1) => None,
-                ended = self.running.join_next() => ended?.ok(),
+                ended = self.running.join_next() => ended?.ok().map(|(tag, end)| (tag, end.document)),
             }
         })
     }
+
+    /// Waits for at most `limit` until a run ends. A second signal kills all runs; the first is left to the caller.
+    pub(crate) fn wait_for(&mut self, limit: Duration) -> Option<(T, RunEnd)> {
+        self.runtime.block_on(async {
+            tokio::select! {
+                biased;
+                () = self.signals.reached(2) => self.running.shutdown().await,
+                ended = self.running.join_next() => return ended?.ok(),
+                () = tokio::time::sleep(limit) => {}
+            }
+            None
+        })
+    }
+
+    /// Asks the runs in progress to heal, stop and judge what they have.
+    pub(crate) fn stop(&self) {
+        self.is_stopping.send_replace(true);
+    }
 }
 
-async fn execute(run: &RunCommand, limit: Duration) -> Result<VerdictDocument, String> {
+fn failed(why: String) -> VerdictDocument {
+    error_document("", &Failure::environment(why))
+}
+
+async fn execute(
+    run: &RunCommand,
+    limit: Duration,
+    mut is_stopping: watch::Receiver<bool>,
+) -> Result<RunEnd, String> {
     let mut command = Command::new("/proc/self/exe");
     command.arg0("harness").args(run.words()).env_remove("COLUMNS").stdin(Stdio::null());
     // Ctrl-C must not reach the child, which would report a run that was cut short.
@@ -87,15 +146,47 @@ async fn execute(run: &RunCommand, limit: Duration) -> Result<VerdictDocument, S
     // SAFETY: the closure only makes system calls, and allocates nothing.
     unsafe { command.pre_exec(die_with_parent) };
     tracing::debug!("starting `{run}`");
-    let output = tokio::time::timeout(limit, command.output())
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let child = child.map_err(|e| format!("the run cannot start: {e}"))?;
+    let output = tokio::time::timeout(limit, output(child, &mut is_stopping))
         .await
         .map_err(|_| format!("the run did not end within {}", duration::text(limit)))?
-        .map_err(|e| format!("the run cannot start: {e}"))?;
+        .map_err(|e| format!("the output of the run cannot be read: {e}"))?;
     tracing::debug!("`{run}` ended ({})", output.status);
+    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     let document = serde_json::from_slice::<VerdictDocument>(&output.stdout).ok();
-    document.filter(|document| !document.provisional).ok_or_else(|| {
-        let errors = String::from_utf8_lossy(&output.stderr);
+    let document = document.filter(|document| !document.provisional).unwrap_or_else(|| {
         let said: String = errors.lines().flat_map(|line| ["; ", line.trim()]).collect();
-        format!("the run ended without a verdict ({}){}", output.status, label(&said, 600))
-    })
+        failed(format!("the run ended without a verdict ({}){}", output.status, label(&said, 600)))
+    });
+    let exit = Exit::ALL.into_iter().find(|exit| output.status.code() == Some(exit.code().into()));
+    // A child that has only just started does not catch the signal yet.
+    let is_early = *is_stopping.borrow() && output.status.signal() == Some(Signal::SIGTERM as i32);
+    let exit = exit.unwrap_or(if is_early { Exit::Interrupted } else { Exit::Error });
+    Ok(RunEnd { document, exit, errors })
+}
+
+/// Collects the output of a child, and passes on the request to stop.
+async fn output(mut child: Child, is_stopping: &mut watch::Receiver<bool>) -> io::Result<Output> {
+    let (stdout, stderr) = (read_all(child.stdout.take()), read_all(child.stderr.take()));
+    let status = async {
+        tokio::select! {
+            status = child.wait() => return status,
+            _ = is_stopping.changed() => {}
+        }
+        if let Some(pid) = child.id() {
+            let _ = kill(Pid::from_raw(pid.cast_signed()), Signal::SIGTERM);
+        }
+        child.wait().await
+    };
+    let (status, stdout, stderr) = tokio::try_join!(status, stdout, stderr)?;
+    Ok(Output { status, stdout, stderr })
+}
+
+async fn read_all(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(mut pipe) = pipe {
+        pipe.read_to_end(&mut bytes).await?;
+    }
+    Ok(bytes)
 }

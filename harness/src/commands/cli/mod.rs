@@ -138,12 +138,15 @@ pub(crate) struct RunArgs {
     /// Repeat the plan of an earlier run; timing will differ
     #[arg(long, value_name = "RUN", conflicts_with_all = FIXED_BY_PLAN)]
     pub(crate) replay: Option<PathBuf>,
-    /// Number of runs, one after the other, each with the next seed
+    /// Number of runs, each with the next seed; `--jobs N` at a time
     #[arg(long, value_name = "N", conflicts_with = "until_failure")]
     pub(crate) count: Option<u64>,
     /// Repeat until a run is invalid
     #[arg(long)]
     pub(crate) until_failure: bool,
+    /// Runs of a series at a time; fewer if nodes starve
+    #[arg(long, short, hide_short_help = true, value_name = "N", default_value = "1")]
+    pub(crate) jobs: u16,
     /// Carry the seen and struck moments from run to run in this file; `harness help moments`
     ///
     /// A series of runs uses moments.json in the folder of `--results` by default.
@@ -167,8 +170,9 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
-    /// Checks that `--count` is in its range.
+    /// Checks that `--count` and `--jobs` are in their ranges.
     pub(crate) fn check_count(&self) -> Result<(), Failure> {
+        check_range("--jobs", u64::from(self.jobs), &(1..=256))?;
         check_range("--count", self.count.unwrap_or(1), &(1..=100_000))
     }
 }

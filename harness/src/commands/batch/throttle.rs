@@ -1,0 +1,66 @@
+//! Decides how many runs may be in progress. Nodes that wait for the machine miss their timeouts, so their run ends as
+//! unknown. Busy processors alone are no reason to hold back, so the measure is that of `waits.jsonl`.
+
+use std::time::Duration;
+
+/// Above this share of lost time, the limit falls.
+const STARVED: f64 = 0.6;
+/// Below this share, the limit rises.
+const CALM: f64 = 0.3;
+/// The time over which the share is averaged, so that the start of a node or a check does not count as starving.
+const MEMORY: Duration = Duration::from_secs(8);
+
+/// A limit that falls by a quarter while processes starve, and otherwise rises by one.
+pub(crate) struct Throttle {
+    jobs: usize,
+    limit: usize,
+    lost_share: f64,
+}
+
+impl Throttle {
+    /// The time between two measurements.
+    pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
+
+    /// Begins with one run for each processor, and never allows more than `jobs`.
+    pub(crate) fn new(jobs: usize, processors: usize) -> Self {
+        Self { jobs, limit: jobs.min(processors), lost_share: 0.0 }
+    }
+
+    pub(crate) fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Takes in that a process of `running` runs has waited for `lost` out of `time`. Returns whether the limit fell.
+    pub(crate) fn measure(&mut self, lost: Duration, time: Duration, running: usize) -> bool {
+        let (share, before) = (lost.div_duration_f64(time).min(1.0), self.limit);
+        self.lost_share += (share - self.lost_share) * time.div_duration_f64(MEMORY).min(1.0);
+        if self.lost_share.min(share) > STARVED {
+            self.limit = (running * 3 / 4).clamp(1, before);
+        } else if self.lost_share.max(share) < CALM && running >= before {
+            self.limit = self.jobs.min(before + 1);
+        }
+        self.limit < before
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_follows_the_time_that_processes_lose() {
+        let mut throttle = Throttle::new(8, 4);
+        let mut after = |samples: u32, share: f64, running: usize| {
+            for _ in 0..samples {
+                throttle.measure(Throttle::INTERVAL.mul_f64(share), Throttle::INTERVAL, running);
+            }
+            throttle.limit()
+        };
+        assert_eq!(after(9, 0.1, 4), 5, "the next run must show its load first");
+        assert_eq!(after(9, 0.1, 8), 8);
+        assert_eq!(after(1, 5.0, 8), 8, "one bad moment changes nothing");
+        assert_eq!(after(9, 0.9, 8), 6, "the limit waits for runs to end");
+        assert_eq!(after(9, 0.9, 1), 1);
+        assert_eq!(after(9, 0.0, 1), 2);
+    }
+}
