@@ -67,7 +67,7 @@ pub use decode::online::{OnlineError, OnlineJudge};
 pub use evidence::NeededAnswer;
 pub use generator::mix::Argument;
 pub use generator::settings::Settings;
-pub use generator::{Caller, Completion, Generator, Invocation};
+pub use generator::{Caller, Completion, Emphasis, Generator, Invocation};
 pub use isolation::{
     AnomalySummary, Dependency, IsolationResult, LevelVerdict, TransactionProof, TransactionVerdict,
 };

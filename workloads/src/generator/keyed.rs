@@ -16,7 +16,7 @@
 use crate::client::is_unsupported;
 use crate::generator::keys::ActiveKeys;
 use crate::generator::random::Random;
-use crate::{Caller, Completion, Generator, Invocation, MISMATCH, Settings};
+use crate::{Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, Settings};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -59,6 +59,8 @@ pub(crate) struct KeyedGenerator {
 const OLD_VALUE_PERCENT: u64 = 15;
 /// The percentage of a read-only worker's reads that go to the most recently changed key.
 const LAST_CHANGE_PERCENT: u64 = 75;
+/// The factor for the weight of writes while the data is to grow.
+const GROWTH_WRITES: u64 = 8;
 
 /// The state that all workers share.
 struct SharedState {
@@ -115,6 +117,8 @@ impl SharedState {
 
     fn invocation(&mut self, reads_only: bool, worker: &mut Worker) -> Invocation {
         let FunctionWeights { read, write, cas, delete } = self.weights;
+        let grows = self.keys.emphasis == Emphasis::Growth;
+        let write = if grows { write * GROWTH_WRITES } else { write };
         let drawn = worker.draw.weighted([read, write, cas, delete].into_iter());
         let key = self.keys.draw(&mut worker.draw);
         let is_active = |value: &(String, i64)| self.keys.is_active(&value.0);
@@ -122,6 +126,9 @@ impl SharedState {
         let old_value = worker.old_value.clone().filter(is_active);
         let is_old = drawn == 2 && worker.draw.below(100) < OLD_VALUE_PERCENT;
         match (drawn, old_value.filter(|_| is_old).or(known_value)) {
+            _ if reads_only && grows && worker.draw.below(2) == 0 => {
+                read_of(self.keys.draw_recent(&mut worker.draw))
+            }
             _ if reads_only => {
                 let last = self.last_changed.clone().filter(|key| self.keys.is_active(key));
                 read_of(
@@ -197,6 +204,10 @@ impl Generator for KeyedGenerator {
             // Reads and writes are required, because a run without them shows nothing.
             _ => {}
         }
+    }
+
+    fn emphasize(&mut self, emphasis: Emphasis) {
+        self.shared.keys.emphasis = emphasis;
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

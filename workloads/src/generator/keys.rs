@@ -4,14 +4,21 @@
 //! So a key *retires* when either number reaches a limit, and a new key takes its place. Retired keys are remembered in
 //! the order of first use. The final phase reads them all, so a write that was lost on any of them is still detected.
 
-use crate::Settings;
 use crate::generator::random::Random;
+use crate::{Emphasis, Settings};
 use std::collections::HashMap;
 
 /// The weight of the first key relative to each other key. With five keys, the first gets half of
 /// the operations, so they overlap there. The other keys get few enough operations to stay active
 /// across several faults.
 const FIRST_KEY_WEIGHT: u64 = 4;
+/// While the data is to grow, the first keys retire after so many operations.
+const SHORTEST_LIFE: u64 = 4;
+/// Later keys live longer, by the square of their number in these units. The final reads must cover all keys, and growth
+/// thus adds fewer than two thousand.
+const GROWTH_UNIT: u64 = 100;
+/// How many of the latest keys are read again.
+const RECENT_KEYS: usize = 200;
 
 /// The active keys and all keys used before.
 #[derive(Clone, Debug)]
@@ -21,6 +28,7 @@ pub(crate) struct ActiveKeys {
     active: Vec<ActiveKey>,
     place_of: HashMap<String, usize>,
     used: Vec<String>,
+    pub(crate) emphasis: Emphasis,
 }
 
 #[derive(Clone, Debug)]
@@ -39,6 +47,7 @@ impl ActiveKeys {
             active: Vec::new(),
             place_of: HashMap::new(),
             used: Vec::new(),
+            emphasis: Emphasis::Usual,
         };
         for place in 0..settings.keys.max(1) {
             let new_key = keys.new_key(place);
@@ -49,9 +58,15 @@ impl ActiveKeys {
 
     /// Returns a random active key.
     pub(crate) fn draw(&self, draw: &mut Random) -> String {
-        let weights =
-            (0..self.active.len()).map(|place| if place == 0 { FIRST_KEY_WEIGHT } else { 1 });
+        let places = 0..self.emphasis.keys(self.active.len());
+        let weights = places.map(|place| if place == 0 { FIRST_KEY_WEIGHT } else { 1 });
         self.active[draw.weighted(weights)].key.clone()
+    }
+
+    /// Returns one of the latest keys, which may have retired.
+    pub(crate) fn draw_recent(&self, draw: &mut Random) -> String {
+        let back = draw.below(self.used.len().min(RECENT_KEYS) as u64) as usize;
+        self.used[self.used.len() - 1 - back].clone()
     }
 
     /// Returns whether `key` is still in use.
@@ -62,7 +77,9 @@ impl ActiveKeys {
     /// Counts an operation that will be invoked on `key`. If the key has reached the limit, a new key takes its
     /// place.
     pub(crate) fn count_operation(&mut self, key: &str) {
-        self.count(key, |active| &mut active.operations, self.retire_operations);
+        let early = SHORTEST_LIFE + (self.used.len() as u64 / GROWTH_UNIT).pow(2);
+        let limit = if self.emphasis == Emphasis::Growth { early } else { u64::MAX };
+        self.count(key, |active| &mut active.operations, limit.min(self.retire_operations));
     }
 
     /// Counts an unknown outcome on `key`. If the key has reached the limit, a new key takes its
@@ -122,6 +139,24 @@ mod tests {
         keys.count_unknown("k2");
         assert!(!keys.is_active("k2"));
         assert_eq!(keys.used(), ["k1", "k2", "k3"]);
+    }
+
+    #[test]
+    fn growth_adds_a_bounded_number_of_keys_and_contention_uses_few() {
+        let used = |emphasis, operations| {
+            let settings = Settings { seed: 1, keys: 8, retire_operations: 300, retire_unknown: 9 };
+            let mut keys = ActiveKeys { emphasis, ..ActiveKeys::new(&settings) };
+            let (mut draw, mut used) = (Random::new(1, 1), std::collections::HashSet::new());
+            for _ in 0..operations {
+                let key = keys.draw(&mut draw);
+                keys.count_operation(&key);
+                used.insert(key);
+            }
+            used.len()
+        };
+        assert_eq!([used(Emphasis::Usual, 200), used(Emphasis::Contention, 200)], [8, 3]);
+        assert!(used(Emphasis::Growth, 200) >= 50);
+        assert!(used(Emphasis::Growth, 300_000) < 1000 + 2000);
     }
 
     #[test]

@@ -69,6 +69,29 @@ pub enum Completion {
     },
 }
 
+/// What a generator prefers for a while.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Emphasis {
+    /// The workload's own mix.
+    #[default]
+    Usual,
+    /// Operations on at most [`Self::FEW_KEYS`] keys.
+    Contention,
+    /// Writes, and new keys. A write that is never overwritten also shows its loss at any later time.
+    Growth,
+}
+
+impl Emphasis {
+    /// How many keys are in use under contention.
+    pub const FEW_KEYS: usize = 3;
+
+    /// Returns how many of the `active` keys are used.
+    pub(crate) fn keys(self, active: usize) -> usize {
+        if self == Self::Contention { active.min(Self::FEW_KEYS) } else { active }
+    }
+}
+
 /// The source of a run's operations.
 pub trait Generator: Send {
     /// Returns the next operation of `caller`. There is always a next operation. The run decides when the work ends.
@@ -88,6 +111,11 @@ pub trait Generator: Send {
     /// Asks that clients which only read mostly read one key that was just written. A system with shards serves such a
     /// read without a commit protocol, and may acknowledge a transaction before all its shards have applied it.
     fn follow_writes(&mut self) {}
+
+    /// Asks for other operations until the next call. A generator may ignore this.
+    fn emphasize(&mut self, emphasis: Emphasis) {
+        let _ = emphasis;
+    }
 
     /// Returns the operations that are invoked on each node at the end of the run. For workloads with keys, these
     /// read every key that was ever used, in the order of first use. Workloads without reads repeat one of their

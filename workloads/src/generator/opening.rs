@@ -9,7 +9,9 @@
 //! a script that can never finish costs little.
 
 use crate::client::is_unsupported;
-use crate::{Caller, Completion, Generator, Invocation, MISMATCH, OPTIONAL_FUNCTIONS, Properties};
+use crate::{
+    Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, OPTIONAL_FUNCTIONS, Properties,
+};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -139,6 +141,10 @@ impl<G: Generator> Generator for Opening<G> {
 
     fn follow_writes(&mut self) {
         self.usual.follow_writes();
+    }
+
+    fn emphasize(&mut self, emphasis: Emphasis) {
+        self.usual.emphasize(emphasis);
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

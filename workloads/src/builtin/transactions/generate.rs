@@ -4,7 +4,7 @@
 //! often go wrong around rows that were just inserted.
 
 use crate::generator::random::{Random, WorkerStreams};
-use crate::{Caller, Completion, Generator, Invocation, Settings};
+use crate::{Caller, Completion, Emphasis, Generator, Invocation, Settings};
 use history::NodeId;
 use serde_json::{Value, json};
 
@@ -13,6 +13,8 @@ const FIRST_KEY: u64 = 10;
 /// Nodes whose numbers are keys of the work phase add this to get their recovery keys. No run has so many keys.
 const HIGH_RECOVERY_KEYS: u64 = 1_000_000_000_000;
 const MOST_STEPS: u64 = 4;
+/// While the data is to grow, one in so many transactions has so many writes. Their key is new, so they meet no conflict.
+const BULK_STEPS: u64 = 16;
 /// The base-2 logarithm of the maximum number of writes to a key.
 const MOST_WRITES_LOG2: u64 = 6;
 /// With [`Generator::follow_writes`], one in so many transactions of a reader is an ordinary one.
@@ -60,6 +62,7 @@ pub(super) struct MixedTransactions {
     last_value: u64,
     /// The keys that the last acknowledged transaction wrote, if readers follow the writes.
     last_written: Option<Vec<u64>>,
+    emphasis: Emphasis,
 }
 
 impl MixedTransactions {
@@ -67,7 +70,8 @@ impl MixedTransactions {
         let next_key = FIRST_KEY + settings.keys.max(1) as u64;
         let active = (FIRST_KEY..next_key).map(|key| (key, MOST_STEPS)).collect();
         let streams = WorkerStreams::new(settings.seed);
-        Self { write, streams, active, next_key, last_value: 0, last_written: None }
+        let emphasis = Emphasis::Usual;
+        Self { write, streams, active, next_key, last_value: 0, last_written: None, emphasis }
     }
 }
 
@@ -85,9 +89,16 @@ impl Generator for MixedTransactions {
         {
             return transaction(vec![read(keys[random.below(keys.len() as u64) as usize])]);
         }
+        if self.emphasis == Emphasis::Growth && !caller.reads_only && random.below(BULK_STEPS) == 0
+        {
+            let (key, first) = (self.next_key, self.last_value + 1);
+            (self.next_key, self.last_value) = (key + 1, self.last_value + BULK_STEPS);
+            let writes = (first..=self.last_value).map(|value| json!([self.write, key, value]));
+            return transaction(std::iter::once(read(key)).chain(writes).collect());
+        }
         let mut steps: Vec<Value> = Vec::new();
         for _ in 0..=random.below(MOST_STEPS) {
-            let place = skewed(random, self.active.len());
+            let place = skewed(random, self.emphasis.keys(self.active.len()));
             let (key, writes_left) = self.active[place];
             let writes = !caller.reads_only && random.below(2) == 0;
             // The version order of a register can only be inferred if each writer first reads the version that it
@@ -119,6 +130,10 @@ impl Generator for MixedTransactions {
         if !keys.is_empty() {
             *last_written = keys;
         }
+    }
+
+    fn emphasize(&mut self, emphasis: Emphasis) {
+        self.emphasis = emphasis;
     }
 
     fn follow_writes(&mut self) {

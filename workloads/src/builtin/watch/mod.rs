@@ -15,13 +15,13 @@ use crate::generator::random::WorkerStreams;
 use crate::promise::{answer_and_end, pluralized, shortened};
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{
-    Caller, ClientError, Completion, DecodeError, Generator, Invocation, JudgeOptions, Settings,
-    Workload,
+    Caller, ClientError, Completion, DecodeError, Emphasis, Generator, Invocation, JudgeOptions,
+    Settings, Workload,
 };
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// The prefix of all watched keys on a store.
 const PREFIX: &str = "watched/";
@@ -70,6 +70,8 @@ impl Workload for Watches {
             cursors: HashMap::new(),
             last_value: 0,
             last_revision: 0,
+            idle: HashSet::new(),
+            emphasis: Emphasis::Usual,
         }))
     }
 
@@ -114,6 +116,9 @@ struct WatchGenerator {
     last_value: u64,
     /// The greatest revision of an acknowledged write.
     last_revision: u64,
+    /// The workers whose last watch brought no change.
+    idle: HashSet<usize>,
+    emphasis: Emphasis,
 }
 
 impl Generator for WatchGenerator {
@@ -126,7 +131,9 @@ impl Generator for WatchGenerator {
             return Invocation::on_key("write", key, json!(self.last_value));
         }
         let cursor = self.cursors.entry(caller.worker).or_default();
-        if random.below(WATCHES_PER_REWIND) == 0 {
+        // A rewind opens a new stream, and streams should also live through the absence and the return of their node.
+        let stays = self.emphasis == Emphasis::Growth || self.idle.contains(&caller.worker);
+        if random.below(WATCHES_PER_REWIND) == 0 && !stays {
             *cursor = cursor.saturating_sub(random.below(LONGEST_REWIND));
         }
         Invocation { f: "watch", key: None, value: json!({"from": cursor.saturating_add(1)}) }
@@ -138,10 +145,18 @@ impl Generator for WatchGenerator {
             ("write", Completion::Ok(revision)) => {
                 self.last_revision = self.last_revision.max(revision.as_u64().unwrap_or(0));
             }
-            (_, Completion::Ok(answer)) => *cursor = answer["through"].as_u64().unwrap_or(*cursor),
+            (_, Completion::Ok(answer)) => {
+                *cursor = answer["through"].as_u64().unwrap_or(*cursor);
+                self.idle.remove(&caller.worker);
+                self.idle.extend(answer["changes"][0].is_null().then_some(caller.worker));
+            }
             (_, Completion::Fail { error }) if error == COMPACTED => *cursor = self.last_revision,
             _ => {}
         }
+    }
+
+    fn emphasize(&mut self, emphasis: Emphasis) {
+        self.emphasis = emphasis;
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
