@@ -68,7 +68,7 @@ mod target;
 
 pub use classes::*;
 pub use clock::Clocks;
-pub use entry::{Entry, Trigger};
+pub use entry::{Entry, LoadChange, LoadMix, Trigger};
 pub use environment::{
     Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,
     Members, Network, ObservedProcess, PowerEffect, PowerStep, ProcessState, ProcessUsage,
@@ -79,7 +79,7 @@ pub use environment::{CommandCall, CommandStep, Commands};
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
-pub use moments::{Aim, Catalog, Growth, Moment, MomentLog, MomentRecord};
+pub use moments::{Aim, Catalog, Exploration, Growth, Moment, MomentLog, MomentRecord};
 pub use nemesis::{Nemesis, Playback, PlayedSchedule};
 pub use network::link::{
     ClientConnection, ClientCounters, ClientRule, Heal, Link, LinkCounters, LinkMode, LinkRule,

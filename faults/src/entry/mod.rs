@@ -1,6 +1,9 @@
 //! One fault of a schedule, as a plain value: its class, when it begins, how long it lasts and which nodes it affects.
 
+mod load;
 pub(crate) mod milliseconds;
+
+pub use load::{LoadChange, LoadMix};
 
 use crate::moments::Aim;
 use crate::network::link::Heal;
@@ -15,6 +18,8 @@ use std::time::Duration;
 const KIND: &str = "among";
 /// The option in `how` that holds the [`Aim`]. It is the same for all classes.
 pub(crate) const AIM: &str = "moment";
+/// The option in `how` that holds the [`LoadChange`]. It is the same for all classes.
+const LOAD: &str = "load";
 
 /// When a fault is injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -128,6 +133,23 @@ impl Entry {
         }
     }
 
+    /// Returns how the clients work from shortly before the entry is due until it has ended, if not as usual.
+    #[must_use]
+    pub fn load_change(&self) -> Option<LoadChange> {
+        LoadChange::deserialize(self.how.get(LOAD)?).ok()
+    }
+
+    /// Sets or removes the change of the load. A `how` that is no table stays as wrong as it is.
+    pub fn set_load_change(&mut self, load: Option<LoadChange>) {
+        match load {
+            Some(load) if self.how.is_null() || self.how.is_object() => {
+                self.how[LOAD] = serde_json::json!(load)
+            }
+            None if self.load_change().is_some() => remove_option(&mut self.how, LOAD),
+            _ => {}
+        }
+    }
+
     /// Returns the [kind of node](crate::NodeKind) that the entry names.
     #[must_use]
     pub fn kind(&self) -> Option<&str> {
@@ -145,6 +167,7 @@ impl Entry {
     fn class_options(&self) -> Value {
         let mut plain = self.clone();
         plain.set_aim(None);
+        plain.set_load_change(None);
         if self.kind().is_some() {
             remove_option(&mut plain.how, KIND);
         }

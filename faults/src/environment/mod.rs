@@ -29,7 +29,7 @@ pub use upgrades::{ObservedVersion, Upgrades};
 
 use crate::clock::Clocks;
 use crate::disk::Disks;
-use crate::entry::Entry;
+use crate::entry::{Entry, LoadChange};
 use crate::error::{BoxFuture, TryFuture};
 use crate::fault::{Budget, NodeKind};
 use crate::message::Messages;
@@ -125,6 +125,14 @@ pub trait Environment: Send + Sync {
     /// leaves out those that become due.
     fn quiet(&self) -> Option<tokio::sync::watch::Receiver<bool>> {
         None
+    }
+
+    /// Changes the work of the clients, until the next call.
+    fn change_load(&self, _load: LoadChange) {}
+
+    /// Returns how many writes the system has acknowledged to the clients.
+    fn acknowledged_writes(&self) -> u64 {
+        0
     }
 
     /// Returns what the system claims to survive. With a budget, the nemesis shrinks or skips faults while nodes are down

@@ -8,8 +8,18 @@ use std::collections::BTreeMap;
 
 /// The most moments on disks, and the most others. Names with random letters could otherwise add moments without end.
 const MOMENT_LIMIT: usize = 500;
-/// The most moments that one strike waits for.
-const WANTED_LIMIT: usize = 100;
+/// A step is rare if the most frequent moment came so many times as often, and a line also if it came at most so often.
+const RARITY: u128 = 50;
+/// A rare step gets so many strikes for each that a common one gets, which faults by the clock meet too.
+const RARE_STRIKES: u128 = 3;
+
+/// A moment that a class should strike.
+pub(crate) struct WantedMoment {
+    pub(crate) moment: Moment,
+    /// How often the class has tried its step, weighted.
+    pub(crate) tries: u64,
+    pub(crate) is_rare: bool,
+}
 
 /// What is known about one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,9 +34,17 @@ pub struct MomentRecord {
     pub struck: BTreeMap<String, u64>,
     /// How often a restart was made for this moment.
     pub restarts: u64,
+    /// How many of its crash states were tried beside the run.
+    pub states: u64,
 }
 
 impl MomentRecord {
+    /// Returns whether the moment was struck, or one of its crash states was tried.
+    #[must_use]
+    pub fn is_tried(&self) -> bool {
+        !self.struck.is_empty() || self.states > 0
+    }
+
     /// Returns the key of a strike in [`Self::struck`].
     pub(crate) fn key(class: &str, in_restart: bool) -> String {
         format!("{class}{}", if in_restart { " in restart" } else { "" })
@@ -58,7 +76,7 @@ impl Catalog {
     /// Returns the size of the catalog, as that at the given time.
     #[must_use]
     pub fn size(&self, seconds: u64) -> Growth {
-        let struck = self.0.values().filter(|record| !record.struck.is_empty()).count();
+        let struck = self.0.values().filter(|record| record.is_tried()).count();
         Growth { seconds, seen: self.0.len(), struck }
     }
 
@@ -72,49 +90,57 @@ impl Catalog {
         }
     }
 
+    /// Counts a crash state of this moment that was tried beside the run.
+    pub fn count_state(&mut self, moment: &Moment) {
+        self.update(moment, |record| record.states += 1);
+    }
+
+    pub(crate) fn contains(&self, moment: &Moment) -> bool {
+        self.0.contains_key(moment)
+    }
+
     /// Returns moments for a class to strike: the least struck first, and among those the rarest.
     ///
-    /// The moments after one disk operation leave much the same files, and take turns in one place of the list. Otherwise
-    /// the chance meetings of two threads would pass for the rarest moments.
+    /// The moments of one [step](Moment::step) take turns in one place of the list. Otherwise the chance meetings of two
+    /// threads would pass for the rarest moments.
     pub(crate) fn most_wanted(
         &self,
         class: &str,
         in_restart: bool,
         fits: impl Fn(&Moment) -> bool,
         random: &mut Random,
-    ) -> Vec<Moment> {
-        let (key, mut groups) =
-            (MomentRecord::key(class, in_restart), BTreeMap::<_, Vec<_>>::new());
+    ) -> Vec<WantedMoment> {
+        let (key, mut steps) = (MomentRecord::key(class, in_restart), BTreeMap::<_, Vec<_>>::new());
+        let is_torn = |moment: &Moment| matches!(moment, Moment::DuringWrite(_));
+        let fits = |moment: &Moment| fits(moment) && (class == "power-loss" || !is_torn(moment));
         for (moment, record) in self.0.iter().filter(|(moment, _)| fits(moment)) {
-            let (seen, restarts) = if in_restart {
-                (record.seen_in_restart, record.restarts)
-            } else {
-                (record.seen, 0)
+            let struck = u128::from(record.struck.get(&key).copied().unwrap_or(0));
+            let (seen, tries) = match in_restart {
+                true => (record.seen_in_restart, struck * 2 + u128::from(record.restarts)),
+                false => (record.seen, struck),
             };
-            let struck = record.struck.get(&key).copied().unwrap_or(0);
-            let tried = u128::from(struck) * 2 + u128::from(restarts);
-            let group = match moment {
-                Moment::Between(Some(after), _) => after.clone(),
-                other => other.to_string(),
-            };
-            groups.entry(group).or_default().extend((seen > 0).then_some((
-                tried,
+            steps.entry(moment.step()).or_default().push((
+                tries,
                 Reverse(u128::from(seen)),
                 moment,
-            )));
+            ));
         }
-        let mut ranked = Vec::from_iter(groups.values().filter_map(|group| {
-            let (tried, seen) =
-                group.iter().fold((0, 0), |(tried, seen), one| (tried + one.0, seen + one.1.0));
-            let (.., moment) = group.iter().min()?;
+        let most_seen = u128::from(self.0.values().map(|record| record.seen).max().unwrap_or(0));
+        let mut ranked = Vec::from_iter(steps.values().filter_map(|step| {
+            let (tries, seen): (u128, u128) =
+                step.iter().fold((0, 0), |(tries, seen), one| (tries + one.0, seen + one.1.0));
+            let &(.., moment) = step.iter().filter(|one| one.1.0 > 0).min()?;
+            let is_rare = !in_restart
+                && (seen * RARITY <= most_seen || !moment.is_on_disk() && seen <= RARITY);
+            let tries = if is_rare { tries } else { tries * RARE_STRIKES };
+            let tries = tries.min(u32::MAX.into()) as u64;
             // Writes are frequent, but a torn one is as rare as anything.
-            Some(((tried, !matches!(moment, Moment::DuringWrite(_)), seen.ilog2()), *moment))
+            let rank = (tries, !is_torn(moment), seen.ilog2());
+            Some((rank, WantedMoment { moment: moment.clone(), tries, is_rare }))
         }));
-        // A sample, because moments that no longer come would otherwise fill the list for ever.
         random.shuffle(&mut ranked);
-        ranked.truncate(WANTED_LIMIT);
         ranked.sort_by_key(|(rank, _)| *rank);
-        ranked.into_iter().map(|(_, moment)| moment.clone()).collect()
+        ranked.into_iter().map(|(_, wanted)| wanted).collect()
     }
 
     /// Adds what a run has counted, whose catalog grew from `before` to `after`. Other runs may have added theirs since.
@@ -127,6 +153,7 @@ impl Catalog {
                 add(&mut sum.seen, old.seen, new.seen);
                 add(&mut sum.seen_in_restart, old.seen_in_restart, new.seen_in_restart);
                 add(&mut sum.restarts, old.restarts, new.restarts);
+                add(&mut sum.states, old.states, new.states);
                 for (class, count) in &new.struck {
                     let earlier = old.struck.get(class).copied().unwrap_or(0);
                     add(sum.struck.entry(class.clone()).or_default(), earlier, *count);
@@ -168,10 +195,9 @@ mod tests {
             catalog.update(&moment, |record| (record.seen, record.struck) = (seen, struck));
             moment
         });
-        assert_eq!(
-            catalog.most_wanted("kill", false, |_| true, &mut Random::new(1, 1)),
-            moments[..3]
-        );
+        let wanted = catalog.most_wanted("kill", false, |_| true, &mut Random::new(1, 1));
+        assert_eq!(Vec::from_iter(wanted.iter().map(|one| one.is_rare)), [true, false, true]);
+        assert_eq!(Vec::from_iter(wanted.into_iter().map(|one| one.moment)), moments[..3]);
     }
 
     #[test]

@@ -11,11 +11,33 @@ mod catalog;
 mod moment;
 pub(crate) mod names;
 
+pub(crate) use catalog::WantedMoment;
 pub use catalog::{Catalog, Growth, MomentRecord};
 pub use moment::{Aim, Moment};
 
 use crate::schedule::Schedule;
+use history::NodeId;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How far a run has driven the system into its rare states.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Exploration {
+    /// How often followers were kept behind.
+    pub lags: u64,
+    /// The most writes that were acknowledged in such a round.
+    pub most_missed_writes: u64,
+    /// How often an undisturbed return after a long absence looked different from those after short ones.
+    pub different_returns: u64,
+    /// How often a crash followed a return.
+    pub struck_returns: u64,
+    /// The classes of maintenance that ran under load, each with the number of crashes that were aimed into it.
+    pub maintenance: BTreeMap<String, u64>,
+    /// How many stretches of contention without faults there were.
+    pub stretches: u64,
+}
 
 /// What a run has learned and struck.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,17 +47,39 @@ pub struct MomentLog {
     pub catalog: Catalog,
     /// The size of the catalog in each second in which it changed.
     pub growth: Vec<Growth>,
-    /// The latest strikes, each as a round that waits for the one moment that came.
+    /// The latest strikes, each as a round that waits for the one moment that came. An exploring run keeps all its
+    /// rounds here, and a stretch without faults as an empty one.
     pub strikes: Vec<Schedule>,
+    /// `None` unless the run has chosen rounds to [explore](crate::Playback::explores).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exploration: Option<Exploration>,
     /// The strikes of an earlier run, which this run repeats instead of choosing its own.
     #[serde(skip)]
     pub replayed: Vec<Schedule>,
     /// How many connections each node had opened and accepted when it was last watched.
     #[serde(skip)]
-    pub(crate) connections: std::collections::BTreeMap<history::NodeId, [u64; 2]>,
+    pub(crate) connections: BTreeMap<NodeId, [u64; 2]>,
+    /// The steps that each running node has made in the current round.
+    #[serde(skip)]
+    pub(crate) recent_steps: BTreeMap<NodeId, BTreeSet<String>>,
 }
 
 impl MomentLog {
+    /// Notes the step of a moment. The catalog bounds their number.
+    pub(crate) fn note_step(&mut self, node: NodeId, moment: &Moment) {
+        if self.catalog.contains(moment) {
+            self.recent_steps.entry(node).or_default().insert(moment.step());
+        }
+    }
+
+    /// Removes the strike of the last recorded round, whose moment did not come.
+    pub(crate) fn forget_aim(&mut self) {
+        self.strikes.pop_if(|round| {
+            round.entries.pop_if(|entry| entry.aim().is_some()).is_some()
+                && round.entries.is_empty()
+        });
+    }
+
     pub(crate) fn note_growth(&mut self, now: history::Nanos) {
         let size = self.catalog.size(now.0 / 1_000_000_000);
         self.growth.pop_if(|last| last.seconds == size.seconds);

@@ -44,6 +44,28 @@ impl Moment {
         matches!(self, Self::Between(..) | Self::DuringWrite(_))
     }
 
+    /// Returns the *step* that the node has just made: the disk operation before the moment, or else its name. The
+    /// moments after one operation leave much the same files, and differ by the chance meetings of threads.
+    pub(crate) fn step(&self) -> String {
+        match self {
+            Self::Between(Some(after), _) => after.clone(),
+            other => other.to_string(),
+        }
+    }
+
+    /// Returns whether the node has just synced one file and turns to another, so that the two may disagree.
+    pub(crate) fn is_between_files(&self) -> bool {
+        let Self::Between(Some(after), before) = self else { return false };
+        after.strip_prefix("sync ").is_some_and(|path| !before.ends_with(path))
+    }
+
+    /// Moves a moment after a disk operation to just before the next sync.
+    pub(crate) fn extend_to_sync(&mut self) {
+        if let Self::Between(Some(_), before) = self {
+            "sync *".clone_into(before);
+        }
+    }
+
     /// Returns words that complete a sentence such as "n1 lost power …".
     #[must_use]
     pub fn describe(&self) -> String {
@@ -157,19 +179,29 @@ pub struct Aim {
     /// after the node is ready.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_restart: bool,
+    /// How many of the first moments count from the start. If any do, the others share the second half of the wait.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) at_once: usize,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 impl Aim {
     /// Creates an aim at a running node.
     #[must_use]
     pub fn new(any_of: Vec<Moment>, within: Duration) -> Self {
-        Self { any_of, within, in_restart: false }
+        Self { any_of, within, in_restart: false, at_once: 0 }
     }
 
     /// Returns after how long the moment at this place counts.
     pub(crate) fn delay(&self, place: usize) -> Duration {
-        let share =
-            if self.in_restart { 0.0 } else { place as f64 / self.any_of.len().max(1) as f64 };
+        let Some(later) = place.checked_sub(self.at_once).filter(|_| !self.in_restart) else {
+            return Duration::ZERO;
+        };
+        let share = later as f64 / self.any_of.len().saturating_sub(self.at_once).max(1) as f64;
+        let share = if self.at_once > 0 { 0.5 + share / 2.0 } else { share };
         Duration::from_millis(self.within.mul_f64(share).as_millis() as u64)
     }
 }

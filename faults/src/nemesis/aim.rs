@@ -9,7 +9,6 @@ use crate::environment::Strike;
 use crate::error::EnvironmentError;
 use crate::fault::{Context, Evidence, Fault};
 use crate::moments::{Aim, Moment, MomentRecord};
-use crate::schedule::Schedule;
 use crate::target::Target;
 use history::{Nanos, NodeId};
 use serde_json::Value;
@@ -26,8 +25,6 @@ const BRIEF_HOLD: Duration = Duration::from_millis(20);
 const OTHERS_WAIT: Duration = Duration::from_millis(40);
 /// The least wait for a moment that is struck again, by a replay or while a failure is shrunk.
 const LEAST_SECOND_WAIT: Duration = Duration::from_secs(2);
-/// How many strikes are kept for a replay.
-const STRIKE_LIMIT: usize = 2000;
 
 /// A moment that has come.
 pub(super) struct Reached {
@@ -87,7 +84,8 @@ impl Player<'_> {
                     });
                 }
             }
-            sleep(POLL).await;
+            // A disk holds the node at its moment, so it can be asked less often.
+            sleep(if aim.any_of.iter().all(Moment::is_on_disk) { POLL * 3 } else { POLL }).await;
         }
         self.release_disks().await;
         None
@@ -200,13 +198,14 @@ impl Player<'_> {
         Ok(None)
     }
 
-    /// Adds a strike to the receipt and the catalog.
+    /// Adds a strike to the receipt, the catalog and the recorded round.
     fn note_strike(&self, entry: &Entry, reached: Reached, in_effect: Nanos) {
         let Reached { node, place, moment, not_before, waited } = reached;
         let Some(aim) = entry.aim() else { return };
         let (delay, mut exact) = (aim.delay(place), entry.clone());
         let within = if aim.in_restart { aim.within } else { aim.within.max(LEAST_SECOND_WAIT) };
-        exact.set_aim(Some(&Aim { any_of: vec![aim.any_of[place].clone()], within, ..aim }));
+        let any_of = vec![aim.any_of[place].clone()];
+        exact.set_aim(Some(&Aim { any_of, within, at_once: 0, ..aim }));
         if let Trigger::At { time } = &mut exact.trigger {
             *time += delay;
         }
@@ -227,9 +226,9 @@ impl Player<'_> {
             *record.struck.entry(MomentRecord::key(&entry.fault, aim.in_restart)).or_default() += 1
         });
         log.note_growth(in_effect);
-        if log.strikes.len() == STRIKE_LIMIT {
-            log.strikes.remove(0);
+        let mut recorded = log.strikes.last_mut().into_iter().flat_map(|round| &mut round.entries);
+        if let Some(recorded) = recorded.find(|one| one.seed == entry.seed) {
+            (recorded.how, recorded.trigger) = (exact.how, exact.trigger);
         }
-        log.strikes.push(Schedule { entries: vec![Entry { id: 1, ..exact }] });
     }
 }

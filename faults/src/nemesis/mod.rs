@@ -17,6 +17,7 @@
 
 mod admission;
 mod aim;
+mod load;
 mod quiet;
 mod rounds;
 mod scope;
@@ -26,7 +27,7 @@ pub use rounds::Playback;
 
 use crate::classes::registry;
 use crate::disk::WatchCommand;
-use crate::entry::{Entry, Trigger};
+use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Cause, Environment, Receipt};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
 use crate::fault::{ActivePlans, Budget, Capability, Context, Evidence, Fault, Load};
@@ -125,8 +126,8 @@ impl Nemesis {
         let player = Player::new(environment);
         let (stopping, stopped) = watch::channel(false);
         let entries = schedule.entries.iter().map(|entry| {
-            let entry: BoxFuture<'_, _> =
-                Box::pin(player.play_until_effective(entry, repeats, stopped.clone()));
+            let played = Box::pin(player.play_until_effective(entry, repeats, stopped.clone()));
+            let entry: BoxFuture<'_, _> = Box::pin(player.under_load(entry, played));
             entry
         });
         let mut entries = pin!(run_all(entries.collect()));
@@ -160,6 +161,8 @@ struct Player<'a> {
     unrecovered: Mutex<BTreeSet<NodeId>>,
     /// The nodes hit by each fault that has begun, keyed by entry id.
     hit: Mutex<BTreeMap<u64, Vec<NodeId>>>,
+    /// The loads that entries ask for now, keyed by entry id.
+    loads: Mutex<BTreeMap<u64, LoadChange>>,
 }
 
 /// A fault between its start event and its end event.
@@ -198,7 +201,7 @@ impl<'a> Player<'a> {
         let start = Instant::now();
         let plans = ActivePlans::default();
         let (active, unrecovered, hit) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self { environment, start, plans, active, unrecovered, hit }
+        Self { environment, start, plans, active, unrecovered, hit, loads: Mutex::default() }
     }
 
     /// Plays an entry, and repeats it until it has an effect, as far as `repeats` allows.
@@ -532,7 +535,7 @@ async fn heal(
     let administration =
         context.administration().ok().filter(|_| fault.power() == Capability::Membership);
     let timeouts = || administration.map_or(Some(0), |one| one.timed_out_changes(context.nodes));
-    let mut attempt = 1;
+    let (mut attempt, patience) = (1, Instant::now() + limit);
     loop {
         let before = timeouts();
         let cause = |now| if Some(now) > before { Cause::MembersUnchanged } else { Cause::Other };
@@ -541,6 +544,12 @@ async fn heal(
             last => return last.map_err(|error| (error, timeouts().map(cause))),
         }
         sleep(HEAL_PAUSE).await;
+        // The command of an own fault may need a node that another fault has crashed meanwhile.
+        let is_down = |node: &NodeId| context.environment.dead_nodes().contains(node);
+        let needs_nodes = fault.is_own() && !fault.takes_down();
+        while needs_nodes && context.nodes.iter().any(is_down) && Instant::now() < patience {
+            sleep(HEAL_PAUSE).await;
+        }
     }
 }
 

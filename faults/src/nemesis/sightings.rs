@@ -61,6 +61,9 @@ pub(super) async fn watch(
             };
             *sum = sum.saturating_add(*count);
         });
+        if stage == Stage::Running {
+            log.note_step(node, moment);
+        }
     }
     reached
 }

@@ -54,6 +54,8 @@ pub(crate) struct FakeState {
     pub(crate) quiet: tokio::sync::watch::Sender<bool>,
     /// The lines that nodes will log: the time in milliseconds, the node and the text.
     pub(crate) lines: Vec<(u64, u16, &'static str)>,
+    /// Each change of the load, with its time.
+    pub(crate) loads: Vec<(Nanos, faults::LoadChange)>,
     pids: BTreeMap<NodeId, u32>,
 }
 
@@ -338,6 +340,14 @@ impl Environment for FakeEnvironment {
 
     fn quiet(&self) -> Option<tokio::sync::watch::Receiver<bool>> {
         Some(self.seen.lock().unwrap().quiet.subscribe())
+    }
+
+    fn change_load(&self, load: faults::LoadChange) {
+        self.seen.lock().unwrap().loads.push((self.now(), load));
+    }
+
+    fn acknowledged_writes(&self) -> u64 {
+        self.now().0 / 1_000_000
     }
 
     fn moments(&self) -> Option<&Mutex<faults::MomentLog>> {

@@ -2,7 +2,8 @@
 
 use crate::fake_environment::FakeEnvironment;
 use faults::{
-    Budget, MomentLog, Nemesis, Playback, Receipt, Round, RoundOptions, Schedule, Settings,
+    Budget, Environment, LoadChange, LoadMix, MomentLog, Nemesis, Playback, Receipt, Round,
+    RoundOptions, Schedule, Settings,
 };
 use history::NodeId;
 use serde_json::json;
@@ -102,5 +103,100 @@ async fn a_run_strikes_every_moment_and_a_replay_repeats_them() {
             log.strikes.len() > 3 && moments(&again).starts_with(&moments(&log)),
             "seed {seed}"
         );
+    }
+}
+
+/// Makes nodes log what they do only in rare states: in a snapshot, when the leader is paused, and on their return from
+/// a partition of more than 12 s.
+async fn log_rare_states(environment: &FakeEnvironment) {
+    let (mut events, mut receipts) = (0, 0);
+    loop {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        let (mut seen, mut lines) = (environment.seen.lock().unwrap(), Vec::new());
+        let soon = environment.now().0 / 1_000_000 + 60;
+        for (class, event) in seen.events[events..].iter().filter(|one| one.1["phase"] == "start") {
+            for node in serde_json::from_value::<Vec<NodeId>>(event["nodes"].clone()).unwrap() {
+                lines.extend((class == "snapshot").then_some((soon, node.0, "compacting")));
+                let is_missed = class == "pause" && event["target"] == "leader";
+                lines.extend(is_missed.then_some((soon, node.0 % 3 + 1, "campaigning")));
+            }
+        }
+        let returns = seen.receipts[receipts..].iter().filter(|one| seconds(one) > 12.0);
+        lines.extend(returns.map(|one| (soon, one.nodes[0].0, "installing")));
+        (events, receipts) = (seen.events.len(), seen.receipts.len());
+        seen.lines.extend(lines);
+    }
+}
+
+fn seconds(receipt: &Receipt) -> f64 {
+    receipt.healed.unwrap().as_seconds() - receipt.injected.as_seconds()
+}
+
+/// Explores three nodes for a quarter of an hour. They survive a crash of `crash` nodes.
+async fn explore(crash: usize, replayed: Vec<Schedule>) -> (FakeEnvironment, Vec<Receipt>) {
+    let (environment, seed) = (cluster([]), replayed.len() as u64);
+    environment.seen.lock().unwrap().recovery = Duration::from_millis(300);
+    environment.moments.as_ref().unwrap().lock().unwrap().replayed = replayed;
+    let classes = ["kill", "partition", "pause", "snapshot", "transfer"];
+    let mut settings = Settings::new(&classes, 3, Duration::from_secs(900), seed);
+    settings.budget.crash = crash;
+    let (mut options, mut playback) = (RoundOptions::default(), Playback::default());
+    options.election = Some(Duration::from_millis(500));
+    (playback.strikes_moments, playback.explores) = (true, true);
+    playback.election = options.election;
+    let rounds = Round::draw(&settings, &options).unwrap();
+    let played = tokio::select! {
+        biased;
+        () = log_rare_states(&environment) => unreachable!(),
+        played = Nemesis::play_drawn(&rounds, &settings, playback, &environment, |_| pending(), pending()) => played,
+    };
+    (environment, played.receipts)
+}
+
+fn is_struck_at(receipt: &Receipt, line: &str) -> bool {
+    receipt.strike().is_some_and(|strike| strike.moment.to_string() == format!("log {line}"))
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_absence_grows_until_the_return_differs_which_is_struck_and_then_leads() {
+    let (_, receipts) = explore(3, Vec::new()).await;
+    let struck = receipts.iter().position(|one| is_struck_at(one, "installing")).unwrap();
+    let [absence, crash, next] = &receipts[struck - 1..struck + 2] else { unreachable!() };
+    assert!((12.0..24.0).contains(&seconds(absence)), "{absence:?}");
+    assert_eq!([&absence.nodes, &next.nodes], [&crash.nodes; 2]);
+    assert_eq!(next.fault, "transfer");
+}
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_and_elections_are_struck_only_within_the_claim() {
+    for crash in [1, 3] {
+        let (environment, receipts) = explore(crash, Vec::new()).await;
+        let count = |line| receipts.iter().filter(|one| is_struck_at(one, line)).count();
+        assert!(count("compacting") > 20, "{}", count("compacting"));
+        assert_eq!(count("campaigning") > 0, crash == 3);
+        assert_eq!(environment.seen.lock().unwrap().most_down > 1, crash == 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_repeats_all_rounds_and_loads_of_an_exploration() {
+    let (first, receipts) = explore(3, Vec::new()).await;
+    let recorded = first.moments.as_ref().unwrap().lock().unwrap().strikes.clone();
+    let (second, again) = explore(3, recorded).await;
+    let by_clock = |receipts: &[Receipt]| {
+        let faults = receipts.iter().filter(|one| one.strike().is_none()).take(200);
+        Vec::from_iter(faults.map(|one| (one.fault.clone(), one.target, one.how.clone())))
+    };
+    assert_eq!(by_clock(&receipts), by_clock(&again));
+    for (environment, receipts) in [(first, receipts), (second, again)] {
+        let loads = environment.seen.into_inner().unwrap().loads;
+        assert_eq!(loads.last().unwrap().1, LoadChange::default());
+        let has_stretch = loads.windows(2).any(|pair| {
+            let ((from, load), (to, _)) = (pair[0], pair[1]);
+            (load.mix, load.speedup.get()) == (LoadMix::Contention, 10)
+                && to.as_seconds() - from.as_seconds() > 9.0
+                && receipts.iter().all(|one| !(from..to).contains(&one.injected))
+        });
+        assert!(has_stretch);
     }
 }

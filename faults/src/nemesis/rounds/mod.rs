@@ -1,7 +1,16 @@
-//! Plays rounds: each one begins when the cluster has recovered from the previous one. `pacer` chooses the next round
-//! and its times, and `untested` the attempts for classes that have had no effect. `timed` adds the faults that
-//! belong to a certain time of the run, and `strikes` those that wait for a moment.
+//! Plays rounds: each one begins when the cluster has recovered from the previous one.
+//!
+//! Read `agenda` first: it decides where the next round comes from. `pacer` fits the drawn rounds to the system, and
+//! `untested` adds attempts for classes that have had no effect. `timed` has the faults that belong to a certain time.
+//! The other rounds follow from the `outcome` of earlier ones, and are made with the `composer`: `strikes` wait for a
+//! moment, and `lags`, `maintenance` and `leaders` drive the system into its rare states.
 
+mod agenda;
+mod composer;
+mod lags;
+mod leaders;
+mod maintenance;
+mod outcome;
 mod pacer;
 mod strikes;
 mod timed;
@@ -10,19 +19,27 @@ mod untested;
 use super::sightings::{Stage, watch_all};
 use super::{Nemesis, PlayedSchedule};
 use crate::disk::WatchCommand;
+use crate::entry::{Entry, LoadChange, LoadMix};
 use crate::environment::Environment;
 use crate::schedule::rounds::Round;
 use crate::schedule::settings::Settings;
+use agenda::Agenda;
 use history::NodeId;
+use outcome::RoundOutcome;
 use pacer::{LONGEST_MARGIN, Pacer, SHORTEST_MARGIN};
 use std::future::pending;
+use std::num::NonZeroU8;
 use std::time::Duration;
-use strikes::Strikes;
 use timed::TimedFaults;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The length of the fault-free period at the end of the work phase, if that is no more than a quarter of it.
 const QUIET_END: Duration = Duration::from_millis(700);
+/// A stretch without faults takes one of so many parts of the run, and at most [`LONGEST_STRETCH`].
+const STRETCH_PART: u32 = 40;
+const LONGEST_STRETCH: Duration = Duration::from_secs(10);
+/// The factor for the rate under heavy load. Few systems keep up with it, so their clients never pause.
+const FULL_SPEED: NonZeroU8 = NonZeroU8::new(10).expect("it is not zero");
 
 /// How rounds are fitted to the system while they are played. By default they keep their times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,9 +55,24 @@ pub struct Playback {
     pub strikes_moments: bool,
     /// The shortest election timeout, if it is known. The times of strikes follow it.
     pub election: Option<Duration>,
+    /// Whether further rounds drive the system into its rare states, and vary the load. This needs `strikes_moments`.
+    pub explores: bool,
+    /// Whether such rounds must keep the rate of operations.
+    pub keeps_rate: bool,
+    /// Whether they must keep the number of keys in use.
+    pub keeps_keys: bool,
 }
 
 impl Playback {
+    /// Returns how the clients work under heavy load with this mix, or `None` if they work as usual.
+    #[must_use]
+    pub fn heavy_load(self, mix: LoadMix) -> Option<LoadChange> {
+        let speedup = if self.keeps_rate { NonZeroU8::MIN } else { FULL_SPEED };
+        let mix = if self.keeps_keys && mix == LoadMix::Contention { LoadMix::Usual } else { mix };
+        Some(LoadChange { speedup, mix })
+            .filter(|load| self.explores && *load != LoadChange::default())
+    }
+
     /// Returns the classes with which a run strikes the moments that it learns.
     pub fn striking_classes() -> impl Iterator<Item = &'static str> {
         strikes::CLASSES.into_iter().map(|(_, class)| class)
@@ -72,7 +104,8 @@ impl Nemesis {
         let quiet_end = QUIET_END.min(settings.work / 4);
         let left = || settings.work.saturating_sub(start.elapsed() + quiet_end);
         let mut timed = TimedFaults::of(environment);
-        let (mut strikes, nodes) = (Strikes::new(rounds, settings), environment.nodes());
+        let mut agenda = Agenda::new(rounds, settings, playback, environment);
+        let (mut outcome, nodes) = (RoundOutcome::default(), environment.nodes());
         // The disks count their moments from now on.
         watch_all(environment, &nodes, WatchCommand::Report, Stage::Running).await;
         while !is_stopped && played.unhealed.is_empty() {
@@ -81,14 +114,12 @@ impl Nemesis {
                 () = &mut stop => break,
                 () = environment.recovered() => {}
             }
+            let restarted = outcome.restarted();
+            watch_all(environment, &restarted, WatchCommand::Report, Stage::Restart).await;
             watch_all(environment, &nodes, WatchCommand::Report, Stage::Running).await;
-            strikes.end_round(start.elapsed());
-            let next = timed.due(start.elapsed()).or_else(|| {
-                let mut log = environment.moments()?.lock().ok()?;
-                let failover = pacer.failover_for_strike(left())?;
-                strikes.next(environment, &mut log, failover, (start.elapsed(), left()))
-            });
-            let next = next.map(|round| (round, false)).or_else(|| pacer.next(left()));
+            agenda.learn(std::mem::take(&mut outcome), start.elapsed());
+            let next = timed.due(start.elapsed()).map(|round| (round, false));
+            let next = next.or_else(|| agenda.next(&mut pacer, start.elapsed(), left()));
             let mut next = next.or_else(|| Some((timed.upcoming(start.elapsed())?, false)));
             if next.is_none() {
                 tokio::select! {
@@ -106,15 +137,8 @@ impl Nemesis {
             let mut takeover = None;
             let measured = async {
                 let Some(node) = watched else { return pending().await };
-                // Once the heal has begun, it may be the node itself that serves again.
-                let waited = timeout(schedule.entries[0].duration, await_takeover(node)).await;
-                let Ok(time) = waited else { return pending().await };
-                takeover = Some(time);
-                // Other shards go on without the node, so one partition outlasts the stated time in any case.
-                let is_partition = schedule.entries[0].fault == "partition";
-                let owed = to_outlast.take_if(|_| is_partition).filter(|_| time.is_none());
-                let margin = time.unwrap_or_default().clamp(SHORTEST_MARGIN, LONGEST_MARGIN);
-                sleep(owed.unwrap_or_default() + margin).await;
+                let fault = &schedule.entries[0];
+                outlast(fault, await_takeover(node), &mut to_outlast, &mut takeover).await;
             };
             let ended = async {
                 tokio::select! {
@@ -122,7 +146,18 @@ impl Nemesis {
                     () = measured => {}
                 }
             };
+            if schedule.entries.is_empty() {
+                let length = (settings.work / STRETCH_PART).min(LONGEST_STRETCH).min(left());
+                environment
+                    .change_load(playback.heavy_load(LoadMix::Contention).unwrap_or_default());
+                let _ = timeout(length, ended).await;
+                environment.change_load(LoadChange::default());
+                continue;
+            }
+            let writes = environment.acknowledged_writes();
             let round = Self::play(&schedule, environment, ended).await;
+            outcome.writes = environment.acknowledged_writes().saturating_sub(writes);
+            outcome.receipts.clone_from(&round.receipts);
             if watched.is_some() {
                 pacer.learn(&schedule.entries[0].fault, takeover);
             }
@@ -157,4 +192,20 @@ impl Nemesis {
         let playback = Playback { is_scaled: true, failover: stated, ..Playback::default() };
         Self::play_drawn(rounds, settings, playback, environment, await_takeover, stop).await
     }
+}
+
+/// Completes a little after the other nodes have taken over during `fault`, and leaves in `takeover` what `awaited` gave.
+async fn outlast(
+    fault: &Entry,
+    awaited: impl Future<Output = Option<Duration>>,
+    stated: &mut Option<Duration>,
+    takeover: &mut Option<Option<Duration>>,
+) {
+    // Once the heal has begun, it may be the node itself that serves again.
+    let Ok(time) = timeout(fault.duration, awaited).await else { return pending().await };
+    *takeover = Some(time);
+    // Other shards go on without the node, so one partition outlasts the stated time in any case.
+    let owed = stated.take_if(|_| fault.fault == "partition").filter(|_| time.is_none());
+    let margin = time.unwrap_or_default().clamp(SHORTEST_MARGIN, LONGEST_MARGIN);
+    sleep(owed.unwrap_or_default() + margin).await;
 }

@@ -7,7 +7,7 @@
 use super::Playback;
 use super::untested::UntestedClasses;
 use crate::classes::registry;
-use crate::entry::Entry;
+use crate::entry::{Entry, whole_milliseconds};
 use crate::environment::Environment;
 use crate::nemesis::scope::Scope;
 use crate::schedule::Schedule;
@@ -20,6 +20,8 @@ use std::time::Duration;
 
 /// The time that is kept for each class that must still have its turn: a brief fault, and the recovery from it.
 const TIME_PER_CLASS: Duration = Duration::from_millis(1500);
+/// An exploring run shortens the first fault of a class to no less than this.
+const BRIEF_OPENING: Duration = Duration::from_millis(500);
 /// The failover time that is assumed while none is known.
 const ASSUMED_FAILOVER: Duration = Duration::from_secs(1);
 /// The shortest failover time that faults follow. Shorter faults would end before they have an effect.
@@ -89,14 +91,37 @@ impl<'a> Pacer<'a> {
         self.playback.failover.max(median).map(|time| time.max(SHORTEST_FAILOVER))
     }
 
-    /// Returns the failover time that a strike should assume, or `None` if no strike may come now. In a run that begins with
-    /// an opening, every class has its turn first, but classes that may be left out get only half of the run.
-    pub(super) fn failover_for_strike(&self, left: Duration) -> Option<Duration> {
-        let Playback { is_scaled, fits_classes, strikes_moments, election, .. } = self.playback;
-        let is_opening = (fits_classes || is_scaled && left > self.settings.work / 2)
-            && !self.unplayed.is_empty();
-        let failover = election.map(|time| time * 2).or(self.known_failover());
-        (strikes_moments && !is_opening).then_some(failover.unwrap_or(ASSUMED_FAILOVER))
+    /// Returns the failover time that other rounds should assume.
+    pub(super) fn assumed_failover(&self) -> Duration {
+        let elections = self.playback.election.map(|time| time * 2);
+        elections.or(self.known_failover()).unwrap_or(ASSUMED_FAILOVER)
+    }
+
+    /// Returns whether every class has had its turn, and no further attempt is owed.
+    pub(super) fn has_opened(&self) -> bool {
+        self.unplayed.is_empty() && !self.untested.has_attempts()
+    }
+
+    /// Returns whether the drawn rounds must come before all others. An exploring run spreads its opening over three
+    /// quarters of its time. In another run with an opening, every class has its turn first, but classes that may be left
+    /// out get only half of the run.
+    pub(super) fn is_behind(&self, left: Duration) -> bool {
+        let Playback { is_scaled, fits_classes, explores, .. } = self.playback;
+        let Settings { work, classes, .. } = self.settings;
+        if explores {
+            let open = self.unplayed.len() as f64 / classes.len().max(1) as f64;
+            return !self.has_opened() && left < work.mul_f64(0.2 + 0.75 * open);
+        }
+        (fits_classes || is_scaled && left > *work / 2) && !self.unplayed.is_empty()
+    }
+
+    /// Like [`Self::next`], for a round that an earlier run has played. The seed of its fault shows whether it measured.
+    pub(super) fn repeat(&mut self, round: Schedule, left: Duration) -> Option<(Schedule, bool)> {
+        self.unplayed.retain(|class| round.entries.iter().all(|entry| entry.fault != *class));
+        let seeds = |round: &Schedule| Vec::from_iter(round.entries.iter().map(|one| one.seed));
+        let mut failovers = self.rounds.iter().filter(|one| one.name == Round::FAILOVER);
+        let is_measuring = failovers.any(|one| seeds(&one.schedule) == seeds(&round));
+        (!left.is_zero()).then_some((round, is_measuring && self.can_measure))
     }
 
     /// Returns how much of `left` a round with these classes may take, so that the others still have their turn.
@@ -139,7 +164,7 @@ impl<'a> Pacer<'a> {
         let Playback { is_scaled, fits_classes, .. } = self.playback;
         let is_late = left < self.attempts_time;
         let is_due = match self.unplayed.is_empty() {
-            true => is_late || fits_classes,
+            true => is_late || fits_classes || self.playback.explores,
             // An attempt is not scaled, and would take the time of the classes that are still to come.
             false => is_late && !is_scaled && !fits_classes,
         };
@@ -149,6 +174,9 @@ impl<'a> Pacer<'a> {
         for _ in self.rounds {
             let round = &self.rounds[self.position % self.rounds.len()];
             self.position += 1;
+            if self.playback.explores && round.name == Round::OUTAGE {
+                continue;
+            }
             let classes = round.schedule.classes();
             let is_new = classes.iter().any(|class| self.unplayed.contains(class));
             let is_measuring = round.name == Round::FAILOVER && self.can_measure;
@@ -175,6 +203,12 @@ impl<'a> Pacer<'a> {
             let factor = round.factor(known.unwrap_or(ASSUMED_FAILOVER));
             // Longer delays would only make every operation time out.
             scale(&mut schedule, factor, factor.min(1.0), self.settings);
+        }
+        if let ([entry], true) = (&mut schedule.entries[..], self.playback.explores && is_new) {
+            // The opening of a fast system must not take the time of hundreds of its elections.
+            let least = registry::by_name(&entry.fault)?.shortest_duration().max(BRIEF_OPENING);
+            let enough = whole_milliseconds(self.assumed_failover() * 3 / 2);
+            entry.duration = entry.duration.min(enough.max(least));
         }
         let length = schedule.entries.iter().map(Entry::latest_end).max()?;
         let is_owed = is_new && self.playback.fits_classes;

@@ -32,6 +32,10 @@ impl<'a> UntestedClasses<'a> {
         }
     }
 
+    pub(super) fn has_attempts(&self) -> bool {
+        self.0.values().any(|(attempts, _)| *attempts < MAX_ATTEMPTS)
+    }
+
     /// Returns a schedule with a single fault, from the class with the fewest attempts. The fault's duration is
     /// multiplied by the attempt number and capped at `left`. Each attempt chooses its nodes again.
     pub(super) fn next_attempt(&mut self, left: Duration) -> Option<Schedule> {

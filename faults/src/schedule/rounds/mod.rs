@@ -18,7 +18,7 @@ mod races;
 mod recipes;
 mod shards;
 
-pub(super) use budget::is_within_budget;
+pub(crate) use budget::is_within_budget;
 pub(crate) use builder::{USUAL_ELECTION, scale};
 
 use crate::entry::{Entry, Trigger};
@@ -72,6 +72,8 @@ pub struct RoundOptions {
     pub uses_udp: bool,
     /// Whether the run has time for whole batches, so that it needs no opening.
     pub skips_opening: bool,
+    /// Whether the run has time for the whole opening, so that its classes can come in any order.
+    pub shuffles_opening: bool,
 }
 
 impl RoundOptions {
@@ -90,6 +92,8 @@ impl Round {
     pub const WRITTEN: &str = "schedule";
     /// The name of a round with a single fault that lasts until another node has taken over from the leader.
     pub const FAILOVER: &str = "failover";
+    /// The name of the round that tests durability by a crash of all nodes.
+    pub const OUTAGE: &str = "all-nodes";
 
     /// Returns the latest time at which the last heal begins, if nothing is delayed.
     #[must_use]

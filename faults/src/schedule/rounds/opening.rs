@@ -1,7 +1,8 @@
 //! The opening of a run: one round for each class.
 //!
 //! A run may have time for little else, so the most valuable rounds come first: a failover, a follower that is cut off,
-//! and the core classes. Classes that restart nodes come last, because a restart may take half of the run.
+//! and the core classes. Classes that restart nodes come last, because a restart may take half of the run. A long run
+//! keeps only the partitions first, which measure the failover.
 
 use super::builder::{RoundBuilder, USUAL_ELECTION};
 use super::{Round, RoundOptions, restarts_nodes};
@@ -57,7 +58,8 @@ pub(super) fn draw(
     classes.sort_by_key(|fault| {
         let is_first = fault.name() == FOLLOWER_CUT.fault;
         let early = [options.favours(*fault), is_first];
-        std::cmp::Reverse((early, !restarts_nodes(*fault), fault.is_core(), fault.has_shapes()))
+        let value = [!restarts_nodes(*fault), fault.is_core(), fault.has_shapes()];
+        std::cmp::Reverse((early, value.map(|is_so| is_so && !options.shuffles_opening)))
     });
     let mut rounds = Vec::new();
     for fault in classes {

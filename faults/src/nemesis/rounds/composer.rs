@@ -1,0 +1,161 @@
+//! Makes the entries of the rounds that are chosen while the run goes on, and keeps them within the system's claim.
+
+use super::Playback;
+use crate::classes::registry;
+use crate::disk::Torn;
+use crate::entry::{Entry, LoadMix, Trigger, whole_milliseconds};
+use crate::environment::Environment;
+use crate::fault::Fault;
+use crate::moments::{Aim, Catalog, Moment};
+use crate::nemesis::scope::Scope;
+use crate::network::shape::PartitionShape;
+use crate::random::Random;
+use crate::schedule::rounds::{Round, is_within_budget};
+use crate::schedule::settings::Settings;
+use crate::target::Target;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const STREAM: u64 = 107;
+pub(super) const POWER_LOSS: &str = "power-loss";
+/// How long clients work before a round, so that they see what the last one has left.
+pub(super) const LEAD_IN: Duration = Duration::from_millis(100);
+/// How long a crashed node stays down, unless it is to be replaced.
+pub(super) const BRIEF: Duration = Duration::from_millis(30);
+
+pub(super) struct Composer<'a> {
+    /// One drawn entry for each class, kind of node and target. No other classes and kinds are used, so that the
+    /// rounds stay within the run's faults.
+    pub(super) patterns: Vec<&'a Entry>,
+    pub(super) settings: &'a Settings,
+    pub(super) playback: Playback,
+    pub(super) environment: &'a dyn Environment,
+    pub(super) random: Random,
+    /// The failover time, as far as it is known.
+    pub(super) failover: Duration,
+}
+
+impl<'a> Composer<'a> {
+    pub(super) fn new(
+        rounds: &'a [Round],
+        settings: &'a Settings,
+        playback: Playback,
+        environment: &'a dyn Environment,
+    ) -> Self {
+        let drawn = rounds.iter().filter(|round| round.name != Round::OUTAGE);
+        let mut patterns = Vec::from_iter(drawn.flat_map(|round| &round.schedule.entries));
+        patterns.sort_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
+        patterns.dedup_by_key(|entry| (&entry.fault, entry.kind(), entry.target.name()));
+        let random = Random::new(settings.seed, STREAM);
+        Self { patterns, settings, playback, environment, random, failover: Duration::ZERO }
+    }
+
+    /// Draws one of the weighted classes that the run has, and returns its plainest fault: a brief one of any node.
+    /// With `beside`, the fault is for the kind of node that this entry hits.
+    pub(super) fn entry(
+        &mut self,
+        classes: &[(u64, &str)],
+        beside: Option<&Entry>,
+    ) -> Option<Entry> {
+        let mut choices: Vec<(u64, &Entry)> = Vec::new();
+        for &pattern in &self.patterns {
+            let class = classes.iter().find(|(_, class)| *class == pattern.fault);
+            let fits = beside.is_none_or(|other| other.kind() == pattern.kind());
+            choices.extend(class.filter(|_| fits).map(|(weight, _)| (*weight, pattern)));
+        }
+        choices.dedup_by(|(_, a), (_, b)| a.fault == b.fault && a.kind() == b.kind());
+        let pattern = self.random.weighted(&choices)?;
+        let mut entry = Entry {
+            target: Target::One,
+            shape: pattern.shape.and(Some(PartitionShape::Isolate)),
+            how: pattern.shape.map_or(Value::Null, |_| json!({ "accept": "serve" })),
+            ..self.copy(pattern)
+        };
+        pattern.kind().into_iter().for_each(|kind| entry.set_kind(kind));
+        if entry.fault == POWER_LOSS {
+            let torn =
+                [(35, Torn::Nothing), (20, Torn::Sectors), (15, Torn::Pages), (30, Torn::Subset)];
+            entry.how["torn"] = json!(self.random.weighted(&torn));
+        }
+        Some(entry)
+    }
+
+    /// Returns a brief fault like `pattern`, as the first of a round.
+    pub(super) fn copy(&mut self, pattern: &Entry) -> Entry {
+        // JSON readers that use doubles keep only 53 bits of an integer.
+        let (seed, trigger) = (self.random.draw() >> 11, at(LEAD_IN));
+        Entry { id: 1, trigger, duration: BRIEF, same_as: None, seed, ..pattern.clone() }
+    }
+
+    /// Returns a brief crash that joins a round at `time`, under the same load. A disk has one fault at a time.
+    pub(super) fn crash(&mut self, round: &[Entry], time: Duration) -> Option<Entry> {
+        let is_taken = round.iter().any(|entry| entry.fault == POWER_LOSS);
+        let classes = [(60, "kill"), (if is_taken { 0 } else { 40 }, POWER_LOSS)];
+        let mut crash = self.entry(&classes, round.first())?;
+        crash.set_load_change(round.first()?.load_change());
+        let id = round.iter().map(|entry| entry.id).max()? + 1;
+        Some(Entry { id, trigger: at(time), ..crash })
+    }
+
+    /// Lets a crash wait for the rare moments that fit and were struck least. Returns whether there are any.
+    pub(super) fn aim_at_rare(
+        &mut self,
+        crash: &mut Entry,
+        catalog: &Catalog,
+        fits: impl Fn(&Moment) -> bool,
+        (most, within): (usize, Duration),
+    ) -> bool {
+        let mut wanted = catalog.most_wanted(&crash.fault, false, fits, &mut self.random);
+        wanted.retain(|one| one.is_rare);
+        // There are far more kinds of lines than of disk operations, and few of them matter.
+        let has_disk = wanted.iter().any(|one| one.moment.is_on_disk());
+        let is_on_disk = has_disk && self.random.chance(80);
+        wanted.retain(|one| one.moment.is_on_disk() == is_on_disk);
+        let Some(least) = wanted.first().map(|one| one.tries) else { return false };
+        wanted.retain(|one| one.tries == least);
+        self.random.shuffle(&mut wanted);
+        let any_of = Vec::from_iter(wanted.into_iter().take(most).map(|one| one.moment));
+        let at_once = any_of.len();
+        crash.set_aim(Some(&Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) }));
+        true
+    }
+
+    /// Lets the clients work hard during an entry, as far as the user's settings allow.
+    pub(super) fn add_load(&self, entry: &mut Entry, mix: LoadMix) {
+        entry.set_load_change(self.playback.heavy_load(mix));
+    }
+
+    /// Returns the settings of the kind of node that an entry hits.
+    pub(super) fn settings_of(&self, entry: &Entry) -> Settings {
+        let scope = Scope::of(entry, self.environment);
+        let budget = scope.budget().unwrap_or(self.settings.budget);
+        Settings { nodes: scope.nodes.len(), budget, ..self.settings.clone() }
+    }
+
+    /// Adds an entry to a round if the system claims to survive the result, by the rule for drawn rounds. Returns
+    /// whether it does.
+    pub(super) fn add(&self, round: &mut Vec<Entry>, entry: Entry) -> bool {
+        let settings = self.settings_of(&entry);
+        let (nodes, budget) = (settings.nodes, &settings.budget);
+        let is_valid = |fault: &dyn Fault| fault.check(&entry, nodes, budget).is_ok();
+        if budget.down == 0 || !registry::by_name(&entry.fault).is_some_and(is_valid) {
+            return false;
+        }
+        round.push(entry);
+        let is_claimed = budget.survives_outage(nodes) || is_within_budget(round, &settings);
+        round.pop_if(|_| !is_claimed);
+        is_claimed
+    }
+
+    /// Returns a round of one entry, with the first of these targets that the system survives.
+    pub(super) fn round(&self, entry: &Entry, targets: &[Target]) -> Option<Vec<Entry>> {
+        let mut round = Vec::new();
+        let mut entries = targets.iter().map(|&target| Entry { target, ..entry.clone() });
+        let is_added = entries.any(|entry| self.add(&mut round, entry));
+        is_added.then_some(round)
+    }
+}
+
+pub(super) fn at(time: Duration) -> Trigger {
+    Trigger::At { time: whole_milliseconds(time) }
+}

@@ -1,0 +1,174 @@
+//! Keeps followers behind while the others take many writes, and strikes them as they catch up.
+//!
+//! After a short absence, a follower works off a backlog from the log. After a long one, most systems send it their whole
+//! state instead. No system tells where that border is, so the long absence grows until the return looks different.
+
+use super::composer::{Composer, at};
+use super::outcome::RoundOutcome;
+use crate::classes::registry;
+use crate::entry::{Entry, LoadMix, whole_milliseconds};
+use crate::fault::Fault;
+use crate::moments::{Aim, Catalog, Exploration, Moment};
+use crate::network::link::Heal;
+use crate::target::Target;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The classes that keep a node behind. Returns are compared only for the first one that the run has.
+const CLASSES: [(u64, &str); 3] = [(50, "partition"), (25, "kill"), (25, "pause")];
+/// How many writes the first long absence should miss. Most systems keep some thousands of entries.
+const FIRST_WRITES: f64 = 8000.0;
+/// A short absence lasts about one failover time, within these bounds.
+const SHORT: [Duration; 2] = [Duration::from_millis(400), Duration::from_millis(1500)];
+/// A long absence takes at most one of so many parts of the run, and at most [`LONGEST`].
+const LONGEST_PART: u32 = 8;
+const LONGEST: Duration = Duration::from_secs(120);
+/// How long the clients work hard before a long absence.
+const WARM_UP: Duration = Duration::from_millis(600);
+/// The latest time after the return for a crash that knows no rare step.
+const CATCH_UP: Duration = Duration::from_millis(400);
+/// How many moments of a catch-up a crash waits for. With more, the first would always win.
+const ARMED: usize = 3;
+/// The longest wait for them.
+const RETURN: Duration = Duration::from_secs(5);
+/// A moment that came so often is a part of the usual work.
+const USUAL: u64 = 50;
+
+#[derive(Default)]
+pub(super) struct Lags {
+    /// The first short absence. Long ones are compared with it, so they have its class and kind of node.
+    first: Option<Entry>,
+    /// The steps that only the absent nodes made, in all short absences and in the last one.
+    usual_steps: BTreeSet<String>,
+    short_steps: BTreeSet<String>,
+    /// The further steps of the last return that looked different.
+    long_steps: BTreeSet<String>,
+    /// The length of the next long absence. Zero until a short one has shown the rate of writes.
+    length: Duration,
+    /// Whether even the longest absence has shown nothing new.
+    pub(super) is_exhausted: bool,
+}
+
+impl Lags {
+    pub(super) fn draw_short(
+        &mut self,
+        composer: &mut Composer<'_>,
+        catalog: &Catalog,
+    ) -> Option<Vec<Entry>> {
+        let is_first = self.length.is_zero();
+        let mut absence = match is_first {
+            true => CLASSES.iter().find_map(|class| composer.entry(&[*class], None))?,
+            false => composer.entry(&CLASSES, None)?,
+        };
+        let usual = composer.failover.clamp(SHORT[0], SHORT[1]);
+        absence.duration = composer.random.between(usual * 2 / 3, usual * 4 / 3);
+        let mut round = leave_behind(composer, absence)?;
+        if is_first {
+            self.first = round.first().cloned();
+        } else if composer.random.chance(85) {
+            let steps = Some(&self.short_steps).filter(|_| composer.random.chance(30));
+            strike_return(composer, catalog, &mut round, steps);
+        }
+        Some(round)
+    }
+
+    pub(super) fn draw_long(
+        &self,
+        composer: &mut Composer<'_>,
+        catalog: &Catalog,
+    ) -> Option<Vec<Entry>> {
+        let mut absence = composer.copy(self.first.as_ref().filter(|_| !self.length.is_zero())?);
+        (absence.trigger, absence.duration) = (at(WARM_UP), whole_milliseconds(self.length));
+        let mut round = leave_behind(composer, absence)?;
+        if !self.long_steps.is_empty() && composer.random.chance(85) {
+            let steps = Some(&self.long_steps).filter(|_| composer.random.chance(80));
+            strike_return(composer, catalog, &mut round, steps);
+        }
+        Some(round)
+    }
+
+    /// Takes note of a round. A crash brings steps of its own, so only a return without one is compared.
+    pub(super) fn learn(
+        &mut self,
+        is_long: bool,
+        outcome: &RoundOutcome,
+        work: Duration,
+        record: &mut Exploration,
+    ) {
+        let is_effective = outcome.receipts.first().is_some_and(|absence| absence.effective);
+        let Some(first) = self.first.as_ref().filter(|_| is_effective) else { return };
+        record.lags += 1;
+        record.most_missed_writes = record.most_missed_writes.max(outcome.writes);
+        if outcome.receipts.len() > 1 {
+            record.struck_returns += 1;
+            return;
+        }
+        let (steps, longest) = (outcome.own_steps(), LONGEST.min(work / LONGEST_PART));
+        if is_long {
+            let new = &steps - &self.usual_steps;
+            if is_different(&new, outcome) {
+                record.different_returns += 1;
+                (self.long_steps, self.is_exhausted) = (new, false);
+                self.length = self.length * 9 / 10;
+            } else {
+                self.is_exhausted = self.length >= longest && self.long_steps.is_empty();
+                self.length = longest.min(self.length * 2);
+            }
+            return;
+        }
+        if self.length.is_zero() {
+            let factor = (FIRST_WRITES / outcome.writes.max(1) as f64).max(3.0);
+            self.length = longest.min(first.duration.mul_f64(factor));
+        }
+        self.usual_steps.extend(steps.iter().cloned());
+        self.short_steps = steps;
+    }
+}
+
+/// Returns whether these new steps look like another way of catching up. Lines count only if no disk is seen, because a
+/// node that is alone for long logs more in any case.
+fn is_different(new: &BTreeSet<String>, outcome: &RoundOutcome) -> bool {
+    let has_disk = outcome.steps.values().flatten().any(|step| step.starts_with("write "));
+    let signs: &[&str] = if has_disk { &["create ", "rename "] } else { &["log "] };
+    new.iter().any(|step| signs.iter().any(|sign| step.starts_with(sign)))
+}
+
+/// Returns a round in which as many followers as possible are absent. What was sent to them meanwhile is lost.
+fn leave_behind(composer: &Composer<'_>, mut absence: Entry) -> Option<Vec<Entry>> {
+    absence.heal = absence.shape.map(|_| Heal::Cut);
+    composer.add_load(&mut absence, LoadMix::Growth);
+    let has_followers = composer.settings_of(&absence).nodes > 1;
+    composer.round(&absence, &[Target::Followers, Target::Follower]).filter(|_| has_followers)
+}
+
+/// Adds a crash in the catch-up: at one of these steps, or else a little after the return. It sometimes hits the sender instead.
+fn strike_return(
+    composer: &mut Composer<'_>,
+    catalog: &Catalog,
+    round: &mut Vec<Entry>,
+    steps: Option<&BTreeSet<String>>,
+) {
+    let (end, target, within) =
+        (round[0].latest_end(), round[0].target, round[0].duration.min(RETURN));
+    let Some(mut crash) = composer.crash(round, end) else { return };
+    crash.same_as = Some(round[0].id);
+    let fits = |moment: &Moment| steps.is_some_and(|steps| steps.contains(&moment.step()));
+    if !composer.aim_at_rare(&mut crash, catalog, fits, (ARMED, within)) {
+        let heal = registry::by_name(&round[0].fault).map_or(Duration::ZERO, Fault::heal_time);
+        let delay = composer.random.between(Duration::ZERO, CATCH_UP.min(composer.failover));
+        (crash.trigger, crash.target) = (at(end + heal + delay), target);
+        // The followers are still behind, so without the leader no majority is up to date.
+        let settings = composer.settings_of(&crash);
+        if settings.budget.survives_outage(settings.nodes) && composer.random.chance(15) {
+            (crash.same_as, crash.target) = (None, Target::Leader);
+        }
+        // An absent node writes nothing, so its usual disk operations show that the catch-up has begun.
+        let usual =
+            catalog.iter().filter(|(moment, one)| moment.is_between_files() && one.seen >= USUAL);
+        let moment =
+            composer.random.weighted(&Vec::from_iter(usual.map(|(moment, _)| (1, moment))));
+        let within = whole_milliseconds(within);
+        crash.set_aim(moment.map(|moment| Aim::new(vec![moment.clone()], within)).as_ref());
+    }
+    composer.add(round, crash);
+}

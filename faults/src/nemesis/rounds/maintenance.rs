@@ -1,0 +1,74 @@
+//! Runs the system's maintenance under load, and crashes the node inside it.
+//!
+//! A class first runs undisturbed, which shows its steps and how long it takes. Later crashes wait for these steps, or
+//! come by the clock, because much maintenance only makes the writes that a node makes all the time.
+
+use super::composer::{Composer, at};
+use super::outcome::RoundOutcome;
+use crate::classes::registry;
+use crate::entry::{Entry, LoadMix};
+use crate::fault::{Capability, Fault};
+use crate::moments::{Catalog, Exploration, Moment};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long the clients work hard before the maintenance, and how long it may go on after its command.
+const MARGIN: Duration = Duration::from_millis(200);
+/// How many moments a crash waits for. With more, the first would always win.
+const ARMED: usize = 2;
+
+/// Returns whether a class asks a node for work beside its service, as a snapshot and most own faults do.
+pub(super) fn is_maintenance(fault: &dyn Fault) -> bool {
+    fault.power() == Capability::Snapshot
+        && !(fault.takes_down() || fault.needs_backups() || fault.needs_shards())
+}
+
+#[derive(Default)]
+pub(super) struct Maintenance {
+    /// For each class, the steps and the length of its last undisturbed command.
+    known: BTreeMap<String, (BTreeSet<String>, Duration)>,
+    turn: usize,
+}
+
+impl Maintenance {
+    pub(super) fn draw(
+        &mut self,
+        composer: &mut Composer<'_>,
+        catalog: &Catalog,
+    ) -> Option<Vec<Entry>> {
+        let mut patterns = composer.patterns.clone();
+        patterns.retain(|entry| registry::by_name(&entry.fault).is_some_and(is_maintenance));
+        let classes = Vec::from_iter(patterns.chunk_by(|a, b| a.fault == b.fault));
+        let class = classes[self.turn.checked_rem(classes.len())?];
+        self.turn += 1;
+        let pattern = class[composer.random.below(class.len() as u64) as usize];
+        let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
+        let mut work = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
+        composer.add_load(&mut work, LoadMix::Growth);
+        let mut round = composer.round(&work, &[work.target])?;
+        if let Some((steps, took)) = self.known.get(&work.fault)
+            && let Some(mut crash) = composer.crash(&round, MARGIN * 3 / 4)
+        {
+            let fits = |moment: &Moment| steps.contains(&moment.step());
+            let wait = (ARMED, *took * 2 + duration + MARGIN);
+            if !(composer.random.chance(70)
+                && composer.aim_at_rare(&mut crash, catalog, fits, wait))
+            {
+                let soonest = *took / 2 + Duration::from_millis(2);
+                let delay = composer.random.between(soonest, *took + duration / 4);
+                (crash.trigger, crash.same_as) = (at(MARGIN + delay), Some(work.id));
+            }
+            composer.add(&mut round, crash);
+        }
+        Some(round)
+    }
+
+    pub(super) fn learn(&mut self, outcome: &RoundOutcome, record: &mut Exploration) {
+        let [work, crashes @ ..] = &outcome.receipts[..] else { return };
+        *record.maintenance.entry(work.fault.clone()).or_default() += crashes.len() as u64;
+        if let Some(done) = work.in_effect.filter(|_| work.effective && crashes.is_empty()) {
+            let took = Duration::from_nanos(done.0.saturating_sub(work.injected.0));
+            self.known.insert(work.fault.clone(), (outcome.own_steps(), took));
+        }
+    }
+}
