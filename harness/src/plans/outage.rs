@@ -1,7 +1,8 @@
 //! Begins the drawn faults of a durable system with a crash of all nodes.
 //!
 //! Such an outage loses the writes that were acknowledged just before it, so clients must be served until it strikes.
-//! A real server may need most of a run to come back from any other fault. The outage therefore comes first.
+//! A real server may need most of a run to come back from any other fault. The outage therefore comes first,
+//! unless the run explores: the nemesis then plays it at any time in the first half.
 
 use super::Plan;
 use crate::systems::System;
@@ -15,8 +16,6 @@ const LONGEST_WARM_UP: Duration = Duration::from_secs(4);
 const DOWN_TIME: Duration = Duration::from_millis(500);
 /// A run gets the outage only if it has this much time for it and for each class that the user named.
 const TIME_PER_CLASS: Duration = Duration::from_millis(1500);
-/// The name of the round that holds the outage.
-const ROUND_NAME: &str = "all-nodes";
 
 impl Plan {
     /// Puts an outage before the drawn faults, if the system claims to be durable and a class of the run can cause one.
@@ -30,7 +29,7 @@ impl Plan {
         };
         if let Some(outage) = self.outage().filter(|_| is_wanted && nodes > 1) {
             let schedule = Schedule { entries: vec![outage] };
-            self.rounds.insert(0, Round { name: ROUND_NAME.to_owned(), schedule });
+            self.rounds.insert(0, Round { name: Round::OUTAGE.to_owned(), schedule });
         }
     }
 

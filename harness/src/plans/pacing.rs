@@ -33,6 +33,15 @@ pub(crate) struct Pacing {
     /// Whether further rounds strike the moments that the run learns.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) strikes_moments: bool,
+    /// Whether further rounds drive the system into its rare states, and vary the load.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) explores: bool,
+    /// Whether these rounds keep the rate, because the user gave it or the workload needs it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_rate: bool,
+    /// Whether they keep the number of keys, because the user gave it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_keys: bool,
     /// The least length of the work, if it goes on until the run has tested enough.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
@@ -52,6 +61,8 @@ impl Pacing {
         playback.failover = self.failover;
         playback.fits_classes = self.fits_classes;
         playback.strikes_moments = self.strikes_moments;
+        playback.explores = self.explores;
+        (playback.keeps_rate, playback.keeps_keys) = (self.keeps_rate, self.keeps_keys);
         playback
     }
 

@@ -16,6 +16,8 @@ use std::time::Duration;
 const LEAST_CLASS_TIME: Duration = Duration::from_millis(400);
 /// The minimum length of a run in fast rounds, in election timeouts. It leaves time for one round per class.
 const LEAST_ELECTIONS: u32 = 300;
+/// The least length of a run of `all` or `swarm` that explores.
+const EXPLORING_TIME: Duration = Duration::from_secs(60);
 /// The default of `--attempt`.
 pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
 /// The default of `--rate`.
@@ -83,6 +85,11 @@ impl Plan {
         self.varies_snapshots = usual.is_some();
     }
 
+    /// Returns whether the run is long enough to explore. A user who names classes wants mostly their usual rounds.
+    pub(super) fn has_time_to_explore(&self, has_named_classes: bool) -> bool {
+        self.time >= EXPLORING_TIME * if has_named_classes { 3 } else { 1 }
+    }
+
     /// Draws the rounds. With `may_omit`, the run need not have time for every class.
     pub(super) fn draw_rounds(
         &mut self,
@@ -107,6 +114,7 @@ impl Plan {
         options.has_shards = self.shards.is_some();
         options.uses_udp = profile.uses_udp;
         options.skips_opening = is_fast;
+        options.shuffles_opening = self.has_time_to_explore(!may_omit);
         self.rounds = Round::draw(&self.schedule_settings(), &options)
             .map_err(|error| Failure::usage(error.to_string()))?;
         if !is_fast {

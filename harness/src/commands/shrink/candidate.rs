@@ -4,9 +4,10 @@ use crate::commands::batch::RunCommand;
 use crate::output::terminal::status::count;
 use crate::plans::Plan;
 use crate::values::duration;
-use faults::{Entry, PartitionShape, Target, Trigger};
+use faults::{Entry, LoadMix, PartitionShape, Target, Trigger};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use workloads::Emphasis;
 
 /// The minimum work phase of an initial trial.
 const LEAST_TIME: Duration = Duration::from_secs(6);
@@ -118,6 +119,14 @@ impl Candidate {
         Self { faults, time, ..self.clone() }
     }
 
+    /// Returns a run like the plan's stretches without faults, if it has any.
+    pub(super) fn stretch(&self, plan: &Plan) -> Option<Self> {
+        let load = plan.pacing.playback().heavy_load(LoadMix::Contention)?;
+        let most = if load.mix == LoadMix::Contention { Emphasis::FEW_KEYS } else { self.keys };
+        let rate = self.rate * u32::from(load.speedup.get());
+        Some(Self { rate, keys: self.keys.min(most), time: LEAST_TIME * 2, ..self.clone() })
+    }
+
     /// Returns the command for a run whose faults are in the file `schedule`. The seed is not set.
     pub(super) fn command(&self, schedule: &Path) -> RunCommand {
         let command = self
@@ -157,9 +166,11 @@ impl Candidate {
     }
 
     /// Returns variants with one fault simplified: either it is triggered by the election that the previous fault
-    /// causes, or a partition just isolates the leader.
+    /// causes, or a partition just isolates the leader. The first variant has no changes of the load.
     pub(super) fn plainer_faults(&self) -> Vec<Self> {
-        let mut variants = Vec::new();
+        let mut calm = self.clone();
+        calm.faults.iter_mut().for_each(|entry| entry.set_load_change(None));
+        let mut variants = Vec::from_iter((calm != *self).then_some(calm));
         for (position, entry) in self.faults.iter().enumerate() {
             let mut offer = |changed| {
                 let mut faults = self.faults.clone();
@@ -184,6 +195,7 @@ impl Candidate {
                 let (shape, how) = (Some(PartitionShape::Isolate), serde_json::Value::Null);
                 let mut plain = Entry { shape, how, target: Target::Leader, ..entry.clone() };
                 entry.kind().into_iter().for_each(|kind| plain.set_kind(kind));
+                plain.set_load_change(entry.load_change());
                 offer(plain);
             }
         }

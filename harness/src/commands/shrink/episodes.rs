@@ -22,7 +22,7 @@ pub(super) fn schedules(
     mut receipts: Vec<Receipt>,
     observations: &[Observation],
 ) -> Vec<Vec<Entry>> {
-    receipts.sort_by_key(|receipt| receipt.injected);
+    receipts.sort_by_key(due);
     let ranges = ranges(&starts(&receipts, !plan.rounds.is_empty()), receipts.len());
     let replay = |range: &Range<usize>| entries(plan, &receipts[range.clone()], observations);
     let mut schedules = vec![Vec::new()];
@@ -95,10 +95,19 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
         let follows = matches!(target, Target::Follower | Target::Followers)
             || receipt.aim().is_some()
             || planned.is_some_and(|entry| entry.same_as.is_some());
-        let same =
-            receipts[..position].iter().rfind(|earlier| follows && earlier.nodes == receipt.nodes);
+        // A strike may also wait beside other faults, which then neither follow it nor wait for it.
+        let before = receipts[..position].iter().filter(|earlier| match earlier.aim() {
+            Some(_) => earlier.injected <= due(receipt),
+            None => !between(earlier.injected, due(receipt)).is_zero(),
+        });
+        let has_nodes = |earlier: &&Receipt| {
+            earlier.nodes == receipt.nodes
+                || earlier.target == Target::Followers
+                    && receipt.nodes.iter().all(|node| earlier.nodes.contains(node))
+        };
+        let same = before.clone().rfind(has_nodes).filter(|_| follows);
         // An earlier strike may have to wait longer for its moment than it did.
-        let waits = receipts[..position].iter().filter_map(|earlier| {
+        let waits = before.filter_map(|earlier| {
             Some(earlier.aim()?.within + faults::registry::by_name(&earlier.fault)?.heal_time())
         });
         let waits: Duration = waits.sum();

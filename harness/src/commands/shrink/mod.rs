@@ -51,8 +51,9 @@ pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
     receipts.retain(|receipt| failed.is_none_or(|failed| receipt.injected <= failed));
     let original = Candidate::from_plan(&plan);
     let starts = episodes::schedules(&plan, receipts, &observations);
-    let starts: Vec<Candidate> =
+    let mut starts: Vec<Candidate> =
         starts.into_iter().map(|faults| original.with_faults(faults)).collect();
+    starts.splice(1..1, original.stretch(&plan));
     let mut trials = RealTrials::new(&folder, symptoms(&document, &plan.workload), args)?;
     let shrunk = search::shrink(&starts, &mut trials)?.ok_or_else(|| {
         let failure = Failure::usage(

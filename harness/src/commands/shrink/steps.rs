@@ -139,10 +139,20 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     });
     let options =
         entry.how.as_object().into_iter().flatten().filter_map(|(name, value)| option(name, value));
+    let options = options.chain(entry.load_change().map(load));
     format!(
         "{when}, {action}{heal}{}.",
         options.map(|option| format!("; {option}")).collect::<String>()
     )
+}
+
+fn load(load: faults::LoadChange) -> String {
+    let operations = match load.mix {
+        faults::LoadMix::Contention => "operations on few keys",
+        faults::LoadMix::Growth => "mostly writes, also of new keys,",
+        _ => "their operations",
+    };
+    format!("meanwhile, let the clients send {operations} at {} × the rate", load.speedup)
 }
 
 /// Describes a fault option, or returns `None` if the option has no effect.
@@ -151,7 +161,7 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
     Some(match (name, value.as_str()) {
         (_, "false" | "0" | "null") | ("accept", "serve") | ("torn", "nothing") => return None,
         // The sentence has said these.
-        ("from" | "moment", _) => return None,
+        ("from" | "moment" | "load", _) => return None,
         ("among", kind) => format!("choose among the nodes of the kind {kind}"),
         ("accept", how) => format!("new connections: {how}"),
         ("alone_percent", _) => {

@@ -18,7 +18,7 @@ use faults::{
     Members, Messages, Network, NodeKind, ObservedProcess, ProcessUsage, Processors, Receipt,
     Shards,
 };
-use faults::{Commands, MomentLog};
+use faults::{Commands, LoadChange, MomentLog};
 use history::{Nanos, NodeId};
 use new_lines::NewLines;
 use restores::RestoreLog;
@@ -57,6 +57,14 @@ pub trait RunObserver: Send + Sync {
     /// See [`Environment::further_round`].
     fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
         Box::pin(async { None })
+    }
+
+    /// See [`Environment::change_load`].
+    fn change_load(&self, _load: LoadChange) {}
+
+    /// See [`Environment::acknowledged_writes`].
+    fn acknowledged_writes(&self) -> u64 {
+        0
     }
 
     /// Returns the shards of the system, or `None` if it has none.
@@ -179,6 +187,14 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
         self.observer.further_round()
+    }
+
+    fn change_load(&self, load: LoadChange) {
+        self.observer.change_load(load);
+    }
+
+    fn acknowledged_writes(&self) -> u64 {
+        self.observer.acknowledged_writes()
     }
 
     fn quiet(&self) -> Option<watch::Receiver<bool>> {

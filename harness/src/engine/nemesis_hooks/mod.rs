@@ -12,7 +12,7 @@ use crate::records::recorder::{JsonLines, Recorder};
 use crate::records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
 use crate::verdicts::judging::failover::FAILOVER_EVIDENCE;
 use crate::verdicts::{detail, is_handover};
-use faults::{BoxFuture, NodeKind, Receipt, Shards};
+use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -227,7 +227,7 @@ impl NemesisHooks {
 
     /// Waits until the system has something to lose, for at most half of the work.
     async fn await_first_writes(&self) {
-        let (writes, end) = (|| self.recorder.service().ok_writes, Instant::now() + self.work / 2);
+        let (writes, end) = (|| self.acknowledged_writes(), Instant::now() + self.work / 2);
         let wanted = writes() + FIRST_WRITES;
         while writes() < wanted && Instant::now() < end {
             tokio::time::sleep(FAST_POLL).await;
@@ -353,6 +353,14 @@ impl RunObserver for NemesisHooks {
 
     fn leader_changes_of(&self, kind: &NodeKind) -> u64 {
         kind.nodes.first().map_or(0, |node| self.view_of(*node).watch_leader_changes())
+    }
+
+    fn change_load(&self, load: LoadChange) {
+        self.state.lock().pace.iter().for_each(|pace| pace.change(load));
+    }
+
+    fn acknowledged_writes(&self) -> u64 {
+        self.recorder.service().ok_writes
     }
 
     fn shards(&self) -> Option<&dyn Shards> {

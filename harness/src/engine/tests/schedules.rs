@@ -1,6 +1,7 @@
-//! Tests schedules that repeat whenever the cluster is healthy, in simulated time.
+//! Tests rounds, which begin whenever the cluster is healthy, in simulated time.
 
 use super::simulation::{Reply, Simulation};
+use crate::records::moments;
 use crate::values::exit::Exit;
 use serde_json::json;
 use workloads::KvOperation;
@@ -36,4 +37,33 @@ fn the_first_round_waits_until_there_is_something_to_lose() {
     });
     let first = &system.run("--time 10s").lines("faults.jsonl")[0];
     assert!(first["injected"].as_u64() > Some(3_000_000_000), "{first}");
+}
+
+#[test]
+fn an_entry_changes_the_load_while_it_lasts() {
+    let entry = "[[entry]]\nat = '3s'\nfault = 'pause'\ntarget = 'n2'\nfor = '10ms'\n\
+        how.load = { speedup = 10, mix = 'growth' }";
+    let events = Simulation::default().schedule(entry).run("--time 6s").lines("history.jsonl");
+    let writes = events.iter().filter(|one| one["type"] == "invoke" && one["f"] == "write");
+    let seconds = Vec::from_iter(writes.map(|one| one["time"].as_u64().unwrap() / 1_000_000_000));
+    let [before, during, after] =
+        [1, 2, 4].map(|second| seconds.iter().filter(|one| **one == second).count());
+    assert!(before < 25 && during > 60 && after < 25, "{before} {during} {after}");
+}
+
+/// A replay checks each round against the claim, with other code than the one that chose it.
+#[test]
+fn an_exploring_run_keeps_a_given_rate_and_the_claim() {
+    for (is_durable, nodes) in [(true, 3), (false, 3), (false, 5)] {
+        let system = Simulation::of_file(&format!("probe = 'x'\ndurable = {is_durable}"));
+        let flags = format!("--faults partition,kill,pause --time 3m --nodes {nodes} --clients 10");
+        let run = system.run(&flags).expect(Exit::Valid);
+        assert_eq!(run.check("coverage").facts["durability"] == "crash", is_durable);
+        let receipts = run.lines("faults.jsonl");
+        let speedups = receipts.iter().filter_map(|one| one["how"]["load"]["speedup"].as_u64());
+        assert_eq!(speedups.max(), Some(1));
+        let mut plan = run.plan.clone();
+        plan.strikes = moments::read(&run.folder).unwrap().unwrap().strikes;
+        assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()));
+    }
 }

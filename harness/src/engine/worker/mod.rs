@@ -80,13 +80,14 @@ impl Worker {
             let turn = async {
                 // A worker takes a start time only when it can keep it, so that the others keep up the rate.
                 session.ready().await;
-                self.pace.await_turn().await;
+                self.pace.await_turn(caller.reads_only).await;
             };
             tokio::select! {
                 biased;
                 _ = end.wait_for(|ended| *ended) => return Ok(()),
                 () = turn => {}
             }
+            self.generator().emphasize(self.pace.emphasis());
             let invocation = self.generator().next(&caller);
             let completion = session.perform(&invocation).await?;
             self.generator().complete(&caller, &invocation, &completion);

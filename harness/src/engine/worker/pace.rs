@@ -6,17 +6,24 @@
 //! while a fault makes some clients wait for their deadlines. Arrivals that no worker was free to take are dropped and
 //! do not cause a burst later.
 
+use faults::{LoadChange, LoadMix};
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
 use std::time::Duration;
 use tokio::sync::{RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
+use workloads::Emphasis;
 
 /// The cap on a gap, as a multiple of the mean. One draw in 3,000 exceeds it.
 const MAX_GAP: f64 = 8.0;
 /// The mean number of operations in a burst.
 const BURST: u32 = 4;
+/// How many operations may start at a raised rate, besides one for each that started at the usual rate. The history of a
+/// long run thus at most doubles.
+const FAST_OPERATIONS: u64 = 500_000;
+/// The pause of a read-only client while writes have priority at a raised rate.
+const READER_PAUSE: Duration = Duration::from_millis(20);
 
 /// The times at which the operations of one run start, shared by its workers.
 #[derive(Debug)]
@@ -34,6 +41,9 @@ struct PaceState {
     rng: ChaCha8Rng,
     /// The next start time that no worker has taken; `None` before the first operation.
     next: Option<Instant>,
+    load: LoadChange,
+    /// How many more operations may start at a raised rate.
+    fast_operations: u64,
 }
 
 impl Pace {
@@ -42,7 +52,8 @@ impl Pace {
     #[must_use]
     pub fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
         let mean = if rate_per_second > 0.0 { rate_per_second.recip() } else { 0.0 };
-        let state = Mutex::new(PaceState { rng, next: None });
+        let (load, fast_operations) = (LoadChange::default(), FAST_OPERATIONS);
+        let state = Mutex::new(PaceState { rng, next: None, load, fast_operations });
         Self { mean_seconds: mean, burst: 1, state, gate: RwLock::new(()) }
     }
 
@@ -58,8 +69,31 @@ impl Pace {
         self.gate.write().await
     }
 
+    /// Changes the rate and the mix until the next call.
+    pub(crate) fn change(&self, mut load: LoadChange) {
+        let mut state = self.state.lock();
+        // A few spare operations would not last for a round.
+        if state.fast_operations < FAST_OPERATIONS / 10 {
+            load.speedup = LoadChange::default().speedup;
+        }
+        state.load = load;
+    }
+
+    /// Returns which operations the generator should prefer now.
+    pub(super) fn emphasis(&self) -> Emphasis {
+        match self.state.lock().load.mix {
+            LoadMix::Contention => Emphasis::Contention,
+            LoadMix::Growth => Emphasis::Growth,
+            _ => Emphasis::Usual,
+        }
+    }
+
     /// Waits until the caller's next operation starts.
-    pub(super) async fn await_turn(&self) {
+    pub(super) async fn await_turn(&self, reads_only: bool) {
+        let load = self.state.lock().load;
+        if reads_only && load.mix == LoadMix::Growth && load.speedup.get() > 1 {
+            tokio::time::sleep(READER_PAUSE).await;
+        }
         drop(self.gate.read().await);
         tokio::time::sleep_until(self.take(Instant::now())).await;
     }
@@ -70,6 +104,10 @@ impl Pace {
         // 53 random bits in (0, 1]: never zero, so the logarithm is finite.
         let uniform = ((state.rng.next_u64() >> 11) + 1) as f64 / (1_u64 << 53) as f64;
         let gap = Duration::from_secs_f64(self.mean_seconds * (-uniform.ln()).min(MAX_GAP));
+        let speedup = if state.fast_operations > 0 { state.load.speedup.get() } else { 1 };
+        state.fast_operations =
+            if speedup > 1 { state.fast_operations - 1 } else { state.fast_operations + 1 };
+        let gap = gap / u32::from(speedup);
         let arrival = state.next.map_or(now, |next| next.max(now));
         let ends_burst = self.burst == 1 || state.rng.next_u32().is_multiple_of(self.burst);
         state.next = Some(if ends_burst { arrival + gap } else { arrival });
@@ -110,6 +148,16 @@ mod tests {
         let late = start + Duration::from_secs(60);
         assert_eq!(pace.take(late), late);
         assert!(pace.take(late) > late, "a burst");
+    }
+
+    #[test]
+    fn a_raised_rate_at_most_doubles_a_long_history() {
+        let (pace, start) = (pace(500.0), Instant::now());
+        pace.change(serde_json::from_str(r#"{"speedup":10}"#).unwrap());
+        let seconds =
+            |count: u64| ((0..count).map(|_| pace.take(start)).max().unwrap() - start).as_secs();
+        assert!((95..105).contains(&seconds(FAST_OPERATIONS)));
+        assert!(seconds(100_000) > 200);
     }
 
     #[test]

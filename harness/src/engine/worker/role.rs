@@ -31,9 +31,12 @@ impl ClientRole {
 
     /// Returns the client's operation timeout. A read is only provably stale if it began after the newer write
     /// completed. In a run with fast rounds, a reader therefore gives up quickly on a deposed leader and starts a new read.
+    /// A subscriber does not, because it would lose its stream.
     #[must_use]
     pub(crate) fn deadline_in(self, plan: &Plan) -> Duration {
-        match self.reads_only() && plan.has_brief_rounds() {
+        let subscribes =
+            plan.workload().is_some_and(|one| !one.properties().subscriptions.is_empty());
+        match self.reads_only() && plan.has_brief_rounds() && !subscribes {
             true => plan.attempt / plan.tuning().reads_per_attempt,
             false => plan.deadline,
         }

@@ -161,7 +161,7 @@ impl Plan {
                 }
                 self.open_with_outage(system);
                 self.confine(request);
-                self.pacing.strikes_moments = self.has_room_for_strikes();
+                self.allow_further_rounds(request, is_fast);
             }
         }
         if is_fast {

@@ -1,6 +1,6 @@
 //! Decides whether a run strikes the moments that it learns, and checks the entries that name a moment.
 
-use crate::plans::Plan;
+use crate::plans::{Plan, Request};
 use faults::{Aim, Entry, Fault, Moment, Schedule};
 use std::time::Duration;
 
@@ -8,8 +8,26 @@ use std::time::Duration;
 const LEAST_TIME: Duration = Duration::from_secs(20);
 
 impl Plan {
+    /// Decides which rounds the run adds to the drawn ones. A system that is tuned for fast rounds does not explore: it
+    /// is in its rare states all the time.
+    pub(super) fn allow_further_rounds(&mut self, request: &Request, is_fast: bool) {
+        let is_tuned = is_fast && self.system().profile().nodes.fastest_timing.is_some();
+        let has_time = self.has_time_to_explore(self.pacing.has_named_classes());
+        self.pacing.strikes_moments = self.has_room_for_strikes();
+        self.pacing.explores = self.pacing.strikes_moments && has_time && !is_tuned;
+        if self.pacing.explores {
+            // The time to converge or to drain at the end is fixed, so a backlog could look like a loss.
+            let has_backlog = self.workload().is_none_or(|one| {
+                one.properties().is_eventual || one.functions().contains(&"drain")
+            }) || self.consistency.as_deref() == Some("eventual");
+            let has_no_clients = self.has_only_programs();
+            self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
+            self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
+        }
+    }
+
     /// Returns whether the drawn rounds leave room for strikes. The rounds of shards are long, and have their own aims.
-    pub(super) fn has_room_for_strikes(&self) -> bool {
+    fn has_room_for_strikes(&self) -> bool {
         let has = |class: &str| self.faults.iter().any(|one| one == class);
         let walks = self.nodes == 1 && has(faults::PowerLoss.name());
         let can_strike = faults::Playback::striking_classes().any(has);

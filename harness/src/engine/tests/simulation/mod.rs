@@ -148,7 +148,7 @@ impl Simulation {
         let ended = tokio::time::timeout(HANG_LIMIT, Box::pin(engine::run(setup))).await;
         let result = ended.unwrap_or_else(|_| Err(Failure::environment("the run hangs")));
         let events = std::mem::take(&mut *events.0.lock());
-        SimulatedRun { result, folder, events, took: clock.elapsed(), directory }
+        SimulatedRun { result, plan, folder, events, took: clock.elapsed(), directory }
     }
 
     fn request(&self, flags: &str, directory: &TempDir) -> Request {
@@ -191,6 +191,7 @@ impl Sink for Events {
 /// A run that has ended. A test that fails keeps its folder, and names it.
 pub(super) struct SimulatedRun {
     pub(super) result: Result<RunResult, Failure>,
+    pub(super) plan: Plan,
     pub(super) folder: RunFolder,
     /// What the terminal would have been told, and when.
     pub(super) events: Vec<(Duration, Event)>,
