@@ -360,6 +360,9 @@ fn execute_one(
 ) -> Result<(RunResult, RunFolder), Failure> {
     let screen = Arc::new(Terminal::new(args.output.quiet));
     announce(plan, screen.as_ref());
+    if !plan.drawn_arguments.is_empty() {
+        terminal::announce(args.output.quiet, "Choosing", &plan.drawn_arguments.join(" "));
+    }
     let folder = create_folder(args, plan).inspect_err(|failure| {
         show_failed(args, &judging::error_document("", failure));
     })?;

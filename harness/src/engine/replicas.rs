@@ -188,10 +188,13 @@ fn observations(answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
         return vec![Observed::Note { text: format!("the states were not compared: {errors}") }];
     }
     let keys = differing_keys(&answers);
+    // A node may be unable to digest a part, such as a history that it has compacted.
+    let parts = Vec::from_iter(states(&answers).map(|(_, state)| state.digests.clone()));
     let observation = |(node, answer): (NodeId, Answer)| match answer {
         Ok(None) => Observed::ReplicaUnknown { node, text: "it gave no digest".to_owned() },
         Err(text) => Observed::ReplicaUnknown { node, text },
-        Ok(Some(ReplicaState { index, digests, content })) => {
+        Ok(Some(ReplicaState { index, mut digests, content })) => {
+            digests.retain(|part, _| parts.iter().all(|other| other.contains_key(part)));
             let keys = keys.get(&index).filter(|_| content.is_some());
             let values = content.unwrap_or_default();
             let of = |key: &String| (key.clone(), values.get(key).cloned());

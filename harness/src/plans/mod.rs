@@ -70,6 +70,9 @@ pub struct Plan {
     /// Additional arguments for every node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub arguments: Vec<String>,
+    /// The first of the `arguments`, which the seed has chosen.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) drawn_arguments: Vec<String>,
     /// The images and versions behind the nodes, if a compose file starts them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) containers: Option<ProjectRecord>,

@@ -1,9 +1,10 @@
 //! The system and the workload of a plan as values. `plan.json` has only their names.
 
-use super::{Plan, scaling};
+use super::{Plan, Programs, Request, choice, scaling};
 use crate::systems::described::ClientKind;
 use crate::systems::{self, PROGRAMS, Profile, Selection, SharedSystem, System};
 use crate::values::exit::Failure;
+use crate::values::seed::Seed;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use workloads::Workload;
@@ -29,6 +30,23 @@ impl Subject {
 
     fn names(&self) -> (Option<&str>, Option<&str>) {
         (self.system.as_ref().map(|system| system.name()), self.workload.map(Workload::name))
+    }
+
+    /// Returns the request with the settings that the seed chooses, and these words. A system that a test has brought
+    /// cannot be loaded with other words.
+    pub(super) fn draw_settings(
+        &mut self,
+        request: &Request,
+        seed: Seed,
+        has_thresholds: bool,
+    ) -> Result<(Request, Vec<String>), Failure> {
+        let system = self.load(request.selection(), Programs::workload_name(request))?;
+        let drawn = match self.system {
+            Some(_) => Vec::new(),
+            None => choice::settings::draw(request, &*system, seed, has_thresholds),
+        };
+        let arguments = [&drawn[..], &request.arguments[..]].concat();
+        Ok((Request { arguments, ..request.clone() }, drawn))
     }
 
     /// Returns the system that a test has brought, or else the selected one. Programs as the workload need no client.

@@ -62,6 +62,7 @@ predecessor! {
         base_directory: Option<PathBuf>,
     } new {
         containers: None,
+        drawn_arguments: Vec::new(),
         upgrade: None,
         hosts: Vec::new(),
         kinds: Vec::new(),

@@ -66,8 +66,8 @@ pub use nodes::{
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
 };
 pub(crate) use nodes::{KindProfile, Layers, NodeVariant, OWN_PROGRAM, Ports};
+pub(crate) use profile::{Choice, OwnCommand, OwnPrograms, Scaling};
 pub use profile::{Installation, Profile, Setting, Side};
-pub(crate) use profile::{OwnCommand, OwnPrograms, Scaling};
 pub use registry::{Selection, all, select};
 pub(crate) use registry::{SharedSystem, built_in};
 pub(crate) use status::NoProbe;
@@ -191,7 +191,8 @@ impl dyn System {
 
     /// Returns the classes of faults that the system defines itself.
     pub(crate) fn own_classes(&self) -> faults::OwnClasses {
-        self.lifecycle().map(Lifecycle::own_classes).unwrap_or_default()
+        let built_in = || self.profile().maintenance.iter().copied().collect();
+        self.lifecycle().map_or_else(built_in, Lifecycle::own_classes)
     }
 
     /// Returns the version under test, or a text that says why there is none.

@@ -10,6 +10,8 @@ use std::net::SocketAddrV4;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// Returns the choices for a version, or those for every version.
+type Thresholds = fn(Option<&str>) -> Vec<Choice>;
 type CreateAdministrator = Box<dyn Fn() -> Option<Box<dyn Administrator>> + Send + Sync>;
 /// Reads the counters of seeded bugs from one file for each node.
 type ReadBugCounters = Box<dyn Fn(&[PathBuf]) -> Vec<BugCount> + Send + Sync>;
@@ -40,6 +42,10 @@ pub struct Profile {
     pub(crate) programs: OwnPrograms,
     /// Creates the interface for administering the system while it runs, if there is one.
     pub administrator: CreateAdministrator,
+    /// The classes of faults that [`Probe::maintain`](super::Probe::maintain) carries out.
+    pub(crate) maintenance: Vec<&'static faults::OwnClass>,
+    /// The flags for which `--faults all` and `--faults swarm` choose small values.
+    pub(crate) thresholds: Option<Thresholds>,
     /// Starts the companion service of the nodes for one run, within a Tokio runtime. The argument seeds the random
     /// choices of the service.
     pub(crate) companion: Option<fn(u64) -> io::Result<Companion>>,
@@ -56,6 +62,22 @@ pub struct Profile {
     pub(crate) scaling: Option<Scaling>,
     /// Set if the nodes run with shards.
     pub(crate) shards: Option<ShardCalls>,
+}
+
+/// A flag or a variable whose value the seed chooses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Choice {
+    pub(crate) name: String,
+    pub(crate) values: Vec<String>,
+    /// Whether `--snapshot-every` sets it too.
+    pub(crate) is_snapshot_interval: bool,
+}
+
+impl Choice {
+    pub(crate) fn new(name: &str, values: &[impl ToString]) -> Self {
+        let values = values.iter().map(ToString::to_string).collect();
+        Self { name: name.to_owned(), values, is_snapshot_interval: false }
+    }
 }
 
 /// What a system offers beyond one Raft group.
@@ -88,6 +110,8 @@ impl Profile {
             reach: Vec::new(),
             programs: OwnPrograms::default(),
             administrator: Box::new(|| None),
+            maintenance: Vec::new(),
+            thresholds: None,
             companion: None,
             bugs: Vec::new(),
             read_bug_counters: Box::new(|_| Vec::new()),

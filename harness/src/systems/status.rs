@@ -130,6 +130,16 @@ pub trait Probe: Send {
         Box::pin(async { Ok(None) })
     }
 
+    /// Has a node of a built-in system do the maintenance of this class within `limit`, and returns what it did.
+    #[doc(hidden)]
+    fn maintain<'a>(
+        &'a mut self,
+        class: &'a str,
+        _limit: Duration,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(async move { Err(format!("the system has no `{class}`")) })
+    }
+
     /// Returns digests of the node's own replicated state within `limit`, without asking other
     /// nodes. Returns `None` if the system does not provide them.
     ///

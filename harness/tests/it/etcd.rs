@@ -101,6 +101,20 @@ fn watches_are_decided_although_etcd_compacts_its_history() {
     assert!(last["value"]["from"].as_u64() > Some(1), "nothing was compacted: {last}");
 }
 
+#[test]
+fn members_are_compared_after_their_maintenance() {
+    if !there_is_etcd() {
+        return;
+    }
+    let place = Place::new();
+    place.valid("run --system etcd --nodes 3 --faults compact,defragment --min-time 2s --attempt 20s --seed 1");
+    let verdict = value(&place, "verdict.json");
+    let message = check(&verdict, "replicas")["message"].to_string();
+    assert!(message.contains("3 nodes hold the same state"), "{message}");
+    let log = place.read("results/latest/nodes/n1/log");
+    assert!(log.contains("compact tree index"), "{log}");
+}
+
 /// Without network namespaces the members share a network, and the proxies have to identify their callers.
 #[test]
 fn etcd_survives_where_namespaces_are_forbidden() {

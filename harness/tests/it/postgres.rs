@@ -17,7 +17,7 @@ fn a_server_that_cannot_be_used_is_refused_with_advice() {
     }
     let mut cases = vec![
         ("postgres --bin ./absent", ["`./absent` is missing", "apt-get install postgresql"]),
-        ("postgres --bin ./old", ["9.6.1, which is too old", "13 or later"]),
+        ("postgres --bin ./old", ["9.6.1, which is too old", "12 or later"]),
         ("postgres --clients 200", ["run out of connections", "-c max_connections=205"]),
         ("reference --isolation serializable", ["does not support this option", "--consistency"]),
     ];
@@ -51,7 +51,7 @@ fn read_committed_survives_a_kill_and_is_not_serializable() {
 #[test]
 fn repeatable_read_keeps_its_promise_and_has_phantoms() {
     let place = Place::new();
-    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults none --min-time 2s --rate 2000 --clients 8 --keys 1 --attempt 20s");
+    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum --min-time 2s --rate 2000 --clients 8 --keys 1 --attempt 20s");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }

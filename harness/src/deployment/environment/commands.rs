@@ -11,8 +11,31 @@ use std::time::{Duration, Instant};
 
 /// The pause between two attempts of a command.
 const PAUSE: Duration = Duration::from_millis(200);
+/// How long a built-in system may take for its maintenance.
+const MAINTENANCE_LIMIT: Duration = Duration::from_secs(10);
 
 impl Deployment {
+    /// Carries out a step of a built-in system's class. The node's answer is the evidence, and nothing is to be healed.
+    async fn maintain(&self, node: NodeId, call: CommandCall) -> Result<String, EnvironmentError> {
+        if call.step != CommandStep::Inject {
+            return Ok(call.injected);
+        }
+        let failed =
+            |why: &str| EnvironmentError(format!("`{}` for {node} failed: {why}", call.class));
+        let address = self.address(node).ok_or_else(|| failed("it is down"))?;
+        let mut probe = self.probe(address);
+        // After a power loss, the connection would stay silent.
+        let ended = async {
+            while self.address(node).is_some() {
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            done = probe.maintain(&call.class, MAINTENANCE_LIMIT) => done.map_err(|why| failed(&why)),
+            () = ended => Err(failed("it has ended")),
+        }
+    }
+
     /// Runs a command until it succeeds, its time is up, or `is_dropped` returns true. `inject` gets one attempt, because
     /// it need not be safe to repeat.
     fn run_command(
@@ -69,6 +92,9 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
         node: NodeId,
         call: CommandCall,
     ) -> BoxFuture<'_, Result<String, EnvironmentError>> {
+        if self.deployment.tested_system().lifecycle().is_none() {
+            return Box::pin(self.deployment.maintain(node, call));
+        }
         let kind = self.kinds().iter().find(|kind| kind.nodes.contains(&node));
         let leader = kind.map_or_else(|| Environment::leader(self), |kind| self.leader_of(kind));
         let waiting = Arc::new(());

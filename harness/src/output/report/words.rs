@@ -46,6 +46,8 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
             if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
         facts.push(fact("faults", faults));
         facts.push(fact("seed", plan.seed));
+        let drawn = plan.drawn_arguments.join(" ");
+        facts.extend((!drawn.is_empty()).then(|| fact("chosen by the seed", drawn)));
         facts.extend(plan.bug.iter().map(|bug| fact("seeded bug", bug)));
         facts.extend(plan.slow_node.iter().map(|node| fact("slow node", node)));
         let every = plan.snapshot_every.iter();

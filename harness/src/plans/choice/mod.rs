@@ -4,6 +4,8 @@
 //! A run is too short for every class, because a fault must last until the remaining nodes have elected a leader and
 //! taken writes. So each run only plays as many classes as fit, and consecutive seeds choose different ones.
 
+pub(super) mod settings;
+
 use crate::plans::Omitted;
 use crate::systems::System;
 use crate::values::duration;

@@ -55,12 +55,15 @@ impl Plan {
         seed: Seed,
         mut subject: Subject,
     ) -> Result<Self, Failure> {
+        let (ref request, drawn_arguments) =
+            subject.draw_settings(request, seed, is_drawn(request))?;
         let system = subject.load(request.selection(), Programs::workload_name(request))?;
         let (time, min_time) = (request.least_time(), request.min_time());
         let request = &Request { time, min_time, ..scaling::complete(request, &*system)? };
         let system = scaling::with_layers(system, request.layers())?;
         subject.under_test = Some(system.clone());
-        system.own_classes().sync_scope(|| Self::resolve_on(&*system, request, seed, subject))
+        let resolve = || Self::resolve_on(&*system, request, seed, subject);
+        Ok(Self { drawn_arguments, ..system.own_classes().sync_scope(resolve)? })
     }
 
     fn resolve_on(
@@ -82,8 +85,7 @@ impl Plan {
         let round_timing = rounds::timing(request, system, nodes, &machines, timing);
         let (timing, is_fast) = (round_timing.unwrap_or(timing), round_timing.is_some());
         let drift = find_lease_drift(request, system)?.or_else(|| bug.as_ref()?.lease_drift_ppm);
-        let SelectedFaults { classes, intensities, swarm, omitted } =
-            find_faults(request, system, workload, &machines, nodes, seed, is_fast)?;
+        let selected = find_faults(request, system, workload, &machines, nodes, seed, is_fast)?;
 
         let mut plan = Self {
             plan: Self::FORMAT,
@@ -92,6 +94,7 @@ impl Plan {
             warning,
             program: selection.program,
             arguments: selection.arguments,
+            drawn_arguments: Vec::new(),
             containers: super::containers::record(system),
             upgrade: UpgradePlan::of(request)?,
             shared_network,
@@ -126,10 +129,10 @@ impl Plan {
             recovery_limit: find_recovery_limit(system, timing, &machines),
             recovery_unclaimed: !profile.faults.recovery.is_claimed,
             fault_budget: within_leases(system.fault_budget(nodes), drift),
-            faults: classes,
-            intensities,
-            swarm,
-            omitted,
+            faults: selected.classes,
+            intensities: selected.intensities,
+            swarm: selected.swarm,
+            omitted: selected.omitted,
             repeat_ineffective: false,
             schedule: Schedule::default(),
             rounds: Vec::new(),

@@ -52,7 +52,7 @@ impl Plan {
             .into_iter()
             .chain(&self.version)
             .chain(&self.bug)
-            .chain(&self.arguments);
+            .chain(self.arguments.iter().skip(self.drawn_arguments.len()));
         let disks = self.has_disk_faults().then(|| "with disks".to_owned());
         Vec::from_iter(words.cloned().chain(program).chain(disks)).join(" ")
     }

@@ -200,6 +200,11 @@ impl Lifecycle {
         Some(RetriedCommand(self.beside(spec, command, &self.node_values(spec))))
     }
 
+    /// Returns the variables whose values the seed chooses.
+    pub(crate) fn choices(&self) -> &[crate::systems::Choice] {
+        &self.description.lifecycle.choices
+    }
+
     /// Returns the value of a variable, if the file declares it.
     pub(crate) fn variable(&self, name: &str) -> Option<&String> {
         self.variant.variables.get(name).or(self.description.lifecycle.variables.get(name))

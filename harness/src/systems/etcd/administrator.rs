@@ -1,9 +1,9 @@
-//! Changes the members of etcd.
+//! Changes the members and the leader of etcd.
 //!
 //! etcd gives each new member a random ID, and all lives of a node have the same address. The life is therefore a part
 //! of the member's name. A member has no name before its first start; it is then the life that was added last.
 
-use super::api::{self, MemberListRequest, StatusRequest, Stub};
+use super::api::{self, MemberListRequest, StatusRequest, Stub, within};
 use super::probe::node_at;
 use crate::systems::{Administrator, AdministratorView, Change};
 use faults::Member;
@@ -21,6 +21,7 @@ const LIST: &str = "/etcdserverpb.Cluster/MemberList";
 const ADD: &str = "/etcdserverpb.Cluster/MemberAdd";
 const PROMOTE: &str = "/etcdserverpb.Cluster/MemberPromote";
 const REMOVE: &str = "/etcdserverpb.Cluster/MemberRemove";
+const MOVE_LEADER: &str = "/etcdserverpb.Maintenance/MoveLeader";
 /// Separates the node from the number of its life in a member's name.
 const LIFE: &str = "-life";
 
@@ -51,7 +52,7 @@ struct AddRequest {
     is_learner: bool,
 }
 
-/// Names the member to promote or to remove.
+/// Names the member to promote, to remove or to make the leader.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct MemberRequest {
     #[prost(uint64, tag = "1")]
@@ -133,16 +134,6 @@ async fn list(stub: &mut Stub) -> Result<Vec<ListedMember>, Status> {
     Ok(list.members)
 }
 
-async fn within<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, Status>>,
-) -> Result<T, String> {
-    let answer = tokio::time::timeout(limit, call).await;
-    answer
-        .map_err(|_| format!("no answer in {limit:?}"))?
-        .map_err(|status| status.message().to_owned())
-}
-
 impl Administrator for EtcdAdministrator {
     fn view(
         &self,
@@ -167,8 +158,20 @@ impl Administrator for EtcdAdministrator {
         Box::pin(within(limit, self.request(Stub::new(api::channel(address, limit)), change)))
     }
 
-    fn transfer(&self, _: SocketAddr, _: Member, _: Duration) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { Err("the harness does not transfer the leadership of etcd".to_owned()) })
+    fn transfer(
+        &self,
+        address: SocketAddr,
+        to: Member,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(within(limit, async move {
+            let mut stub = Stub::new(api::channel(address, limit));
+            let listed =
+                list(&mut stub).await?.into_iter().find(|one| self.member(one) == Some(to));
+            let id =
+                listed.ok_or_else(|| Status::not_found("the leader does not list the member"))?.id;
+            stub.call(PathAndQuery::from_static(MOVE_LEADER), MemberRequest { id }).await
+        }))
     }
 
     fn snapshot(&self, _: SocketAddr, _: Duration) -> BoxFuture<'_, Result<(), String>> {

@@ -13,7 +13,9 @@
 //! | [`answer`] | what each etcd error proves about an attempt |
 //! | [`client`] | an operation as several attempts before one deadline, without sessions |
 //! | [`probe`] | a member's status, and which node a member ID belongs to |
-//! | `administrator` | removes, adds and promotes members |
+//! | `administrator` | changes the members and the leader |
+//! | `maintenance` | compaction, defragmentation and small thresholds |
+//! | `replica` | the digests by which members are compared |
 //! | `containers` | recognises etcd in a compose file |
 //! | `version` | the version of the etcd program |
 //! | [`api`] | the messages and calls |
@@ -28,7 +30,9 @@ pub mod answer;
 pub mod api;
 pub mod client;
 mod containers;
+mod maintenance;
 pub mod probe;
+mod replica;
 mod version;
 
 use super::{
@@ -190,7 +194,9 @@ impl System for Etcd {
     /// It does not claim to detect damage in its database file. Keys depend on no clock. Leases depend on the rate of the
     /// leader's monotonic clock, and the workload `lock` allows for twice the drift of this budget.
     fn fault_budget(&self, nodes: u16) -> Budget {
-        Budget { damaged: 0, ..Budget::majority(usize::from(nodes)) }
+        let majority = Budget::majority(usize::from(nodes));
+        // A single member serves again after its restart.
+        Budget { down: majority.down.max((nodes == 1).into()), damaged: 0, ..majority }
     }
 }
 
@@ -229,6 +235,7 @@ fn profile(program: &Path) -> Profile {
                 Capability::Disk,
                 Capability::Clock,
                 Capability::Membership,
+                Capability::Transfer,
             ],
             not_survived: vec![(
                 "disk-full".to_owned(),
@@ -249,6 +256,8 @@ fn profile(program: &Path) -> Profile {
                 .collect()
         },
         administrator: Box::new(|| Some(Box::new(administrator::EtcdAdministrator::default()))),
+        maintenance: maintenance::classes(),
+        thresholds: Some(maintenance::thresholds),
         recognizer: Some(containers::RECOGNIZER),
         ..Profile::new("etcd", about)
     }

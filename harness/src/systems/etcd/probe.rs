@@ -4,9 +4,9 @@
 //! members from the member that it probes. The peer address in the list identifies the node.
 
 use super::api::{
-    self, HashKvRequest, HashKvResponse, LocalRangeRequest, LocalRangeResponse, MemberListRequest,
-    MemberListResponse, StatusRequest, StatusResponse, Stub,
+    self, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse, Stub, within,
 };
+use super::{maintenance, replica};
 use crate::systems::{NodeStatus, Probe, ReplicaState, Role};
 use faults::{netns, proxy};
 use history::NodeId;
@@ -18,8 +18,11 @@ use tonic::Status;
 use tonic::transport::Channel;
 use workloads::BoxFuture;
 
-/// How many keys to read at most when explaining a difference between stores.
-const KEYS: i64 = 10_000;
+/// During the work, members are compared at the multiples of this revision.
+const REVISION_STEP: i64 = 500;
+/// The pause between two looks at a member's revision, and how many looks one comparison may take.
+const REVISION_PAUSE: Duration = Duration::from_millis(500);
+const REVISION_LOOKS: usize = 60;
 
 /// The node of each host name and fixed address of a container.
 pub(super) type Hosts = Arc<BTreeMap<String, NodeId>>;
@@ -76,13 +79,19 @@ pub struct EtcdProbe {
     address: SocketAddr,
     channel: Option<Channel>,
     members: Members,
+    /// The revision of the last comparison.
+    compared: i64,
 }
 
 impl EtcdProbe {
     /// Creates a probe of the member behind `address`. It connects on its first use.
     #[must_use]
     pub fn new(address: SocketAddr) -> Self {
-        Self { address, channel: None, members: Members::default() }
+        Self { address, channel: None, members: Members::default(), compared: 0 }
+    }
+
+    fn stub(&mut self, limit: Duration) -> Stub {
+        Stub::new(self.channel.get_or_insert_with(|| api::channel(self.address, limit)).clone())
     }
 
     /// Makes the probe name the leader among containers with these names.
@@ -95,9 +104,7 @@ impl EtcdProbe {
 impl Probe for EtcdProbe {
     fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
         Box::pin(async move {
-            let address = self.address;
-            let channel = self.channel.get_or_insert_with(|| api::channel(address, limit));
-            let mut stub = Stub::new(channel.clone());
+            let mut stub = self.stub(limit);
             let answer = match tokio::time::timeout(limit, self.members.ask(&mut stub)).await {
                 Ok(Ok((status, leader))) => return view(&status, leader),
                 Ok(Err(status)) => format!("{:?}: {}", status.code(), status.message()),
@@ -123,49 +130,40 @@ impl Probe for EtcdProbe {
     ) -> BoxFuture<'a, Result<Option<ReplicaState>, String>> {
         Box::pin(async move {
             let mut stub = Stub::new(api::channel(self.address, limit));
-            let error = |status: Status| format!("{:?}: {}", status.code(), status.message());
-            let asked = async {
-                let hash = stub.hash_kv(HashKvRequest {}).await.map_err(error)?;
-                let mut state = replica_state(&hash)?;
-                // Only the hashes are compared. The keys merely explain a difference, so an error
-                // while reading them is ignored.
-                let range = stub.local_range(all_keys_at(state.index)).await;
-                state.content = range.ok().and_then(content);
-                Ok(Some(state))
-            };
-            let late = |_| Err(format!("no answer in {limit:?}"));
-            tokio::time::timeout(limit, asked).await.unwrap_or_else(late)
+            within(limit, replica::newest(&mut stub)).await.map(Some)
         })
     }
-}
 
-/// Converts the hash of a store. Several releases of etcd hash a compacted store differently while
-/// the compaction is running or after it was interrupted, so a compacted store is not compared.
-fn replica_state(response: &HashKvResponse) -> Result<ReplicaState, String> {
-    if response.compact_revision > 0 {
-        return Err("its history was compacted, after which hashes may differ".to_owned());
+    /// etcd cannot be read at an index of its log, so this waits for the next multiple of a revision instead.
+    fn state_at(
+        &mut self,
+        _index: u64,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Option<ReplicaState>, String>> {
+        Box::pin(async move {
+            let mut stub = self.stub(limit);
+            for _ in 0..REVISION_LOOKS {
+                tokio::time::sleep(REVISION_PAUSE).await;
+                let header = within(limit, stub.status(StatusRequest {})).await?.header;
+                let revision = header.map_or(0, |one| one.revision) / REVISION_STEP * REVISION_STEP;
+                if revision > self.compared {
+                    self.compared = revision;
+                    return within(limit, replica::at(&mut stub, revision, replica::KEYS))
+                        .await
+                        .map(Some);
+                }
+            }
+            Err("its revision has hardly grown".to_owned())
+        })
     }
-    let revision = response.header.as_ref().map_or(0, |header| header.revision);
-    let index = u64::try_from(revision).ok().filter(|index| *index > 0);
-    let index = index.ok_or("a hash without a revision")?;
-    let digests = BTreeMap::from([("data".to_owned(), format!("{:08x}", response.hash))]);
-    Ok(ReplicaState { index, digests, content: None })
-}
 
-fn all_keys_at(revision: u64) -> LocalRangeRequest {
-    LocalRangeRequest {
-        key: vec![0],
-        range_end: vec![0],
-        limit: KEYS,
-        revision: revision.cast_signed(),
-        serializable: true,
+    fn maintain<'a>(
+        &'a mut self,
+        class: &'a str,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(within(limit, maintenance::perform(self.stub(limit), class)))
     }
-}
-
-fn content(range: LocalRangeResponse) -> Option<BTreeMap<String, String>> {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let pairs = range.pairs.iter().map(|pair| (text(&pair.key), text(&pair.value)));
-    (!range.more).then(|| pairs.collect())
 }
 
 /// Converts a status. etcd reports its commit and applied index but no other position in its log.
@@ -212,18 +210,6 @@ mod tests {
         assert_eq!(nodes(&list, None), wanted);
         let hosts = Arc::new([("10.78.0.3".to_owned(), NodeId(4))].into());
         assert_eq!(nodes(&list, Some(&hosts)), BTreeMap::from([(6, NodeId(4))]));
-    }
-
-    #[test]
-    fn only_a_store_that_was_never_compacted_is_compared() {
-        let header = Some(Header { member_id: 5, revision: 9, raft_term: 1 });
-        let mut response = HashKvResponse { header, hash: 10, compact_revision: -1 };
-        let state = replica_state(&response).unwrap();
-        assert_eq!((state.index, state.digests["data"].as_str()), (9, "0000000a"));
-        response.compact_revision = 4;
-        assert!(replica_state(&response).unwrap_err().contains("compacted"));
-        response = HashKvResponse { header: None, hash: 10, compact_revision: 0 };
-        assert!(replica_state(&response).is_err());
     }
 
     #[test]

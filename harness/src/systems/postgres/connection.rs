@@ -1,5 +1,6 @@
 //! A connection to a server, and a probe that asks a server for its role.
 
+use super::maintenance;
 use crate::systems::{NodeStatus, Probe, Role};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,6 +19,8 @@ const STATUS: &str = "select r::int, \
         else ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end, \
     case when r then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end - '0/0'::pg_lsn \
     from pg_is_in_recovery() r";
+/// A query for the tables of all workloads.
+const TABLES: &str = "select tablename from pg_tables where schemaname = 'public'";
 
 /// Why a statement has no result.
 #[derive(Debug, thiserror::Error)]
@@ -146,6 +149,23 @@ impl StatusProbe {
 }
 
 impl Probe for StatusProbe {
+    fn maintain<'a>(
+        &'a mut self,
+        class: &'a str,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        let work = async move {
+            let connection = Connection::open(self.address, &self.login).await?;
+            let tables = connection.query(TABLES).await?.join(", ");
+            let (statements, done) = maintenance::statements(class);
+            for statement in statements {
+                connection.query(&statement.replace("TABLES", &tables)).await?;
+            }
+            Ok(done.to_owned())
+        };
+        Box::pin(async move { within(limit, work).await.map_err(|error| error.to_string()) })
+    }
+
     fn status(&mut self, limit: Duration) -> BoxFuture<'_, Result<NodeStatus, String>> {
         let ask = async move {
             let connection = match self.connection.take() {

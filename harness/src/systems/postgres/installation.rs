@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The oldest major version that supports all the settings that the nodes use.
-const OLDEST_VERSION: u32 = 13;
+const OLDEST_VERSION: u32 = 12;
 /// Debian keeps the programs of each major version below this folder, and not on the PATH.
 const DEBIAN_FOLDER: &str = "/usr/lib/postgresql";
 const VERSION_LIMIT: Duration = Duration::from_secs(10);
@@ -48,6 +48,15 @@ impl Installation {
         let password = password
             .map_err(|error| Failure::environment(format!("no password can be drawn: {error}")))?;
         Ok(Self { server, version, password })
+    }
+
+    /// Returns the setting that keeps 256 log files, so that a replica can catch up after a fault.
+    pub(super) fn log_retention(&self) -> &'static str {
+        if major(&self.version) < Some(13) {
+            "--wal_keep_segments=256"
+        } else {
+            "--wal_keep_size=256MB"
+        }
     }
 }
 

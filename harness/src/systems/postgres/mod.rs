@@ -7,6 +7,7 @@
 //! | `connection` | a connection to a server, and the server's role |
 //! | `statements` | the tables, and the SQL of each operation |
 //! | `client` | which server gets a transaction, and what each error proves |
+//! | `maintenance` | checkpoints, vacuums and small thresholds |
 //! | `containers` | recognises PostgreSQL in a compose file |
 //! | [`node`] | the process that creates a database, runs the server and fails over |
 //!
@@ -18,6 +19,7 @@ mod client;
 mod connection;
 mod containers;
 mod installation;
+mod maintenance;
 pub mod node;
 mod sandbox;
 mod statements;
@@ -30,7 +32,7 @@ use super::{
 use crate::values::exit::Failure;
 use connection::{Login, StatusProbe};
 use faults::disk::Promises;
-use faults::{Budget, Capability};
+use faults::{Budget, Capability, Target};
 use history::NodeId;
 use installation::Installation;
 use std::net::SocketAddr;
@@ -149,6 +151,7 @@ impl System for Postgres {
             format!("--ready-fd={READY_FD}"),
             "--".to_owned(),
         ]);
+        args.extend(self.installation().map(|found| found.log_retention().to_owned()));
         args.extend(self.arguments.iter().cloned());
         let env = vec![(sandbox::PASSWORD_VARIABLE.to_owned(), self.password().to_owned())];
         NodeCommand { program: PathBuf::from(OWN_PROGRAM), args, env }
@@ -200,7 +203,7 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
     let (name, about) = match has_failover {
         false => (
             "postgres",
-            "unmodified PostgreSQL (13 or later) at an `--isolation` level; more `--nodes` are replicas",
+            "unmodified PostgreSQL (12 or later) at an `--isolation` level; more `--nodes` are replicas",
         ),
         true => (
             "postgres-failover",
@@ -240,6 +243,12 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
             ..ClientProfile::default()
         },
         faults,
+        maintenance: maintenance::classes(if has_failover {
+            Target::Leader
+        } else {
+            Target::Node(FIRST_PRIMARY)
+        }),
+        thresholds: Some(maintenance::thresholds),
         is_leaderless: !has_failover,
         recognizer: (!has_failover).then_some(containers::RECOGNIZER),
         ..Profile::new(name, about)

@@ -2,6 +2,7 @@
 
 use super::keys::{self, FileError};
 use super::{CommandReader, CommandText, limit};
+use crate::systems::Choice;
 use crate::systems::described::command::{Command, check_word};
 use crate::systems::described::template::{self, SHARED, Scope};
 use history::NodeId;
@@ -20,7 +21,10 @@ pub(super) const KEYS: &[(&str, &str)] = &[
     ("start_limit", r#"start_limit = "5m""#),
     ("user", r#"user = "nobody""#),
     ("files", r#"files = { "my.conf" = "id = {number}" }, a name and a text"#),
-    ("variables", r#"variables = { sync = "always" }, a name and its default"#),
+    (
+        "variables",
+        r#"variables = { sync = "always" }, a name and its default, or a list to choose from"#,
+    ),
     (
         "node",
         r#"node.n1.first_args = ["--bootstrap"], or its own start, restart, prepare or variables"#,
@@ -38,6 +42,8 @@ pub(in super::super) struct LifecycleKeys {
     pub(in super::super) start_limit: Duration,
     /// The variables with their defaults.
     pub(in super::super) variables: BTreeMap<String, String>,
+    /// The variables that list values. The first value is their default.
+    pub(in super::super) choices: Vec<Choice>,
     /// What differs for single nodes.
     pub(in super::super) nodes: BTreeMap<NodeId, NodeKeys>,
 }
@@ -85,6 +91,8 @@ struct File {
     setup: Option<Spanned<CommandText>>,
     start_limit: Option<Spanned<String>>,
     #[serde(default)]
+    variables: Variables,
+    #[serde(default)]
     node: BTreeMap<Spanned<String>, NodeTable>,
 }
 
@@ -114,7 +122,17 @@ pub(super) fn variables(text: &str) -> Result<BTreeMap<String, String>, FileErro
         #[serde(default)]
         variables: Variables,
     }
-    keys::read::<VariablesKey>(text)?.variables.into_iter().map(variable).collect()
+    let first = |entry| choice(entry).map(|mut one| (one.name, one.values.swap_remove(0)));
+    keys::read::<VariablesKey>(text)?.variables.into_iter().map(first).collect()
+}
+
+/// Parses a variable with one value or a list of them. The result has at least one value.
+fn choice((name, value): (String, Spanned<toml::Value>)) -> Result<Choice, FileError> {
+    let listed = value.get_ref().as_array().filter(|values| !values.is_empty());
+    let values = listed.map_or(std::slice::from_ref(value.get_ref()), Vec::as_slice).iter();
+    let texts =
+        values.map(|one| Ok(variable((name.clone(), Spanned::new(value.span(), one.clone())))?.1));
+    Ok(Choice::new(&name, &texts.collect::<Result<Vec<String>, FileError>>()?))
 }
 
 pub(super) fn parse(
@@ -124,12 +142,22 @@ pub(super) fn parse(
 ) -> Result<LifecycleKeys, FileError> {
     let file: File = keys::read(text)?;
     let start_limit = file.start_limit.map(|value| limit("start_limit", value));
+    let lists = file.variables.into_iter().filter(|(_, value)| value.get_ref().is_array());
+    let choices: Vec<Choice> = lists.map(choice).collect::<Result<_, _>>()?;
+    for (name, value) in file.node.values().flat_map(|table| &table.variables) {
+        if choices.iter().any(|choice| choice.name == *name) {
+            let why =
+                format!("the seed chooses `{name}` for all nodes; give this node another variable");
+            return Err((value.span().start, why));
+        }
+    }
     let nodes = file.node.into_iter().map(|(name, table)| node(&name, table, variables, reader));
     let nodes = nodes.collect::<Result<_, _>>()?;
     Ok(LifecycleKeys {
         setup: reader.optional("setup", file.setup, Scope::Cluster)?,
         start_limit: start_limit.unwrap_or(Ok(START_LIMIT))?,
         variables: variables.clone(),
+        choices,
         nodes,
     })
 }

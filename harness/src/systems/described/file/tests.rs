@@ -129,7 +129,7 @@ const ADDED_MISTAKES: &[&str] = &[
     "files = { \"../x\" = \"\" }",
     "files = { x = \"{w:1}\" }",
     "variables = { data = 1 }",
-    "variables = { a = [1] }",
+    "variables = { a = [[1]] }",
     "variables = { nodes = 3 }",
     "node.first.first_args = []",
     "node.n1.variables = { a = 1 }",

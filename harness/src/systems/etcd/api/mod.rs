@@ -26,6 +26,9 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 
+/// The size of the largest answer, which holds all keys of a store.
+const ANSWER_LIMIT_BYTES: usize = 256 << 20;
+
 /// Asks a member for its status.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct StatusRequest {}
@@ -115,6 +118,17 @@ pub fn channel(address: SocketAddr, connect_limit: Duration) -> Channel {
         .connect_with_connector_lazy(socket::Connector(address))
 }
 
+/// Waits for an answer, for at most `limit`.
+pub(super) async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, String> {
+    let answer = tokio::time::timeout(limit, call).await;
+    answer
+        .map_err(|_| format!("no answer in {limit:?}"))?
+        .map_err(|status| status.message().to_owned())
+}
+
 /// A client of one member.
 #[derive(Clone, Debug)]
 pub struct Stub {
@@ -166,7 +180,7 @@ impl Stub {
     /// Creates a client that calls over `channel`.
     #[must_use]
     pub fn new(channel: Channel) -> Self {
-        Self { grpc: Grpc::new(channel) }
+        Self { grpc: Grpc::new(channel).max_decoding_message_size(ANSWER_LIMIT_BYTES) }
     }
 
     /// Opens a watch. etcd keeps sending after the stream of requests has ended.

@@ -42,7 +42,7 @@ const DROP_TEMPLATES: &str = "update pg_database set datistemplate = false\n\
     drop database template1\n";
 
 /// The settings of every server. None of them weakens isolation or durability.
-const SETTINGS: [&str; 9] = [
+const SETTINGS: [&str; 8] = [
     "--unix_socket_directories=",
     "--shared_buffers=16MB",
     // A crash of any process must end the node, so that the run notices it.
@@ -54,7 +54,6 @@ const SETTINGS: [&str; 9] = [
     "--idle_in_transaction_session_timeout=1s",
     "--lock_timeout=1500ms",
     // A replica must be able to catch up soon after a fault.
-    "--wal_keep_size=256MB",
     "--wal_retrieve_retry_interval=200ms",
 ];
 

@@ -1,0 +1,70 @@
+//! Brings etcd into the states that it reaches only after hours by default: maintenance on demand, and small thresholds.
+
+use super::api::{RangeRequest, Stub};
+use crate::systems::Choice;
+use faults::OwnClass;
+use prost::Message;
+use tonic::Status;
+use tonic::codegen::http::uri::PathAndQuery;
+
+const COMPACT: &str = "compact";
+/// How many revisions a compaction keeps, so that a watch which is behind must deliver them. A younger store keeps half.
+const KEPT_REVISIONS: i64 = 5_000;
+
+#[derive(Clone, PartialEq, Eq, Message)]
+struct CompactionRequest {
+    #[prost(int64, tag = "1")]
+    revision: i64,
+}
+
+pub(super) fn classes() -> Vec<&'static OwnClass> {
+    [COMPACT, "defragment"].map(|name| OwnClass::new(name, None, false, None, None)).into()
+}
+
+/// Carries out one of the [`classes`]. All members delete compacted revisions in the background, after the answer.
+pub(super) async fn perform(mut stub: Stub, class: &str) -> Result<String, Status> {
+    if class != COMPACT {
+        let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Defragment");
+        return stub.call(path, ()).await.map(|()| "rewrote its database file".to_owned());
+    }
+    let read = stub.range(RangeRequest { key: vec![0], range_end: Vec::new() }).await?;
+    let newest = read.header.map_or(0, |header| header.revision);
+    let revision = newest - KEPT_REVISIONS.min(newest / 2);
+    let path = PathAndQuery::from_static("/etcdserverpb.KV/Compact");
+    let compacted = stub.call(path, CompactionRequest { revision }).await;
+    compacted.map(|()| format!("compacted up to revision {revision} of {newest}"))
+}
+
+/// Returns the thresholds that this version accepts. Without a version, returns those that all versions accept.
+pub(super) fn thresholds(version: Option<&str>) -> Vec<Choice> {
+    let numbers = version.unwrap_or_default().split('.').map_while(|part| part.parse::<u32>().ok());
+    let (prefix, count) = match Vec::from_iter(numbers)[..] {
+        [3, 6..=u32::MAX, _] => ("--", 3),
+        [3, 5, 14..=u32::MAX] => ("--experimental-", 3),
+        [3, 4 | 5, _] => ("--experimental-", 2),
+        _ => ("", 1),
+    };
+    let snapshots = Choice::new("--snapshot-count", &["200", "500", "1000"]);
+    let all = [
+        Choice { is_snapshot_interval: true, ..snapshots },
+        Choice::new(&format!("{prefix}compaction-batch-limit"), &["50", "200", "1000"]),
+        Choice::new(&format!("{prefix}snapshot-catchup-entries"), &["100", "1000"]),
+    ];
+    all.into_iter().take(count).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_version_gets_only_the_flags_that_it_knows() {
+        for (version, last) in [
+            (None, "--snapshot-count"),
+            (Some("3.3.25"), "--snapshot-count"),
+            (Some("3.5.13"), "--experimental-compaction-batch-limit"),
+            (Some("3.5.14"), "--experimental-snapshot-catchup-entries"),
+            (Some("3.6.0"), "--snapshot-catchup-entries"),
+        ] {
+            assert_eq!(super::thresholds(version).pop().unwrap().name, last);
+        }
+    }
+}
