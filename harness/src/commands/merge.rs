@@ -149,7 +149,7 @@ fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
         if kind.is_dir() {
             link_tree(&from, &to)?;
         } else if kind.is_file() && !to.exists() && fs::hard_link(&from, &to).is_err() {
-            std::io::copy(&mut fs::File::open(&from)?, &mut Confined::entry(&to).create()?)?;
+            io::copy(&mut fs::File::open(&from)?, &mut Confined::entry(&to).create()?)?;
         }
     }
     Ok(())
