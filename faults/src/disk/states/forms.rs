@@ -1,0 +1,119 @@
+//! Chooses the states that are tried for one snapshot.
+//!
+//! Every state comes from [`Tree::lose`], so the file system of the run can leave it. Drawing a state costs far less than
+//! starting a server, so many are drawn, and those that differ most are kept.
+
+use crate::disk::model::{ROOT, Tree};
+use crate::disk::{LostData, Torn};
+use crate::random::Random;
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
+/// The most states of a snapshot.
+const FORM_LIMIT: usize = 5;
+const DRAW_LIMIT: usize = 64;
+/// After this time, no further state is drawn once each way of tearing has had its turn.
+const DRAW_TIME: Duration = Duration::from_millis(30);
+const TEARS: [Torn; 3] = [Torn::Subset, Torn::Sectors, Torn::Pages];
+/// How many files a description names.
+const NAMED_LIMIT: usize = 3;
+
+/// The inode and the length of each path.
+pub(super) type Listing = BTreeMap<String, (u64, u64)>;
+/// The arguments of a power loss. `None` if everything survives.
+type Form = Option<(Torn, u64)>;
+
+/// A tree at a moment.
+pub(super) struct Snapshot {
+    tree: Tree,
+    seed: u64,
+    forms: OnceLock<Vec<Form>>,
+}
+
+impl Snapshot {
+    pub(super) fn new(tree: Tree, seed: u64) -> Self {
+        Self { tree, seed, forms: OnceLock::new() }
+    }
+
+    /// Returns the state with this number, and a sentence that says what has survived.
+    pub(super) fn state(&self, number: usize) -> Option<(Tree, String)> {
+        let form = *self.forms.get_or_init(|| self.choose_forms()).get(number)?;
+        let (tree, LostData { torn_bytes: survived, .. }) = self.lose(form);
+        let data = match form {
+            None => "Everything that was written has survived".to_owned(),
+            Some((Torn::Nothing, _)) => "Only what was synced has survived".to_owned(),
+            Some(_) => format!("What was synced has survived, and {survived} unsynced bytes"),
+        };
+        let (before, after) = (listing(&self.tree), listing(&tree));
+        let changed = before.iter().filter_map(|(path, (inode, length))| match after.get(path) {
+            None => Some(format!("; `{path}` is missing")),
+            Some((other, _)) if other != inode => Some(format!("; `{path}` is an older file")),
+            Some((_, left)) => {
+                (left != length).then(|| format!("; `{path}` has {left} bytes instead of {length}"))
+            }
+        });
+        let back = after.keys().filter(|path| !before.contains_key(*path));
+        let files = changed.chain(back.map(|path| format!("; `{path}` is back")));
+        Some((tree, data + &String::from_iter(files.take(NAMED_LIMIT)) + "."))
+    }
+
+    fn lose(&self, form: Form) -> (Tree, LostData) {
+        let mut tree = self.tree.clone();
+        if form.is_none() {
+            tree.sync_all();
+        }
+        let (torn, seed) = form.unwrap_or_default();
+        let lost = tree.lose(torn, &mut Random::new(seed, 0));
+        (tree, lost)
+    }
+
+    fn choose_forms(&self) -> Vec<Form> {
+        let mut forms = vec![Some((Torn::Nothing, 0))];
+        let (tree, unsynced) = self.lose(forms[0]);
+        let (oldest, newest) = (listing(&tree), listing(&self.tree));
+        if unsynced.bytes + unsynced.names == 0 && oldest == newest {
+            return forms;
+        }
+        forms.push(None);
+        let (mut random, began) = (Random::new(self.seed, 0), Instant::now());
+        let mut drawn: Vec<(Form, Listing, u64)> = Vec::new();
+        for (count, torn) in TEARS.into_iter().cycle().take(DRAW_LIMIT).enumerate() {
+            if count >= TEARS.len() && began.elapsed() > DRAW_TIME {
+                break;
+            }
+            let form = Some((torn, random.draw()));
+            let (tree, LostData { torn_bytes: survived, bytes: lost, .. }) = self.lose(form);
+            let files = listing(&tree);
+            let is_extreme = (survived == 0 && files == oldest) || (lost == 0 && files == newest);
+            if !is_extreme
+                && drawn.iter().all(|(_, one, bytes)| (one, *bytes) != (&files, survived))
+            {
+                drawn.push((form, files, survived));
+            }
+        }
+        // Data without its names and lengths, and the reverse, are rare by chance and break most assumptions.
+        let data_first = drawn.iter().filter(|one| one.1 == oldest).max_by_key(|one| one.2);
+        let names_first = drawn.iter().filter(|one| one.1 == newest).min_by_key(|one| one.2);
+        let skewed = data_first.into_iter().chain(names_first).filter(|_| oldest != newest);
+        for (form, ..) in skewed.chain(&drawn) {
+            if forms.len() < FORM_LIMIT && !forms.contains(form) {
+                forms.push(*form);
+            }
+        }
+        forms
+    }
+}
+
+/// Lists all that processes see. A folder comes before its content.
+pub(super) fn listing(tree: &Tree) -> Listing {
+    let (mut found, mut folders) = (Listing::new(), vec![(String::new(), ROOT)]);
+    while let Some((prefix, folder)) = folders.pop() {
+        for (name, inode) in tree.entries(folder).unwrap_or_default() {
+            let Ok(about) = tree.attributes(inode) else { continue };
+            folders.extend(about.directory.then(|| (format!("{prefix}{name}/"), inode)));
+            found.insert(format!("{prefix}{name}"), (inode, about.size));
+        }
+    }
+    found
+}

@@ -1,0 +1,249 @@
+//! Crash states: what a power loss at a [moment](Moment) would have left, kept while the node goes on.
+//!
+//! The disk clones its tree at a moment, which shares all pages. The controller takes one such *snapshot* at a time, the
+//! least tried and rarest first. `forms` draws the states that a snapshot can leave, and `export` writes one to a folder.
+//! Both run on a thread of their own, so the node does not wait for them.
+
+mod export;
+mod forms;
+#[cfg(test)]
+mod tests;
+
+use super::content::PAGE;
+use super::model::Tree;
+use crate::moments::Moment;
+use crate::random::Random;
+use forms::Snapshot;
+use nix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// The most snapshots that wait.
+const SNAPSHOT_LIMIT: u64 = 64;
+/// The most bytes in the files of all waiting snapshots. Their tables of pages take about a hundredth of that.
+const FILES_LIMIT_BYTES: u64 = 8 << 30;
+/// A snapshot keeps pages alive that the node has replaced, so it is dropped once the node has written this much.
+const WRITTEN_LIMIT_BYTES: u64 = 256 << 20;
+/// The most situations that are told apart.
+const SITUATION_LIMIT: usize = 4096;
+/// Cloning takes at most one of so many parts of the time, apart from a burst of new moments.
+const TIME_PARTS: u32 = 50;
+const BURST: Duration = Duration::from_millis(400);
+/// For how many syncs a change of a name or a length is a part of the situation.
+const SYNCS_AFTER_CHANGE: u8 = 2;
+/// How many times as often the first sync after such a change is tried. Most is unsynced then.
+const FIRST_SYNC_WEIGHT: u64 = 4;
+
+/// A command about crash states.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum StateCommand {
+    /// Take snapshots from now on. The number is a seed.
+    Start(u64),
+    /// Drop all snapshots, and take no more.
+    Stop,
+    /// Make the most wanted snapshot the current one.
+    Next,
+    /// Keep the current snapshot as the baseline.
+    KeepBaseline,
+    /// Prefer other moments, because this one was tried on some node.
+    Tried(Moment),
+    /// Begin to write a state into an empty folder.
+    Write {
+        /// Whether to use the baseline instead of the current snapshot.
+        is_baseline: bool,
+        /// The number of the state. In state 0 nothing unsynced survives, and in state 1 everything.
+        form: usize,
+        /// The folder.
+        folder: PathBuf,
+    },
+    /// Ask how the writing has ended.
+    Poll,
+}
+
+/// The reply to a [`StateCommand`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum StateReply {
+    /// There is no such snapshot or state, or the command has no result.
+    #[default]
+    Nothing,
+    /// The moment of the current snapshot, and its time on the machine's monotonic clock.
+    Current(Moment, Duration),
+    /// The state is being written.
+    Writing,
+    /// The state is in its folder. The sentence says what has survived.
+    Complete(String),
+    /// The state could not be written.
+    Failed(String),
+}
+
+/// The last change of a name or a length, and how many syncs have followed it.
+type LastChange = Option<(String, u8)>;
+/// A moment with what came before. A common sync is rare if it is the first after a file has grown.
+type Situation = (Moment, LastChange);
+/// Whether the moment was tried, the weighted turns of the situation, and how often the moment came. The least is best.
+type Rank = (bool, u64, u64);
+/// A write that a power loss can divide: its inode, its offset, and both parts.
+type DividedWrite<'a> = (u64, (u64, &'a [u8], &'a [u8]));
+
+struct WaitingSnapshot {
+    tree: Tree,
+    time: Duration,
+    rank: Rank,
+    /// The bytes that the node had written by then.
+    written: u64,
+    /// How often the situation has come since it was last taken.
+    occurrences: u64,
+}
+
+/// The snapshots of one disk.
+#[derive(Default)]
+pub(super) struct Snapshots {
+    /// Whether a node may have been told that data is durable before the tree says so.
+    pub(super) is_behind: bool,
+    /// `None` while no snapshots are taken.
+    random: Option<Random>,
+    last_change: LastChange,
+    written: u64,
+    /// When cloning will be within its share of the time again.
+    rested: Option<Instant>,
+    seen: BTreeMap<Moment, u64>,
+    tried: BTreeSet<Moment>,
+    turns: BTreeMap<Situation, u64>,
+    waiting: BTreeMap<Situation, WaitingSnapshot>,
+    current: Option<Arc<Snapshot>>,
+    baseline: Option<Arc<Snapshot>>,
+    writer: AssertUnwindSafe<Option<JoinHandle<StateReply>>>,
+}
+
+impl Snapshots {
+    pub(super) fn execute(&mut self, command: StateCommand) -> StateReply {
+        match command {
+            StateCommand::Start(seed) => self.random = Some(Random::new(seed, 0)),
+            StateCommand::Stop => *self = Self::default(),
+            StateCommand::Next => return self.take_best().unwrap_or_default(),
+            StateCommand::KeepBaseline => self.baseline.clone_from(&self.current),
+            StateCommand::Tried(moment) => {
+                let same = self.waiting.iter_mut().filter(|((other, _), _)| *other == moment);
+                same.for_each(|(_, waiting)| waiting.rank.0 = true);
+                self.tried.extend((self.tried.len() < SITUATION_LIMIT).then_some(moment));
+            }
+            StateCommand::Write { is_baseline, form, folder } => {
+                let snapshot = if is_baseline { &self.baseline } else { &self.current };
+                let Some(snapshot) = snapshot.clone() else { return StateReply::Nothing };
+                let write = move || match snapshot.state(form) {
+                    Some((tree, survived)) => export::write(&tree, &folder)
+                        .map_or_else(failed, |()| StateReply::Complete(survived)),
+                    None => StateReply::Nothing,
+                };
+                return std::thread::Builder::new().spawn(write).map_or_else(failed, |writer| {
+                    *self.writer = Some(writer);
+                    StateReply::Writing
+                });
+            }
+            StateCommand::Poll => match self.writer.take_if(|writer| writer.is_finished()) {
+                Some(writer) => return writer.join().unwrap_or_else(|_| failed("a panic")),
+                None if self.writer.is_some() => return StateReply::Writing,
+                None => {}
+            },
+        }
+        StateReply::Nothing
+    }
+
+    fn take_best(&mut self) -> Option<StateReply> {
+        let best = self.waiting.iter().min_by_key(|(_, waiting)| waiting.rank)?.0.clone();
+        let WaitingSnapshot { tree, time, .. } = self.waiting.remove(&best)?;
+        self.current = Some(Arc::new(Snapshot::new(tree, self.random.as_mut()?.draw())));
+        let is_first_sync = verb(&best.0) == Some("sync") && matches!(best.1, Some((_, 0)));
+        *self.turns.entry(best.clone()).or_default() +=
+            if is_first_sync { 1 } else { FIRST_SYNC_WEIGHT };
+        Some(StateReply::Current(best.0, time))
+    }
+
+    /// Notes a moment before its operation is carried out.
+    pub(super) fn observe(
+        &mut self,
+        tree: &Tree,
+        moment: &Moment,
+        write: Option<DividedWrite<'_>>,
+    ) {
+        if self.random.is_none() {
+            return;
+        }
+        if self.seen.len().max(self.turns.len()) >= SITUATION_LIMIT {
+            (self.seen, self.turns) = Default::default();
+        }
+        *self.seen.entry(moment.clone()).or_default() += 1;
+        let situation = (moment.clone(), self.last_change.clone());
+        let Moment::Between(_, operation) = moment else {
+            self.keep(tree, situation, write);
+            return;
+        };
+        self.keep(tree, situation, None);
+        match verb(moment) {
+            Some("write") => {
+                let length = write.map_or(0, |(_, (_, kept, lost))| kept.len() + lost.len());
+                self.written += length.max(PAGE) as u64;
+                self.waiting.retain(|_, one| self.written - one.written < WRITTEN_LIMIT_BYTES);
+            }
+            Some("sync") => {
+                let counted = self.last_change.take().map(|(change, syncs)| (change, syncs + 1));
+                self.last_change = counted.filter(|(_, syncs)| *syncs < SYNCS_AFTER_CHANGE);
+            }
+            _ => self.last_change = Some((operation.clone(), 0)),
+        }
+    }
+
+    /// Clones the tree, unless the time or the memory is better used for other situations.
+    fn keep(
+        &mut self,
+        tree: &Tree,
+        situation: Situation,
+        write: Option<DividedWrite<'_>>,
+    ) -> Option<()> {
+        let (turns, began) = (self.turns.get(&situation).copied().unwrap_or(0), Instant::now());
+        let rank = (self.tried.contains(&situation.0), turns, *self.seen.get(&situation.0)?);
+        let occurrences = self.waiting.get_mut(&situation).map_or(1, |earlier| {
+            earlier.occurrences += 1;
+            earlier.occurrences
+        });
+        let rested = self.rested.map_or(began, |rested| rested.max(began));
+        let burst = if !rank.0 && occurrences == 1 { BURST } else { BURST / 10 };
+        // Each occurrence has the same chance to be the one that is tried.
+        let is_drawn = self.random.as_mut()?.below(occurrences) == 0;
+        if self.is_behind || !is_drawn || rested > began + burst * TIME_PARTS {
+            return None;
+        }
+        self.waiting.remove(&situation);
+        let limit = (FILES_LIMIT_BYTES / tree.taken().max(1)).clamp(1, SNAPSHOT_LIMIT);
+        while self.waiting.len() as u64 >= limit {
+            let worst = self.waiting.iter().max_by_key(|(_, waiting)| waiting.rank);
+            let worst = worst.filter(|(_, waiting)| waiting.rank > rank)?.0.clone();
+            self.waiting.remove(&worst);
+        }
+        let (mut tree, written) = (tree.clone(), self.written);
+        if let Some((inode, (offset, kept, _))) = write {
+            tree.write(inode, offset, kept).ok()?;
+        }
+        let time = clock_gettime(ClockId::CLOCK_MONOTONIC).ok()?.into();
+        self.waiting.insert(situation, WaitingSnapshot { tree, time, rank, written, occurrences });
+        self.rested = Some(rested + began.elapsed() * TIME_PARTS);
+        Some(())
+    }
+}
+
+/// Returns the kind of operation that is about to be made.
+fn verb(moment: &Moment) -> Option<&str> {
+    let Moment::Between(_, operation) = moment else { return None };
+    operation.split(' ').next()
+}
+
+fn failed(why: impl ToString) -> StateReply {
+    StateReply::Failed(why.to_string())
+}

@@ -1,0 +1,63 @@
+//! Tests of the choice of snapshots, their states and their folders.
+
+use super::*;
+use crate::disk::model::ROOT;
+use crate::disk::{Image, Promises};
+use std::os::unix::fs::MetadataExt;
+
+/// Returns a file that has grown and got a new first page since its last sync.
+fn grown_file() -> (Tree, u64) {
+    let mut tree = Tree::new(Promises::Ext4, 1 << 20);
+    let file = tree.create(ROOT, "db", 0o600).unwrap();
+    tree.write(file, 0, &[1; PAGE]).unwrap();
+    tree.sync_all();
+    tree.resize(file, 4 * PAGE as u64).unwrap();
+    tree.write(file, 0, &[2; PAGE]).unwrap();
+    (tree, file)
+}
+
+#[test]
+fn the_states_are_both_extremes_and_data_without_its_length() {
+    let (mut tree, file) = grown_file();
+    let look = |seed, number| {
+        let (state, _) = Snapshot::new(tree.clone(), seed).state(number)?;
+        let bytes = state.read(file, 0, 9 * PAGE).unwrap();
+        Some((bytes.len() / PAGE, bytes.contains(&2)))
+    };
+    assert_eq!([0, 1, 5].map(|number| look(1, number)), [Some((1, false)), Some((4, true)), None]);
+    assert!((0..100).filter(|seed| look(*seed, 2) == Some((1, true))).count() > 60);
+    tree.sync_all();
+    assert!(Snapshot::new(tree, 1).state(1).is_none());
+}
+
+#[test]
+fn a_rare_moment_comes_first_and_few_snapshots_wait() {
+    let (mut snapshots, (tree, _)) = (Snapshots::default(), grown_file());
+    let moment = |number: u64| Moment::Between(None, format!("write {number}"));
+    snapshots.execute(StateCommand::Start(1));
+    for number in (0..600).map(|step| step % 200).chain([777]) {
+        if number != 777 {
+            snapshots.execute(StateCommand::Tried(moment(number)));
+        }
+        snapshots.rested = None;
+        snapshots.observe(&tree, &moment(number), None);
+    }
+    assert_eq!(snapshots.waiting.len() as u64, SNAPSHOT_LIMIT);
+    let next = snapshots.execute(StateCommand::Next);
+    assert!(matches!(&next, StateReply::Current(first, _) if *first == moment(777)), "{next:?}");
+}
+
+#[test]
+fn a_folder_gets_the_bytes_modes_and_links_of_its_state() {
+    let ((mut tree, file), folder) = (grown_file(), tempfile::tempdir().unwrap());
+    let inner = tree.make_directory(ROOT, "old", 0o700).unwrap();
+    tree.link(file, (inner, "db")).unwrap();
+    let about = |path: &str| folder.path().join(path).metadata().unwrap();
+    for inode in tree.inodes.values_mut() {
+        (inode.metadata.user, inode.metadata.group) = (about("").uid(), about("").gid());
+    }
+    export::write(&tree, folder.path()).unwrap();
+    assert_eq!(Image::of(folder.path()).unwrap(), tree.live());
+    assert_eq!(["db", "old"].map(|path| about(path).mode() & 0o777), [0o600, 0o700]);
+    assert_eq!(about("db").ino(), about("old/db").ino());
+}
