@@ -1,0 +1,99 @@
+//! Tries crash states beside the work: what a power loss at a moment would have left on the disk of a node.
+//!
+//! The disks keep snapshots (`faults::disk::StateCommand`), and each snapshot gives a few states. `search` takes them in
+//! turn and decides what a failure proves. `trial` starts a server on one state, and `past` knows what the clients had
+//! seen by then. The results go to `states.jsonl`, from which the verdict is made.
+
+mod past;
+mod search;
+mod trial;
+
+use crate::deployment::Sandbox;
+use crate::engine::EndReason;
+use crate::engine::context::RunContext;
+use crate::engine::moments::RunMoments;
+use crate::plans::Plan;
+use crate::records::recorder::crash_states::{self, StateRecord};
+use crate::values::exit::Failure;
+use faults::Fault;
+use history::NodeId;
+use search::{Search, SearchLinks, SearchStage};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+use trial::TrialSettings;
+
+/// A shorter run needs the machine for its own faults.
+const LEAST_TIME: Duration = Duration::from_secs(30);
+/// How long the work may go on for a failure to be confirmed.
+const CONFIRMATION_LIMIT: Duration = Duration::from_secs(10);
+
+/// Ends the search when it is dropped.
+struct Cancellation(Arc<AtomicBool>);
+
+impl Drop for Cancellation {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Tries crash states until the `work` ends. With `--fail-fast`, a failed state ends the work.
+pub(in crate::engine) async fn try_during(
+    run: &RunContext<'_>,
+    moments: Option<&RunMoments>,
+    work: impl Future<Output = Result<EndReason, Failure>>,
+) -> Result<EndReason, Failure> {
+    let nodes = nodes_that_lose_power(run.plan);
+    let is_wanted = run.plan.pacing.strikes_moments && run.plan.time >= LEAST_TIME;
+    let Some(moments) = moments.filter(|_| is_wanted && !nodes.is_empty()) else {
+        return work.await;
+    };
+    let (cancellation, records) =
+        (Cancellation(Arc::default()), Arc::new(crash_states::start(run.folder)?));
+    let settings = TrialSettings {
+        plan: run.plan.clone(),
+        workload: run.workload,
+        header: run.header.clone(),
+        recorder: Arc::clone(&run.worker_context.recorder),
+        new_client: run.host.client(),
+        cancelled: Arc::clone(&cancellation.0),
+    };
+    let (stage, mut stages) = watch::channel(SearchStage::Trying);
+    let (generator, moments) = (run.load.generator(), Arc::clone(&moments.log));
+    let links = SearchLinks { generator, moments, records: Arc::clone(&records), stage };
+    let (folder, is_embedded) = (run.folder.clone(), run.host.is_test());
+    let search = run.deployment.spawn_blocking(move |live| {
+        let sandbox = Sandbox::new(live.clone(), folder.root(), is_embedded)?;
+        let search = Search::new(&settings, &sandbox, links, &folder)?;
+        live.tested_system().own_classes().sync_scope(|| search.run(&nodes))
+    });
+    let failed = async { stages.wait_for(|stage| *stage == SearchStage::Failed).await.is_ok() };
+    let ending = tokio::select! {
+        ending = work => ending,
+        true = failed, if run.options.fail_fast => Ok(EndReason::Violated),
+    };
+    if ending == Ok(EndReason::Complete) {
+        let decided = stages.wait_for(|stage| *stage != SearchStage::Confirming);
+        tokio::select! {
+            _ = tokio::time::timeout(CONFIRMATION_LIMIT, decided) => {}
+            () = run.signals.reached(1) => {}
+        }
+    }
+    drop(cancellation);
+    if let Err(error) = search.await.unwrap_or_else(|panic| Err(panic.into())) {
+        records.append(&StateRecord::GivenUp { why: error.to_string() });
+    }
+    let unwritten = |why| Failure::environment(format!("the run folder cannot be written: {why}"));
+    records.failure().map(unwritten).map_or(ending, Err)
+}
+
+/// Returns the nodes whose power the run may cut, so that the system claims to survive that.
+fn nodes_that_lose_power(plan: &Plan) -> Vec<NodeId> {
+    let kinds = plan.system().kinds(plan.nodes);
+    let entries = plan.schedules().flat_map(|schedule| &schedule.entries);
+    let losses = entries.filter(|entry| entry.fault == faults::PowerLoss.name());
+    let names = Vec::from_iter(losses.map(|entry| entry.kind().unwrap_or(&kinds[0].name)));
+    let hit = kinds.iter().filter(|kind| names.contains(&kind.name.as_str()));
+    hit.flat_map(|kind| kind.nodes.clone()).collect()
+}

@@ -1,0 +1,189 @@
+//! Follows the history of the live run, to know what had happened by the time of a crash state.
+
+use faults::{Capability, Fault, Random};
+use history::{Event, Kind, Nanos, NodeId, Process};
+use serde::Deserialize;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufRead};
+use workloads::{Invocation, Properties};
+
+/// The most bytes of the history that are kept as events. Beyond that, the oldest keys are forgotten.
+const KEPT_LIMIT_BYTES: usize = 32 << 20;
+/// How many of the keys that were changed last a trial reads, and how many others.
+const RECENT_KEYS: usize = 5;
+const OTHER_KEYS: usize = 3;
+/// The most reads of a trial whose workload has no independent keys.
+const READ_LIMIT: usize = 100;
+const NEVER: Nanos = Nanos(u64::MAX);
+
+#[derive(Default)]
+struct KeyEvents {
+    events: Vec<Event>,
+    bytes: usize,
+}
+
+pub(super) struct Past {
+    /// `None` if no answers are judged, so that only faults matter.
+    properties: Option<Properties>,
+    /// The part of a line that has been written so far.
+    line: String,
+    /// If the keys depend on each other, all events have the key `None`.
+    keys: BTreeMap<Option<String>, KeyEvents>,
+    forgotten: BTreeSet<Option<String>>,
+    bytes: usize,
+    /// When the last fault ended that replaced the files or the program of a node.
+    undisturbed_since: BTreeMap<NodeId, Nanos>,
+    damaged: BTreeSet<NodeId>,
+}
+
+/// The reads of a trial, and the events before the crash that their answers must agree with.
+pub(super) struct Expectation {
+    pub(super) reads: Vec<Invocation>,
+    pub(super) events: Vec<Event>,
+}
+
+impl Past {
+    pub(super) fn new(properties: Option<Properties>) -> Self {
+        let (line, keys, forgotten, undisturbed_since, damaged) = Default::default();
+        Self { properties, line, keys, forgotten, bytes: 0, undisturbed_since, damaged }
+    }
+
+    /// Reads the events that were added to the history since the last call.
+    pub(super) fn follow(&mut self, history: &mut impl BufRead) -> io::Result<()> {
+        while history.read_line(&mut self.line)? > 0 && self.line.ends_with('\n') {
+            let line = std::mem::take(&mut self.line);
+            if self.properties.is_some() || line.contains("nemesis") {
+                match serde_json::from_str::<Event>(&line)? {
+                    event if event.process == Process::Nemesis => self.add_fault(&event),
+                    event => self.add(event, line.len()),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_fault(&mut self, event: &Event) {
+        let Some(class) = faults::registry::by_name(&event.f) else { return };
+        let nodes = Vec::<NodeId>::deserialize(&event.value["nodes"]).unwrap_or_default();
+        if class.damages_files() {
+            self.damaged.extend(nodes);
+        } else if (class.is_own() && class.takes_down())
+            || class.power() == Capability::Membership
+            || class.name() == faults::Upgrade.name()
+        {
+            let since = if event.value["phase"] == "start" { NEVER } else { event.time };
+            self.undisturbed_since.extend(nodes.into_iter().map(|node| (node, since)));
+        }
+    }
+
+    fn add(&mut self, event: Event, bytes: usize) {
+        let Some(properties) = &self.properties else { return };
+        let key = event.key.clone().filter(|_| properties.has_independent_keys);
+        if self.forgotten.contains(&key) {
+            return;
+        }
+        let kept = self.keys.entry(key).or_default();
+        kept.events.push(event);
+        kept.bytes += bytes;
+        self.bytes += bytes;
+        if self.bytes > KEPT_LIMIT_BYTES {
+            let oldest = self.keys.iter().min_by_key(|(_, one)| one.events.last().map(|e| e.time));
+            let oldest = oldest.and_then(|(key, _)| key.clone());
+            self.bytes -= self.keys.remove(&oldest).map_or(0, |one| one.bytes);
+            self.forgotten.insert(oldest);
+        }
+    }
+
+    /// Returns whether the files of a node at `time` were its own work, and fit the command that starts it now.
+    pub(super) fn is_undisturbed(&self, node: NodeId, time: Nanos) -> bool {
+        !self.damaged.contains(&node)
+            && self.undisturbed_since.get(&node).is_none_or(|since| *since < time)
+    }
+
+    /// Chooses among the final `reads` of the workload. An operation that was open at `time` has no completion, so its
+    /// outcome is unknown. Returns `None` if nothing can be judged.
+    pub(super) fn expectation(
+        &self,
+        time: Nanos,
+        mut reads: Vec<Invocation>,
+        random: &mut Random,
+    ) -> Option<Expectation> {
+        let properties = self.properties.as_ref().filter(|_| !self.forgotten.contains(&None))?;
+        let before = |key: &Option<String>| {
+            let events = self.keys.get(key).map_or(&[][..], |one| &one.events);
+            &events[..events.partition_point(|event| event.time <= time)]
+        };
+        let mut keys = BTreeSet::from_iter(self.keys.keys().cloned());
+        if keys.contains(&None) || reads.iter().any(|read| read.key.is_none()) {
+            let kept = if self.forgotten.is_empty() { READ_LIMIT } else { 0 };
+            reads.drain(..reads.len().saturating_sub(kept));
+        } else {
+            let is_change =
+                |one: &&Event| one.kind == Kind::Ok && !properties.reads.contains(&one.f.as_str());
+            reads.retain(|read| !before(&read.key).is_empty());
+            reads.sort_by_cached_key(|read| {
+                Reverse(before(&read.key).iter().rfind(is_change).map(|event| event.time))
+            });
+            random.shuffle(reads.get_mut(RECENT_KEYS..).unwrap_or_default());
+            reads.truncate(RECENT_KEYS + OTHER_KEYS);
+            keys = reads.iter().map(|read| read.key.clone()).collect();
+        }
+        let mut events = Vec::from_iter(keys.iter().flat_map(before));
+        events.sort_by_key(|event| event.index);
+        let events = events.into_iter().cloned().collect();
+        (!reads.is_empty()).then_some(Expectation { reads, events })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn a_trial_reads_the_last_changes_and_knows_nothing_after_its_state() {
+        let line = |time: u64| {
+            let (kind, key) = (["invoke", "ok"][time as usize % 2], format!("k{}", time / 2));
+            let event = json!({"index": time, "time": time, "process": 1, "type": kind,
+                "f": "write", "key": key, "value": 1});
+            format!("{event}\n")
+        };
+        let (text, mut past) =
+            (String::from_iter((0..99).map(line)), Past::new(Some(Properties::DEFAULT)));
+        text.as_bytes().chunks(50).for_each(|mut part| past.follow(&mut part).unwrap());
+        let at = |time| {
+            let reads =
+                (0..50).map(|key| Invocation::on_key("read", format!("k{key}"), Value::Null));
+            past.expectation(Nanos(time), reads.collect(), &mut Random::new(1, 1)).unwrap()
+        };
+        assert_eq!(Vec::from_iter(at(2).events.iter().map(|event| event.index)), [0, 1, 2]);
+        let keys = Vec::from_iter(at(61).reads.into_iter().filter_map(|read| read.key));
+        assert_eq!(keys[..RECENT_KEYS], ["k30", "k29", "k28", "k27", "k26"]);
+        assert_eq!(at(61).events.len(), 2 * (RECENT_KEYS + OTHER_KEYS));
+    }
+
+    #[test]
+    fn no_state_counts_that_a_fault_has_tampered_with() {
+        for (class, expected) in [
+            ("kill", [true, true, true]),
+            ("membership", [false, false, true]),
+            ("upgrade", [false, false, true]),
+            ("bit-flip", [false, false, false]),
+        ] {
+            let mut past = Past::new(None);
+            let mut after = |time: u64, phase: &str, state| {
+                let event = json!({"index": time, "time": time, "process": "nemesis",
+                    "type": "info", "f": class, "value": {"phase": phase, "nodes": ["n2"]}});
+                past.follow(&mut format!("{event}\n").as_bytes()).unwrap();
+                assert!(past.is_undisturbed(NodeId(1), Nanos(state)));
+                past.is_undisturbed(NodeId(2), Nanos(state))
+            };
+            assert_eq!(
+                [after(2, "start", 3), after(4, "end", 1), after(4, "end", 5)],
+                expected,
+                "{class}"
+            );
+        }
+    }
+}

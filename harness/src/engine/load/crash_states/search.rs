@@ -1,0 +1,313 @@
+//! Takes the snapshots of the nodes in turn, and decides whether a failed trial accuses the system.
+//!
+//! A server may also fail because it is in a sandbox. A failure therefore counts only if it comes again after two
+//! controls have passed:
+//!
+//! - Another state of the same snapshot. The two differ only in unsynced data, which no server may rely on. This misses
+//!   little: before the files of a node become wrong for good, there is a moment at which that change is not yet synced.
+//! - The *baseline*, which is the node's first state that passed. It fails if the server depends on something outside its
+//!   data folder that has moved on.
+
+use super::past::{Expectation, Past};
+use super::trial::{Patience, Trial, TrialSettings};
+use crate::deployment::{READY_LIMIT, Sandbox};
+use crate::engine::load::{CONVERGENCE_TIME, SharedGenerator};
+use crate::records::RunFolder;
+use crate::records::recorder::crash_states::{
+    CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult,
+};
+use crate::records::recorder::{JsonLines, ring};
+use crate::systems::NodeSpec;
+use faults::disk::{StateCommand, StateReply};
+use faults::{MomentLog, Random};
+use history::{Nanos, NodeId};
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Error, Result};
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+use tokio::sync::watch;
+use workloads::{Invocation, Object};
+
+/// How often to ask a disk that has no snapshot, and to look whether the run has ended.
+const PAUSE: Duration = Duration::from_millis(50);
+/// The search rests for one of so many parts of the time that it has worked. It thus takes less than one processor.
+const REST_PARTS: u32 = 3;
+/// A node is given up after so many snapshots in a row without a state that passed.
+const VAIN_LIMIT: u32 = 8;
+/// A first trial may take so many times as long as the slowest one that passed.
+const SLOWNESS_LIMIT: u32 = 5;
+const LEAST_LIMIT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SearchStage {
+    Trying,
+    Confirming,
+    Failed,
+}
+
+/// What the search shares with the live run.
+pub(super) struct SearchLinks {
+    pub(super) generator: Option<SharedGenerator>,
+    pub(super) moments: Arc<Mutex<MomentLog>>,
+    pub(super) records: Arc<JsonLines>,
+    pub(super) stage: watch::Sender<SearchStage>,
+}
+
+/// A state with all that its trial needs.
+#[derive(Clone)]
+struct Case {
+    state: CrashState,
+    spec: NodeSpec,
+    expectation: Option<Rc<Expectation>>,
+    is_baseline: bool,
+}
+
+pub(super) struct Search<'a> {
+    settings: &'a TrialSettings,
+    sandbox: &'a Sandbox,
+    links: SearchLinks,
+    history: BufReader<File>,
+    past: Past,
+    random: Random,
+    /// The start of the run on the clock of the disks.
+    origin_ns: u64,
+    baselines: BTreeMap<NodeId, Case>,
+    vain_snapshots: BTreeMap<NodeId, u32>,
+    slowest: BTreeMap<NodeId, Duration>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(
+        settings: &'a TrialSettings,
+        sandbox: &'a Sandbox,
+        links: SearchLinks,
+        folder: &RunFolder,
+    ) -> Result<Self> {
+        let mut history = BufReader::new(File::open(folder.history())?);
+        history.skip_until(b'\n')?;
+        // The least difference is right to far less than the time that a request takes.
+        let origins =
+            (0..64).map(|_| settings.recorder.now()).map(|now| ring::machine_time() - now.0);
+        Ok(Self {
+            settings,
+            sandbox,
+            links,
+            history,
+            past: Past::new(settings.asks_clients().then(|| settings.workload.properties())),
+            random: Random::new(settings.plan.seed.derive("crash states"), 0),
+            origin_ns: origins.min().unwrap_or(0),
+            baselines: BTreeMap::new(),
+            vain_snapshots: BTreeMap::new(),
+            slowest: BTreeMap::new(),
+        })
+    }
+
+    /// Tries states until one fails or the run ends.
+    pub(super) fn run(mut self, nodes: &[NodeId]) -> Result<()> {
+        let ended = self.take_turns(nodes.to_vec());
+        if *self.links.stage.borrow() != SearchStage::Failed {
+            self.sandbox.folder.root.remove()?;
+        }
+        ended.and(self.tell_all(nodes, &StateCommand::Stop))
+    }
+
+    fn tell_all(&self, nodes: &[NodeId], command: &StateCommand) -> Result<()> {
+        nodes.iter().try_for_each(|node| self.sandbox.tell(*node, command.clone()).map(drop))
+    }
+
+    fn is_over(&self) -> bool {
+        self.settings.cancelled.load(Ordering::Relaxed)
+            || *self.links.stage.borrow() == SearchStage::Failed
+    }
+
+    fn take_turns(&mut self, mut nodes: Vec<NodeId>) -> Result<()> {
+        let seed = self.random.draw();
+        self.tell_all(&nodes, &StateCommand::Start(seed))?;
+        while let Some(&node) = nodes.first().filter(|_| !self.is_over()) {
+            nodes.rotate_left(1);
+            let began = Instant::now();
+            if let Some(case) = self.next_case(node)? {
+                self.tell_all(&nodes, &StateCommand::Tried(case.state.moment.clone()))?;
+                *self.vain_snapshots.entry(node).or_default() += 1;
+                self.try_snapshot(case)?;
+            }
+            if self.vain_snapshots.get(&node) >= Some(&VAIN_LIMIT) {
+                let why =
+                    format!("{node} did not pass on any state of {VAIN_LIMIT} moments in a row");
+                self.links.records.append(&StateRecord::GivenUp { why });
+                self.sandbox.tell(node, StateCommand::Stop)?;
+                nodes.pop();
+            }
+            let rested = Instant::now() + PAUSE.max(began.elapsed() / REST_PARTS);
+            while !self.is_over() && Instant::now() < rested {
+                std::thread::sleep(PAUSE.min(rested - Instant::now()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the next snapshot of a node, and returns its first state.
+    fn next_case(&mut self, node: NodeId) -> Result<Option<Case>> {
+        let StateReply::Current(moment, time) = self.sandbox.tell(node, StateCommand::Next)? else {
+            return Ok(None);
+        };
+        let time = Nanos((time.as_nanos() as u64).saturating_sub(self.origin_ns));
+        // The history is read afterwards, so it has the start of every fault that has changed the command.
+        let spec = self.sandbox.spec(node)?;
+        self.past.follow(&mut self.history)?;
+        self.baselines.retain(|node, case| self.past.is_undisturbed(*node, case.state.time));
+        let reads = self.final_reads();
+        let expectation = self.past.expectation(time, reads, &mut self.random).map(Rc::new);
+        let state = CrashState { node, time, moment, form: 0, survived: String::new() };
+        let case = Case { state, spec, expectation, is_baseline: false };
+        Ok(self.past.is_undisturbed(node, time).then_some(case))
+    }
+
+    /// Returns the final reads of the workload, unless they depend on the time or on answers that came after a state.
+    fn final_reads(&self) -> Vec<Invocation> {
+        let generator = self.links.generator.as_ref().filter(|_| self.settings.asks_clients());
+        let reads =
+            generator.map(|one| one.lock().unwrap_or_else(PoisonError::into_inner).final_reads());
+        let (reads, workload) = (reads.unwrap_or_default(), self.settings.workload);
+        let is_timeless = workload.properties().object != Object::Other
+            || workload.check() == "isolation"
+            || (workload.quiet().is_zero() && reads.iter().all(|read| read.value.is_null()));
+        if is_timeless { reads } else { Vec::new() }
+    }
+
+    fn try_snapshot(&mut self, mut case: Case) -> Result<()> {
+        let (node, mut passed, mut failed) = (case.state.node, None, None);
+        while passed.is_none() || failed.is_none() {
+            let usual = self.slowest.get(&node).map(|took| LEAST_LIMIT.max(*took * SLOWNESS_LIMIT));
+            let patience =
+                Patience { limit: usual.unwrap_or(self.full_limit()), rest: Duration::ZERO };
+            let began = Instant::now();
+            match self.attempt(&mut case, patience)?.filter(|_| !self.is_over()) {
+                None => break,
+                Some(TrialResult::Invalid(failure)) => {
+                    self.links.stage.send_replace(SearchStage::Confirming);
+                    failed.get_or_insert((case.clone(), failure, began.elapsed()));
+                }
+                Some(result @ TrialResult::Unknown(_)) => self.record(&case, result),
+                Some(result) => {
+                    self.record(&case, result);
+                    self.note_pass(&case, began.elapsed())?;
+                    passed = Some(case.clone());
+                }
+            }
+            case.state.form += 1;
+        }
+        let Some((mut case, failure, took)) = failed else { return Ok(()) };
+        let result = self.confirm(&mut case, &failure, took, passed)?;
+        let is_confirmed = matches!(result, TrialResult::Invalid(_));
+        self.record(&case, result);
+        self.links.stage.send_replace(if is_confirmed {
+            SearchStage::Failed
+        } else {
+            SearchStage::Trying
+        });
+        if is_confirmed {
+            // The server has changed the files.
+            self.sandbox.write_state(&case.spec, false, case.state.form)?;
+            self.sandbox.copy_surroundings(&case.spec, SystemTime::now())?;
+            self.sandbox.write_command(&case.spec)?;
+        }
+        Ok(())
+    }
+
+    fn note_pass(&mut self, case: &Case, took: Duration) -> Result<()> {
+        let node = case.state.node;
+        self.vain_snapshots.remove(&node);
+        let slowest = self.slowest.entry(node).or_default();
+        *slowest = took.max(*slowest);
+        if let Entry::Vacant(baseline) = self.baselines.entry(node) {
+            self.sandbox.tell(node, StateCommand::KeepBaseline)?;
+            baseline.insert(Case { is_baseline: true, ..case.clone() });
+        }
+        Ok(())
+    }
+
+    /// Runs the controls and repeats a failed trial, with all the time that the system claims.
+    fn confirm(
+        &self,
+        case: &mut Case,
+        failure: &StateFailure,
+        took: Duration,
+        passed: Option<Case>,
+    ) -> Result<TrialResult> {
+        let TrialSettings { plan, workload, .. } = self.settings;
+        let converges =
+            self.settings.has_weak_registers() || plan.consistency.as_deref() == Some("eventual");
+        let rest = match failure.kind {
+            // A server that ends after some time on any state must do so in the controls too.
+            StateFailureKind::Exit => took * 2,
+            StateFailureKind::WrongAnswer if converges => CONVERGENCE_TIME,
+            StateFailureKind::WrongAnswer => workload.quiet(),
+            StateFailureKind::NotServed => Duration::ZERO,
+        };
+        let patience = Patience { limit: self.full_limit(), rest };
+        let doubt = |why: &str| {
+            let why = if self.is_over() { "the run ended before that was confirmed" } else { why };
+            Ok(TrialResult::Unknown(format!("{}; but {why}", failure.what)))
+        };
+        for (control, why) in [
+            (passed, "no other state of that moment passed"),
+            (self.baselines.get(&case.state.node).cloned(), "a state that had passed fails too"),
+        ] {
+            let result = control.map_or(Ok(None), |mut case| self.attempt(&mut case, patience))?;
+            if !matches!(result, Some(TrialResult::Started | TrialResult::Valid)) {
+                return doubt(why);
+            }
+        }
+        match self.attempt(case, patience)? {
+            Some(TrialResult::Invalid(again)) if again.kind == failure.kind => {
+                Ok(TrialResult::Invalid(again))
+            }
+            Some(TrialResult::Unknown(why)) if !self.is_over() => Ok(TrialResult::Unknown(why)),
+            _ => doubt("that did not happen again"),
+        }
+    }
+
+    /// Returns how long a restart may take in the live run.
+    fn full_limit(&self) -> Duration {
+        self.settings.plan.recovery_limit.max(READY_LIMIT)
+    }
+
+    /// Runs one trial. Returns `None` if the snapshot has no such state.
+    fn attempt(&self, case: &mut Case, patience: Patience) -> Result<Option<TrialResult>> {
+        let Case { state, spec, expectation, is_baseline } = case;
+        let Some(survived) = self.sandbox.write_state(spec, *is_baseline, state.form)? else {
+            return Ok(None);
+        };
+        state.survived = survived;
+        let taken =
+            SystemTime::now() - Duration::from_nanos(self.settings.recorder.now().0 - state.time.0);
+        let changes = self.sandbox.copy_surroundings(spec, taken).map_err(|error| {
+            Error::other(format!("cannot copy the folders of {}: {error}", state.node))
+        })?;
+        let result =
+            Trial::start(self.settings, self.sandbox, spec, patience)?.run(expectation.as_deref());
+        let TrialResult::Invalid(StateFailure { what, .. }) = &result else {
+            return Ok(Some(result));
+        };
+        let doubt = match (self.sandbox.own_error(state.node), changes.used()) {
+            (Some(error), _) => error,
+            (_, Some(path)) => {
+                format!("{} is outside `{{data}}` and has changed since", path.display())
+            }
+            _ => return Ok(Some(result)),
+        };
+        Ok(Some(TrialResult::Unknown(format!("{what}; but {doubt}"))))
+    }
+
+    fn record(&self, case: &Case, result: TrialResult) {
+        if !matches!(result, TrialResult::Unknown(_)) {
+            let mut log = self.links.moments.lock().unwrap_or_else(PoisonError::into_inner);
+            log.catalog.count_state(&case.state.moment);
+        }
+        self.links.records.append(&StateRecord::Trial { state: case.state.clone(), result });
+    }
+}

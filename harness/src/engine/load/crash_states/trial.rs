@@ -1,0 +1,291 @@
+//! One trial: a server starts on a crash state, and is watched or asked.
+//!
+//! A single node gets the workload's recovery operations and some final reads. They continue the history that the live
+//! run had at the time of the state, and the workload's checker judges the whole. A member of a cluster cannot serve
+//! without its peers, so it only has to keep running.
+
+use super::past::Expectation;
+use crate::deployment::launcher::ExitStatus;
+use crate::deployment::{Sandbox, SandboxServer};
+use crate::engine::NewClient;
+use crate::plans::Plan;
+use crate::records::fatal_error;
+use crate::records::recorder::Recorder;
+use crate::records::recorder::crash_states::{StateFailure, StateFailureKind, TrialResult};
+use crate::systems::{ClientObservers, ClientSettings, NodeSpec, Route};
+use crate::verdicts::judging::crash_states::judge_answers;
+use history::{Event, Header, History, Kind, NodeId, Order, Process};
+use serde_json::Value;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
+use workloads::{Completion, Invocation, KvClient, Workload};
+
+/// The shortest and the longest pause between two looks at the server.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(100));
+/// How long a member must keep running once it listens or has called a peer, and once it has done both. Many servers
+/// listen before they read their data.
+const RUNNING_TIMES: [Duration; 2] = [Duration::from_secs(1), Duration::from_millis(50)];
+/// How long the switch may need to count the last packet of a server.
+const PACKET_DELAY: Duration = Duration::from_millis(200);
+/// A single node never gets the recovery operations of this one, so their keys and values are unused.
+const ABSENT_NODE: NodeId = NodeId(2);
+
+/// What all trials of a run share.
+pub(super) struct TrialSettings {
+    pub(super) plan: Plan,
+    pub(super) workload: &'static dyn Workload,
+    pub(super) header: Header,
+    pub(super) recorder: Arc<Recorder>,
+    /// The client of a user's test.
+    pub(super) new_client: Option<NewClient>,
+    pub(super) cancelled: Arc<AtomicBool>,
+}
+
+impl TrialSettings {
+    pub(super) fn asks_clients(&self) -> bool {
+        self.plan.nodes == 1 && !self.plan.has_only_programs()
+    }
+
+    pub(super) fn has_weak_registers(&self) -> bool {
+        workloads::register_model(self.workload, self.plan.consistency.as_deref()).is_some()
+    }
+}
+
+/// How much time a server gets.
+#[derive(Clone, Copy)]
+pub(super) struct Patience {
+    /// The time for each step, without what a busy machine takes.
+    pub(super) limit: Duration,
+    /// How long a single node rests before it is read, and how long a member is watched at least.
+    pub(super) rest: Duration,
+}
+
+/// Ends a trial early with its result.
+type Progress<T = ()> = Result<T, TrialResult>;
+
+pub(super) struct Trial<'a> {
+    settings: &'a TrialSettings,
+    sandbox: &'a Sandbox,
+    server: SandboxServer<'a>,
+    node: NodeId,
+    patience: Patience,
+    events: Vec<Event>,
+    last_process: u64,
+}
+
+impl<'a> Trial<'a> {
+    /// Starts the server on the state that is in the sandbox.
+    pub(super) fn start(
+        settings: &'a TrialSettings,
+        sandbox: &'a Sandbox,
+        spec: &NodeSpec,
+        patience: Patience,
+    ) -> io::Result<Self> {
+        let server = sandbox.start(spec)?;
+        Ok(Self {
+            settings,
+            sandbox,
+            server,
+            node: spec.node,
+            patience,
+            events: Vec::new(),
+            last_process: 0,
+        })
+    }
+
+    pub(super) fn run(mut self, expectation: Option<&Expectation>) -> TrialResult {
+        let ended = if self.settings.asks_clients() { self.ask(expectation) } else { self.watch() };
+        ended.unwrap_or_else(|early| early)
+    }
+
+    fn watch(&self) -> Progress<TrialResult> {
+        let (began, mut signs) = (Instant::now(), [None::<Instant>; 2]);
+        loop {
+            self.pause(began)?;
+            let [listened, called] = &mut signs;
+            *listened = listened.or_else(|| self.server.is_listening().then(Instant::now));
+            *called = called.or_else(|| self.server.has_traffic().then(Instant::now));
+            let ages = signs.map(|sign| sign.map_or(Duration::ZERO, |since| since.elapsed()));
+            let has_started =
+                ages[0].max(ages[1]) > RUNNING_TIMES[0] || ages[0].min(ages[1]) > RUNNING_TIMES[1];
+            if has_started && began.elapsed() >= self.patience.rest {
+                return Ok(TrialResult::Started);
+            }
+            if signs == [None, None] && self.is_late(began) {
+                return Err(unknown(format!("{} neither listened nor called a peer", self.node)));
+            }
+        }
+    }
+
+    fn ask(&mut self, expectation: Option<&Expectation>) -> Progress<TrialResult> {
+        let (TrialSettings { plan, workload, .. }, began) = (self.settings, Instant::now());
+        while !self.server.is_listening() {
+            self.retry(began, "open its port")?;
+        }
+        let (mut client, functions) = (self.client(), plan.functions(*workload));
+        self.events = expectation.map(|one| one.events.clone()).unwrap_or_default();
+        for event in &self.events {
+            if let Process::Client(number) = event.process {
+                self.last_process = number.max(self.last_process);
+            }
+        }
+        let steps = |attempt| {
+            let all = workload.recovery(ABSENT_NODE, attempt).into_iter();
+            Vec::from_iter(all.filter(|step| functions.contains(&step.f)))
+        };
+        let mut shows_write = false;
+        for step in 0..steps(1).len() {
+            let answer = self.insist(&mut client, |attempt| steps(attempt).swap_remove(step))?;
+            shows_write = !answer.is_null();
+            let rested = Instant::now();
+            while step == 0 && rested.elapsed() < self.patience.rest {
+                self.pause(rested)?;
+            }
+        }
+        let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };
+        if plan.has_client_program() && !self.server.has_traffic() {
+            return Err(unknown("the client did not use the network to reach the server"));
+        }
+        let from = self.settings.recorder.now();
+        for mut read in reads.iter().cloned() {
+            if self.settings.has_weak_registers() && shows_write {
+                read.value = "final".into();
+            }
+            self.insist(&mut client, |_| read.clone())?;
+        }
+        let (header, events) = (self.settings.header.clone(), std::mem::take(&mut self.events));
+        let mut history = History::from_events(header, events, Order::Time).map_err(unknown)?;
+        workload.mark_final_reads(&mut history, from, 1);
+        let (file, cancelled) = (&self.sandbox.folder.history, &self.settings.cancelled);
+        Ok(judge_answers(plan, *workload, history, file, cancelled))
+    }
+
+    fn client(&self) -> Box<dyn KvClient> {
+        let (traffic, observers) = (&self.sandbox.traffic, &ClientObservers::discarding());
+        let settings = &ClientSettings {
+            route: Route::Node(self.node),
+            addresses: traffic
+                .client_address(self.node)
+                .map(|at| (self.node, at))
+                .into_iter()
+                .collect(),
+            attempt: self.settings.plan.attempt,
+            lease_reads: false,
+            first: 0,
+            workload: self.settings.workload.name(),
+        };
+        let system = self.sandbox.live.tested_system();
+        match &self.settings.new_client {
+            Some(new_client) => new_client(settings, observers),
+            None => system.client_on(traffic.clients_host().as_ref(), settings, observers),
+        }
+    }
+
+    /// Repeats an operation until it succeeds, and returns its answer.
+    fn insist(
+        &mut self,
+        client: &mut Box<dyn KvClient>,
+        invocation: impl Fn(u64) -> Invocation,
+    ) -> Progress<Value> {
+        let (workload, deadline) = (self.settings.workload, self.settings.plan.deadline);
+        let (mut began, mut attempt) = (None, 0);
+        loop {
+            attempt += 1;
+            let invocation = invocation(attempt);
+            self.drive(client.ready())?;
+            let began = *began.get_or_insert_with(Instant::now);
+            self.last_process += 1;
+            let process = Process::Client(self.last_process);
+            self.record(process, &invocation, Kind::Invoke, invocation.value.clone(), None);
+            let answer = workloads::perform(workload, client.as_mut(), &invocation, deadline);
+            let (kind, error) = match self.drive(tokio::time::timeout(deadline * 2, answer))? {
+                Ok(Completion::Ok(value)) => {
+                    self.record(process, &invocation, Kind::Ok, value.clone(), None);
+                    return Ok(value);
+                }
+                Ok(Completion::Fail { error }) => (Kind::Fail, error),
+                Ok(Completion::Info { error }) => (Kind::Info, error),
+                Err(_) => (Kind::Info, "timeout".to_owned()),
+            };
+            self.retry(began, &format!("serve a {} (`{error}`)", invocation.f))?;
+            self.record(process, &invocation, kind, invocation.value.clone(), Some(error));
+            if kind == Kind::Info && !client.is_reusable() {
+                *client = self.client();
+            }
+        }
+    }
+
+    /// Waits for a client while the server runs.
+    fn drive<T>(&self, step: impl Future<Output = T>) -> Progress<T> {
+        tokio::pin!(step);
+        loop {
+            match Handle::current().block_on(tokio::time::timeout(PAUSES.1, &mut step)) {
+                Ok(done) => return Ok(done),
+                Err(_) => self.pause(Instant::now())?,
+            }
+        }
+    }
+
+    fn record(
+        &mut self,
+        process: Process,
+        Invocation { f, key, .. }: &Invocation,
+        kind: Kind,
+        value: Value,
+        error: Option<String>,
+    ) {
+        let index = self.events.last().map_or(0, |last| last.index + 1);
+        let (time, node) = (self.settings.recorder.now(), Some(self.node));
+        let (f, key) = ((*f).to_owned(), key.clone());
+        self.events.push(Event { index, time, process, kind, f, key, value, node, error });
+    }
+
+    fn is_late(&self, began: Instant) -> bool {
+        self.settings.recorder.has_expired(began.elapsed(), self.patience.limit)
+    }
+
+    /// Pauses before the next attempt at a step, unless the server has had its time.
+    fn retry(&self, began: Instant, step: &str) -> Progress {
+        self.pause(began)?;
+        if !self.is_late(began) {
+            return Ok(());
+        }
+        let what =
+            format!("{} did not {step} within {} s", self.node, self.patience.limit.as_secs());
+        if self.settings.plan.recovery_unclaimed {
+            return Err(unknown(what + ", but the system claims no `recovery_limit`"));
+        }
+        let (kind, details) = (StateFailureKind::NotServed, self.sandbox.log_lines());
+        Err(TrialResult::Invalid(StateFailure { kind, what, details }))
+    }
+
+    /// Waits a little, and ends the trial if the server or the run has ended.
+    fn pause(&self, began: Instant) -> Progress {
+        if self.settings.cancelled.load(Ordering::Relaxed) {
+            return Err(unknown("the run ended"));
+        }
+        let pause = (began.elapsed() / 8).clamp(PAUSES.0, PAUSES.1);
+        let Some(status) = self.server.exit(pause).map_err(unknown)? else { return Ok(()) };
+        let details = self.sandbox.log_lines();
+        let error = fatal_error::find(&details).map(|one| one.message).or(details.last().cloned());
+        let error = error.map_or(String::new(), |error| format!(": {error}"));
+        let what = format!("{} ended by itself ({status}){error}", self.node);
+        if !self.settings.asks_clients() {
+            std::thread::sleep(PACKET_DELAY);
+            if self.server.has_traffic() {
+                return Err(unknown(what + "; but it had called its peers in vain"));
+            }
+        }
+        Err(match status {
+            ExitStatus::Signal(libc::SIGKILL) => unknown(what + "; memory may have run out"),
+            _ => TrialResult::Invalid(StateFailure { kind: StateFailureKind::Exit, what, details }),
+        })
+    }
+}
+
+fn unknown(why: impl ToString) -> TrialResult {
+    TrialResult::Unknown(why.to_string())
+}

@@ -1,0 +1,64 @@
+//! Tests crash states on the correct store of `examples/crash-points`, behind a script that misbehaves only in a sandbox.
+
+use crate::command::{Place, side_by_side};
+use crate::moments::place;
+use serde_json::Value;
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
+const RUN: &str = "run --system store.toml --faults power-loss --clients 2 --rate 100 --time 2m";
+
+/// Writes a system that runs `reaction` on the states with an unfinished snapshot. Only in a sandbox is its parent 1.
+fn system(nodes: u16, reaction: &str) -> Option<Place> {
+    let place = place()?;
+    let start = format!(
+        r#"if [ $PPID = 1 ] && [ -e "$2/snap/state.tmp" ]; then {reaction}; fi
+exec python3 {EXAMPLES}/crash-points/server.py "$1" "$2" none"#
+    );
+    let file = format!(
+        "name = 'store'\nabout = 'a store'\nnodes = {nodes}\ndurable = true\nfile_system = 'posix'\n\
+         start = ['sh', '{{here}}/start', '{{address}}', '{{data}}', '{{here}}']\n\
+         client = ['python3', '{EXAMPLES}/systems/tiny_client.py']\n\
+         ports.client = 7001\noperations = ['read', 'write']\n"
+    );
+    place.file("start", start);
+    place.file("store.toml", file);
+    Some(place)
+}
+
+fn states_check(verdict: &str) -> Value {
+    let verdict: Value = serde_json::from_str(verdict).unwrap();
+    let mut checks = verdict["checks"].as_array().unwrap().iter();
+    checks.find(|check| check["name"] == "states").cloned().unwrap_or_default()
+}
+
+#[test]
+fn a_state_that_fails_ends_the_run_and_is_kept() {
+    let cases =
+        [("echo fatal: half; kill -ABRT $$", "(SIGABRT)"), (r#"rm -r "$2"/*"#, "trial.jsonl")];
+    side_by_side(cases, |(reaction, sign)| {
+        let Some(place) = system(1, reaction) else { return };
+        let left = place.harness(&format!("{RUN} --fail-fast"));
+        let check = states_check(&place.read("results/latest/verdict.json"));
+        assert!(left.code == 1 && check.to_string().contains(sign), "{left:?}");
+        assert_eq!(states_check(&place.harness("check results/latest --json").stdout), check);
+        place.read("results/latest/crash-state/nodes/n1/data/snap/state.tmp");
+        assert!(
+            place.read("results/latest/crash-state/command").contains("crash-state/nodes/n1/data")
+        );
+        assert!(place.harness("shrink results/latest").stderr.contains("crash-state"));
+    });
+}
+
+#[test]
+fn a_server_that_needs_other_files_or_its_peers_is_not_accused() {
+    let call = r#"python3 -c 'import socket as s; [s.create_connection((n, 1)) for n in ("n1", "n2") if n != s.gethostname()]'"#;
+    let cases =
+        [(1, r#"echo changed > "$3/canary""#, "its sandbox"), (3, call, "its peers in vain")];
+    side_by_side(cases, |(nodes, reaction, excuse)| {
+        let Some(place) = system(nodes, &format!("{reaction}; exit 1")) else { return };
+        let states = || place.read_so_far("results/latest/states.jsonl");
+        place.harness_until(RUN, || states().contains(excuse) || states().contains("invalid"));
+        assert!(!states().contains("invalid"), "{}", states());
+        assert_eq!(place.read_so_far("canary"), "");
+    });
+}
