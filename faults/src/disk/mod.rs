@@ -15,6 +15,7 @@
 //! | `requests` | what the kernel's requests do to the model |
 //! | [`mount`] | a mounted model, which answers the kernel and obeys the fault that controls it |
 //! | `watch` | the moments of a disk, and how it stops at one |
+//! | `states` | what a power loss at a moment would have left |
 //! | [`listener`], `tripwire` | two ways to learn of `sync` and `syncfs` |
 //! | [`namespace`] | private mounts that end with their processes |
 //!
@@ -43,6 +44,7 @@ pub mod model;
 pub mod mount;
 pub mod namespace;
 mod requests;
+mod states;
 mod tripwire;
 mod watch;
 mod xattrs;
@@ -53,6 +55,7 @@ use history::NodeId;
 pub use image::{Image, data_ranges};
 pub use limitation::Limitation;
 use serde::{Deserialize, Serialize};
+pub use states::{StateCommand, StateReply};
 pub use watch::{Sightings, WatchCommand};
 
 /// What a file system guarantees beyond POSIX.

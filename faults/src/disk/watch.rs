@@ -7,6 +7,7 @@ use super::content::{PAGE, SECTOR};
 use super::fuse::{Arguments, Header, op};
 use super::model::{Kind, ROOT, Tree};
 use super::requests;
+use super::states::{Snapshots, StateCommand, StateReply};
 use super::{Limitation, Promises};
 use crate::moments::Moment;
 use crate::moments::names::{matches, path_kind};
@@ -35,6 +36,8 @@ pub enum WatchCommand {
     Release,
     /// Forget the last operation, because its process has ended.
     NewProcess,
+    /// Keep or write crash states, and change nothing else.
+    States(StateCommand),
     /// Change nothing, and return only the limitations that have shown.
     Limitations,
 }
@@ -47,6 +50,9 @@ pub struct Sightings {
     pub seen: BTreeMap<Moment, u64>,
     /// The place of the wanted moment at which the disk has stopped, and its name without wildcards.
     pub reached: Option<(usize, Moment)>,
+    /// The reply to [`WatchCommand::States`].
+    #[serde(default)]
+    pub state: StateReply,
     /// How long ago each limitation first showed, if the command asked for that.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limitations: BTreeMap<Limitation, Duration>,
@@ -87,12 +93,20 @@ pub(super) struct Watch {
     wanted: Vec<Wanted>,
     seed: u64,
     tear: Option<Tear>,
+    pub(super) snapshots: Snapshots,
 }
 
 impl Watch {
     pub(super) fn execute(&mut self, command: WatchCommand) -> Sightings {
-        let now = *self.last_command.insert(Instant::now());
+        let now = Instant::now();
         match command {
+            WatchCommand::States(command) => {
+                self.last_command.get_or_insert(now);
+                return Sightings {
+                    state: self.snapshots.execute(command),
+                    ..Sightings::default()
+                };
+            }
             WatchCommand::Report | WatchCommand::Limitations => {}
             WatchCommand::Release => self.release(),
             WatchCommand::NewProcess => self.previous = None,
@@ -106,6 +120,7 @@ impl Watch {
                 (self.wanted, self.seed) = (wanted.collect(), seed);
             }
         }
+        self.last_command = Some(now);
         Sightings {
             seen: std::mem::take(&mut self.sightings.seen),
             reached: self.sightings.reached.clone(),
@@ -174,6 +189,7 @@ impl Watch {
         let between =
             Moment::Between(self.predecessor(header.thread, &operation, &path), operation);
         for moment in cut.map(|_| Moment::DuringWrite(path)).into_iter().chain([between]) {
+            self.snapshots.observe(tree, &moment, cut.map(|cut| (header.inode, cut)));
             if self.sightings.seen.len() < SEEN_LIMIT || self.sightings.seen.contains_key(&moment) {
                 *self.sightings.seen.entry(moment).or_default() += 1;
             }

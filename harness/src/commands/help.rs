@@ -58,6 +58,7 @@ const FOLDERS: &[Folder] = folders! {
         "own-faults": "commands as faults, changes of members, a lost data folder";
         "moments": "faults at a disk operation, a log line or a connection";
         "crash-points": "a power loss at each disk operation of one server";
+        "crash-states": "second servers on what a power loss could have left";
         "ci": "GitHub, GitLab and cron; nights of many runs";
         "cargo-test" or "testing": "start a run from `cargo test`";
         "hosts": "nodes on several hosts, through ssh";

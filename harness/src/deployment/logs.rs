@@ -118,7 +118,7 @@ pub(super) fn has_left_processes(log: &Path, start: u64) -> bool {
 }
 
 /// Reads the tail of a file, starting no earlier than `start`.
-fn tail(path: &Path, start: u64) -> io::Result<String> {
+pub(super) fn tail(path: &Path, start: u64) -> io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES).max(start)))?;

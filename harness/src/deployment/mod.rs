@@ -63,6 +63,7 @@ pub(crate) use settings::StartSettings;
 pub use settings::{Clock, NodePaths, Settings};
 pub use starting::READY_LIMIT;
 pub(crate) use starting::mounts;
+pub(crate) use starting::sandbox::{Sandbox, SandboxServer};
 pub use stopping::Stopped;
 pub use traffic::check_caller_search;
 

@@ -3,7 +3,7 @@
 use super::EndReason;
 use super::context::{PROGRESS_INTERVAL, RunContext};
 use super::fail_fast::{self, WatchResult};
-use super::load::extension;
+use super::load::{crash_states, extension};
 use super::moments::RunMoments;
 use super::nemesis_hooks::Activity;
 use super::promises::Drivers;
@@ -48,7 +48,7 @@ pub(super) async fn work(
     let (stop, stopped) = watch::channel(false);
     let mut workers = spawn_workers(run, ready, &stopped);
     let mut nemesis = spawn_nemesis(run, moments, &stopped);
-    let ending = await_end(run, start, &mut workers).await;
+    let ending = crash_states::try_during(run, moments, await_end(run, start, &mut workers)).await;
     stop.send_replace(true);
     drivers.end_work();
     if let Some(from) = run.nemesis_hooks.waiting_since() {

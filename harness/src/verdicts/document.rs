@@ -33,6 +33,7 @@ pub(crate) enum CheckName {
     Power,
     Replicas,
     Restores,
+    States,
     Clients,
     Protocol,
     Revisions,

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/crash-points/store.toml");
 
-fn place() -> Option<Place> {
+pub(crate) fn place() -> Option<Place> {
     let has_python = std::process::Command::new("python3").arg("-V").output().is_ok();
     if !has_python {
         say("skipped: there is no python3");
@@ -21,7 +21,8 @@ fn json(place: &Place, file: &str) -> Value {
 #[test]
 fn a_torn_record_is_found_remembered_and_replayed() {
     let Some(place) = place() else { return };
-    let walk = format!("run --system {STORE} --faults power-loss --clients 2 --seed 1 --time 60s");
+    // In a longer run, a crash state could fail before any strike.
+    let walk = format!("run --system {STORE} --faults power-loss --clients 2 --seed 1 --time 29s");
     for words in [
         &format!("{walk} --fail-fast --until-failure -- mistake=torn-record-is-fatal"),
         "run --replay results/latest --fail-fast",

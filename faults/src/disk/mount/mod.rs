@@ -247,6 +247,8 @@ impl Mount {
         }
         let is_sync = matches!(header.operation, op::FSYNC | op::FSYNCDIR);
         if !self.is_stopped() {
+            self.watch.snapshots.is_behind = self.tripwire.is_some()
+                || self.synced_all.is_some_and(|at| at.elapsed() < syncs::MAPPED_WRITES_LIMIT);
             self.watch.observe(&self.tree, header, arguments);
         }
         // A moment before a sync is before the kernel has begun to write the file.

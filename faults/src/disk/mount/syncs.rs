@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// For how long after `sync` or `syncfs` the kernel's writes of mapped pages belong to that call.
-const MAPPED_WRITES_LIMIT: Duration = Duration::from_secs(2);
+pub(super) const MAPPED_WRITES_LIMIT: Duration = Duration::from_secs(2);
 /// After so many calls of `fsync` in a row, the disk stops asking `/proc` about a file that is not mapped. Asking takes
 /// longer than the sync.
 const PLAIN_SYNC_LIMIT: u8 = 16;

@@ -23,12 +23,13 @@ use crate::output::report::markdown::escape;
 use crate::output::terminal::style::Style;
 use crate::output::terminal::{self, announce};
 use crate::plans::{Plan, schedule_text};
+use crate::records::recorder::crash_states::StateFolder;
 use crate::records::{RunFolder, write_text};
 use crate::values::exit::{Exit, Failure};
 use crate::values::text::printable;
 use crate::values::text::shell_path;
 use crate::verdicts::judging;
-use crate::verdicts::{Verdict, VerdictDocument, explanation};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument, explanation};
 use candidate::Candidate;
 use search::{CONFIRMATIONS, Shrunk};
 use trials::RealTrials;
@@ -76,6 +77,12 @@ fn read_run(folder: &RunFolder) -> Result<(Plan, VerdictDocument), Failure> {
             "its verdict is {}, so there is no violation to repeat",
             document.verdict
         )));
+    }
+    let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    if failed.all(|check| check.is(CheckName::States)) {
+        let state = StateFolder::new(folder.root()).root.path();
+        return Err(Failure::usage("only a crash state failed, which needs no schedule")
+            .hint(format!("{} has its files and the command of its server", state.display())));
     }
     let mut plan = judging::read_plan(folder)?;
     plan.base_directory = judging::original_directory(folder);

@@ -9,6 +9,7 @@ use crate::deployment::audit::audit;
 use crate::deployment::error::DeployError;
 use crate::deployment::leak::NodeProcess;
 use crate::deployment::settings::NodePaths;
+use crate::deployment::supervisor::confinement::Confinement;
 use crate::deployment::supervisor::{
     NamespacePaths, NodeMarks, Spawn, Supervisor, Surroundings, evidence,
 };
@@ -25,6 +26,8 @@ use std::time::Duration;
 /// The launcher of local processes.
 pub(in crate::deployment) struct LocalLauncher {
     pub(in crate::deployment) disks: DiskSet,
+    /// Set in a sandbox.
+    pub(in crate::deployment) confinement: Option<Confinement>,
     supervisor: Supervisor,
     clocks: NodeClocks,
     commands: FaultCommands,
@@ -47,6 +50,7 @@ impl LocalLauncher {
         });
         Ok(Self {
             disks,
+            confinement: None,
             supervisor,
             clocks: NodeClocks::default(),
             commands: FaultCommands::default(),
@@ -111,7 +115,8 @@ impl Launcher for LocalLauncher {
         }
         let disk = self.disks.mount_point(node);
         let is_held = self.clocks.is_skewed(node);
-        let surroundings = Surroundings { names, machine, workplace, disk, is_held };
+        let confinement = self.confinement.clone();
+        let surroundings = Surroundings { names, machine, workplace, disk, confinement, is_held };
         let marks = NodeMarks::new(node, network.as_ref().map(|paths| paths.net.as_path()));
         let spawn = Spawn { node, program, args, env, log, network };
         let pid = self.supervisor.spawn_in(spawn, surroundings)?;

@@ -7,12 +7,14 @@
 //! | `readiness` | when a node with fixed addresses is ready; any other node reports its addresses in a ready line |
 //! | `background` | a command that leaves its server behind and ends |
 //! | `restart` | later starts, and how long they may take |
+//! | `sandbox` | a second server for a node, on a crash state |
 
 mod background;
 mod choice;
 mod preparation;
 mod readiness;
 mod restart;
+pub(super) mod sandbox;
 mod snapshot_interval;
 
 pub(crate) use choice::mounts;

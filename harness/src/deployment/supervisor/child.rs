@@ -6,6 +6,7 @@
 //! network namespace, which it enters first.
 
 use super::ExitStatus;
+use super::confinement::Confinement;
 use super::log::ChildLog;
 use super::message::{NamespacePaths, Spawn, Surroundings};
 use super::stop_schedule::StopSchedule;
@@ -89,7 +90,7 @@ pub(super) fn start(
         .append(true)
         .open(&spawn.log)
         .map_err(|error| format!("open its log {}: {error}", spawn.log.display()))?;
-    let Surroundings { names, machine, workplace, is_held, .. } = surroundings;
+    let Surroundings { names, machine, workplace, confinement, is_held, .. } = surroundings;
     if let Some(account) = workplace.as_ref().and_then(|workplace| workplace.account.as_ref()) {
         // Some servers open `/dev/stdout` anew, which only the owner of the log may do.
         std::os::unix::fs::fchown(&log, Some(account.uid), None)
@@ -127,7 +128,7 @@ pub(super) fn start(
     let door = spawn.network.as_ref().map(open_namespaces).transpose()?;
     let marks = NodeMarks::new(spawn.node, spawn.network.as_ref().map(|paths| paths.net.as_path()));
     let door = door.map(|door| door.with_names(names).with_machine(machine));
-    set_up_child(&mut command, &write, door, workplace.clone());
+    set_up_child(&mut command, &write, door, workplace.clone(), confinement);
     let process = command.spawn().map_err(|error| {
         let why = workplace.as_ref().map(workplace::explain).unwrap_or_default();
         format!("start {}: {error}{why}", spawn.program.display())
@@ -200,6 +201,7 @@ fn set_up_child(
     ready: &OwnedFd,
     door: Option<NamespaceHandle>,
     place: Option<Workplace>,
+    confinement: Option<Confinement>,
 ) {
     let supervisor = nix::unistd::getpid();
     let ready = ready.as_raw_fd();
@@ -209,8 +211,13 @@ fn set_up_child(
             // a process changes its credentials.
             door.enter()?;
         }
+        let mut parent = supervisor;
+        if let Some(confinement) = &confinement {
+            die_with_supervisor(supervisor)?;
+            parent = confinement.enter()?;
+        }
         place.as_ref().map_or(Ok(()), workplace::enter)?;
-        die_with_supervisor(supervisor)?;
+        die_with_supervisor(parent)?;
         // SAFETY: both numbers are plain integers; `ready` is open (the supervisor keeps it until
         // the spawn has returned) and nothing else in this process uses `READY_FD`.
         if unsafe { libc::dup2(ready, READY_FD) } < 0 {

@@ -1,6 +1,7 @@
 //! The protocol between the harness and its supervisor: JSON lines over a socket pair. Lines and
 //! queues are bounded on both sides, so neither side can exhaust the other's memory.
 
+use super::confinement::Confinement;
 use crate::systems::Workplace;
 use crate::values::exit_status::ExitStatus;
 use crate::values::secrets::Secret;
@@ -42,6 +43,8 @@ pub(crate) struct Surroundings {
     pub(crate) workplace: Option<Workplace>,
     /// The folder of the simulated disk that receives the node's calls of `sync` and `syncfs`.
     pub(crate) disk: Option<PathBuf>,
+    /// Set for a second server of the node, which must not touch the live one.
+    pub(crate) confinement: Option<Confinement>,
     /// Whether the node is paused before its first instruction, until SIGCONT.
     #[serde(default)]
     pub(crate) is_held: bool,

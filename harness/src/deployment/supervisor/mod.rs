@@ -31,6 +31,7 @@
 //! deployment does both.
 
 mod child;
+pub(super) mod confinement;
 mod disks;
 pub mod evidence;
 mod log;

@@ -1,8 +1,9 @@
 //! The two kinds of run: the harness's clients work and leave a history, or only the user's programs work.
 //!
 //! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle` and `final_reads` are the last
-//! operations of the clients, and `extension` decides when their work ends.
+//! operations of the clients, and `extension` decides when their work ends. `crash_states` tries second servers meanwhile.
 
+pub(super) mod crash_states;
 pub(super) mod extension;
 pub(super) mod final_reads;
 pub(super) mod settle;
@@ -44,6 +45,11 @@ pub(super) trait Load {
 
     /// Creates the clients, and tells the nemesis what they can show of a recovery.
     fn workers(&self, run: &RunContext<'_>) -> Result<Vec<Worker>, Failure>;
+
+    /// Returns the generator of the clients, once they exist.
+    fn generator(&self) -> Option<SharedGenerator> {
+        None
+    }
 
     /// Returns the event that shows how far the work has come.
     fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event;
@@ -125,6 +131,10 @@ impl Load for ClientLoad {
             context: WorkerContext { deadline: role.deadline_in(plan), ..context.clone() },
         });
         Ok(workers.collect())
+    }
+
+    fn generator(&self) -> Option<SharedGenerator> {
+        self.generator.get().cloned()
     }
 
     fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event {

@@ -268,7 +268,8 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     }
     if has_failed && let Some(path) = &context.replay {
         lines.push(style.command("Replay", &format!("harness run --replay {}", shell_path(path))));
-        if document.verdict == Verdict::Invalid {
+        let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+        if failed.any(|check| !check.is(CheckName::States)) {
             lines.push(style.command("Shrink", &format!("harness shrink {}", shell_path(path))));
         }
     }

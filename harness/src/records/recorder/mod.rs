@@ -22,6 +22,7 @@
 //! of the machine.
 
 mod clock;
+pub(crate) mod crash_states;
 mod failing_keys;
 mod journal;
 mod json_lines;

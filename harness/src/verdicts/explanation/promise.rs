@@ -42,6 +42,7 @@ pub(crate) fn promise(check: &Check, workload: Option<&dyn Workload>) -> String 
         Some(Restores) => {
             "A backup restores a state that the cluster had while the backup was taken."
         }
+        Some(States) => "After a power loss, a node starts again and keeps what it acknowledged.",
         Some(Revisions) => "The revision of the store never goes back.",
         _ => return format!("The system passes the check `{}`.", check.name),
     };

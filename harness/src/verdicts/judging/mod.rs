@@ -8,6 +8,7 @@
 //! not, and if a file is missing, its check is unknown.
 
 pub mod certificate;
+pub(crate) mod crash_states;
 pub(crate) mod failover;
 mod figures;
 mod input;
@@ -421,6 +422,7 @@ fn list_checks(
             check.warnings.extend(shards::map_only_warning(plan));
             checks.push(check);
         }
+        crash_states::add(&mut checks, recorded, folder);
         let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
         checks.extend(earlier.filter(|c| c.is(CheckName::Run) && c.verdict == Verdict::Error));
     }
