@@ -98,7 +98,7 @@ impl<'a> LogNames<'a> {
 #[derive(Default)]
 pub(super) struct LogHistory<'a> {
     pub(super) logs: BTreeMap<String, LogOperations<'a>>,
-    /// Whether some operations are transactions.
+    /// Whether some sends belong to transactions.
     pub(super) has_transactions: bool,
     pub(super) impossible: ImpossibleAnswers,
 }

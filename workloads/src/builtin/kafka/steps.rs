@@ -101,7 +101,6 @@ impl<'a> StepReader<'a> {
             format!("the steps of `{}` are [:send log message] and [:poll], not {found}", by.f)
         };
         let steps = by.input.as_array().ok_or_else(malformed)?;
-        self.history.has_transactions |= is_transaction(by);
         for (at, step) in steps.iter().enumerate() {
             let result = answer(by).map(|answer| &answer[at]);
             match step.as_array().map(Vec::as_slice) {
@@ -120,6 +119,7 @@ impl<'a> StepReader<'a> {
         sent: &Value,
         result: Option<&Value>,
     ) -> Result<(), String> {
+        self.history.has_transactions |= is_transaction(by);
         let log = self.history.log(&log_name(name));
         let message = log.record_send(sent, by)?;
         let Some(result) = result else { return Ok(()) };
