@@ -45,6 +45,7 @@ const FOLDERS: &[Folder] = folders! {
         "walkthrough": "write a small store, find its bug, shrink the failure and fix it";
         "real-servers" or "servers": "real servers, and the command that finds each weakness";
         "findings": "defects that the harness found in other systems";
+        "published-bugs": "bugs in old releases, and how soon the harness finds them";
         "comparison": "when to use Jepsen, Maelstrom, Antithesis or turmoil";
     }
     "Test your system" in "test" {

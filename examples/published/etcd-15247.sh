@@ -1,0 +1,6 @@
+# A leader whose disk hangs revokes leases that its successor has renewed.
+affected=bookworm:etcd-server fixed=trixie:etcd-server
+system=(--system etcd --nodes 3 --workload lock)
+aimed=(--schedule schedules/hang-leader.toml --rate 60 --time 60s)
+# In the fixed release, a pause can have the same effect: see examples/findings/etcd_paused_leader.
+shows_bug() { violates linearizable lease-ended-early; }
