@@ -85,7 +85,8 @@ fn finding(check: &Check) -> Markup {
     });
     let strongest = check.facts.get("strongest_level").and_then(Value::as_str);
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
-    let notes = warnings.chain(undecided).chain(strongest);
+    let unreached = check.unreached().map(|text| format!("Not seen: {text}"));
+    let notes = warnings.chain(unreached).chain(undecided).chain(strongest);
     html! { (prose(&check.message)) (paragraphs("note", notes)) }
 }
 

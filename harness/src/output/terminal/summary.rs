@@ -252,6 +252,8 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     for hint in checks.flat_map(|check| &check.hints).chain(&strongest) {
         lines.push(style.labelled("hint:", &style.path(&completed(hint, context))));
     }
+    let unreached = document.checks.iter().flat_map(Check::unreached);
+    lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(text))));
     if let Some(seed) = &context.seed {
         let note = style.dim("fixes the plan, not the timing");
         lines.push(style.labelled("Seed", &format!("{}   {note}", style.path(seed))));

@@ -1,12 +1,13 @@
 //! The check `coverage`: a run has tested only what could have failed.
 //!
 //! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
-//! which `writes` reads the history. `outages` reports on durability.
+//! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
 
 mod conditions;
 pub(super) mod outages;
 #[cfg(test)]
 mod tests;
+pub(super) mod unreached;
 mod writes;
 
 pub(super) use conditions::Conditions;

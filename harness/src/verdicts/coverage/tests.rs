@@ -1,7 +1,7 @@
 //! Tests the condition of every class and claim, with a history that meets it and one that just does not.
 
 use super::conditions::Condition;
-use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any};
+use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
 use crate::plans::Plan;
 use crate::records::event::Phase;
 use crate::records::{Observation, Observed};
@@ -192,4 +192,27 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
         let simple = all.iter().any(|one| one.overlaps(Nanos(from), Nanos(to)));
         assert_eq!(simple, met, "{from} {to}");
     }
+}
+
+#[test]
+fn a_state_is_named_in_one_line_until_it_is_reached() {
+    let plan = Plan { system: "my.toml".to_owned(), ..plan(&[]) };
+    let (mut coverage, mut log) = (super::Coverage::default(), faults::MomentLog::default());
+    let codes = |coverage: &super::Coverage, log: &faults::MomentLog| {
+        let (codes, lines): (Vec<_>, Vec<_>) =
+            unreached::find(&plan, coverage, log).into_iter().unzip();
+        assert!(lines.iter().all(|line| line.len() <= 66), "{lines:?}");
+        codes.join(" ")
+    };
+    log.catalog = serde_json::from_value(json!({ "before sync wal": { "seen": 1 } })).unwrap();
+    assert_eq!(codes(&coverage, &log), "catch-up maintenance rotation membership moments");
+    for class in ["compact", "wipe"] {
+        coverage.faults.entry(class.to_owned()).or_default().effective = 1;
+    }
+    let struck = json!({ "before remove wal": { "seen": 1, "struck": { "kill": 1 } } });
+    log.catalog = serde_json::from_value(struck).unwrap();
+    log.exploration.get_or_insert_default().lags = 1;
+    assert_eq!(codes(&coverage, &log), "catch-up");
+    log.exploration.get_or_insert_default().different_returns = 1;
+    assert_eq!(codes(&coverage, &log), "");
 }

@@ -32,7 +32,7 @@ pub(crate) use load::{locate, read_cluster_events};
 pub(crate) use memory::resident as resident_bytes;
 
 use super::causes::{advice, limits};
-use super::coverage::{Conditions, coverage_of, note_stalled_rounds, outages};
+use super::coverage::{Conditions, coverage_of, note_stalled_rounds, outages, unreached};
 use super::power::note_unseen_answers;
 use super::{clients::clients, crashes::crashes, protocol::protocol};
 use super::{explanation::add_shards, promises, recovery};
@@ -354,6 +354,7 @@ fn judge_since(
         seconds: Seconds { check, ..seconds },
         ..VerdictDocument::of(&recorded.name, checks)
     };
+    recorded.plan.iter().for_each(|plan| unreached::note(&mut document, plan, folder));
     moments::name_last_strike(&mut document, &facts, &recorded.receipts);
     Ok((document, orders.unwrap_or_default()))
 }
