@@ -207,7 +207,7 @@ impl Watch {
         Some(own.filter(|_| !last.ends_with(path)).unwrap_or(last))
     }
 
-    fn is_controller(&mut self, thread: i32) -> bool {
+    pub(super) fn is_controller(&mut self, thread: i32) -> bool {
         let has_thread =
             |process| std::fs::exists(format!("/proc/{process}/task/{thread}")).unwrap_or(false);
         let is_controller = thread != self.node_thread && self.controller.is_some_and(has_thread);

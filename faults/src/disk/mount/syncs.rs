@@ -94,7 +94,10 @@ impl Mount {
         let (inode, handle, only_data) = (header.inode, fields.u64()?, fields.u32()? & 1 != 0);
         self.figures.syncs += 1;
         let pages = self.covered_pages(header, handle).unwrap_or_else(|| {
-            self.note(Limitation::UnknownRange);
+            // The controller syncs only whole files, and a disk in a user namespace may not look at its threads.
+            if !self.watch.is_controller(header.thread) {
+                self.note(Limitation::UnknownRange);
+            }
             ALL_PAGES
         });
         let is_dirty = self.tree.file(inode)?.is_dirty_within(&pages);
