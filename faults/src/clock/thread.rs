@@ -145,7 +145,7 @@ impl Thread {
     pub(super) fn place(self, deadline: Instant) -> io::Result<Option<u64>> {
         loop {
             let text = match std::fs::read_to_string(format!("/proc/{}/syscall", self.0)) {
-                Err(error) if has_ended(&error) => return Ok(None),
+                Err(error) if has_ended(&error) || self.is_ending() => return Ok(None),
                 text => text?,
             };
             if let Some((_, counter)) = text.trim_end().rsplit_once(" 0x") {
@@ -165,6 +165,12 @@ impl Thread {
             .lines()
             .find_map(|line| line.strip_prefix("Tgid:")?.trim().parse().ok())
             .map_or(self, Self)
+    }
+
+    /// Returns whether the thread has given up its memory. Only root may then read most of its files in `/proc`.
+    pub(super) fn is_ending(self) -> bool {
+        !std::fs::read(format!("/proc/{}/statm", self.0))
+            .is_ok_and(|sizes| !sizes.starts_with(b"0 "))
     }
 
     pub(super) fn exists(self) -> bool {

@@ -90,7 +90,7 @@ impl Tracees {
         for &pid in pids {
             match self.adopt_process(pid) {
                 Ok(is_new) => result = result.map(|had_new| had_new || is_new),
-                Err(error) if has_ended(&error) => {}
+                Err(error) if has_ended(&error) || Thread(pid).is_ending() => {}
                 Err(error) => {
                     result = Err(io::Error::new(error.kind(), format!("process {pid}: {error}")))
                 }

@@ -240,8 +240,13 @@ fn a_new_program_continues_the_steady_clock_of_its_node() {
 #[test]
 fn a_paused_process_stays_paused_and_wakes_up_to_another_time() {
     let Some((mut reader, clock)) = Reader::start() else { return };
-    let path = format!("/proc/{}/stat", reader.pid());
-    let is_stopped = || std::fs::read_to_string(&path).unwrap().to_uppercase().contains(") T ");
+    let path = format!("/proc/{0}/task/{0}/stat", reader.pid());
+    // A traced process has the state `t` at every stop, and this status only in a pause.
+    let paused = format!(" {}\n", nix::libc::PTRACE_EVENT_STOP << 8 | nix::libc::SIGSTOP);
+    let is_stopped = || {
+        let stat = std::fs::read_to_string(&path).unwrap();
+        stat.contains(") T ") || stat.ends_with(&paused)
+    };
     kill(reader.pid(), Signal::SIGSTOP).unwrap();
     eventually(is_stopped);
     reader.send("clock 0");
