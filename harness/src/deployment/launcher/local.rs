@@ -150,11 +150,12 @@ impl Launcher for LocalLauncher {
     }
 
     fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
+        let sent = self.supervisor.signal(node, signal);
         // The kill may be that of a power loss, and a disk cannot lose its power while a file is open.
         if signal == NodeSignal::Kill && self.disks.mount_point(node).is_some() {
             self.commands.end(Some(node));
         }
-        self.supervisor.signal(node, signal)
+        sent
     }
 
     fn state(&self, process: NodeProcess) -> ProcessState {
