@@ -355,7 +355,7 @@ fn length(log: &Path) -> u64 {
 /// Returns the cause of an exit: the first intent that is consistent with the status and with the `error` in the log.
 ///
 /// At the end of the run, a node may stop in any way, because no promise to clients depends on it. Before that, only
-/// a failing disk permits a panic. The check `crashes` decides whether the fault explains a permitted error.
+/// a failing disk or a removal permits a panic. The check `crashes` decides whether the fault explains the error.
 fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> ExitCause {
     let killed = status == ExitStatus::Signal(libc::SIGKILL);
     // A shell reports the signal that ended its server by a code.
@@ -378,6 +378,7 @@ fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> Exi
     let stopped = intents.contains(&Intent::Stop);
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
+        Intent::Remove if panicked && gave_up && permitted => Some(ExitCause::Permitted),
         Intent::Shutdown | Intent::Remove | Intent::Leave if panicked => None,
         Intent::Shutdown => Some(ExitCause::Fault),
         Intent::Remove if REMOVED_EXIT_CODES.map(ExitStatus::Code).contains(&status) => {

@@ -6,7 +6,7 @@ use crate::records::fatal_error;
 use crate::records::recovery::Wait;
 use crate::records::{ExitCause, Observed};
 use crate::values::text::first_of;
-use faults::{DiskError, Fault, registry};
+use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
 
 /// Parts of the errors that a failed sync or a damaged file causes, in lower case.
-const STORAGE_ERRORS: [&str; 12] = [
+const STORAGE_ERRORS: [&str; 15] = [
     "input/output",
     "i/o",
     "io error",
@@ -29,6 +29,9 @@ const STORAGE_ERRORS: [&str; 12] = [
     "damage",
     "truncat",
     "eof",
+    "storage",
+    "flush",
+    "failed to",
 ];
 
 /// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message
@@ -37,10 +40,9 @@ const STORAGE_ERRORS: [&str; 12] = [
 /// ready after a restart, the verdict is invalid too, or unknown if a busy machine explains that.
 #[must_use]
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
-    let mut unexplained = Vec::new();
-    let mut doubtful = Vec::new();
+    let (mut unexplained, mut doubtful) = (Vec::new(), Vec::new());
     let (mut ready, mut by_fault) = (0_u64, 0_u64);
-    let mut permitted = Vec::new();
+    let (mut permitted, mut errors) = (Vec::new(), Vec::<String>::new());
     for observation in facts.observations {
         match &observation.what {
             Observed::Ready { .. } => ready += 1,
@@ -50,12 +52,15 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                 match cause {
                     ExitCause::Stop => {}
                     ExitCause::Fault => by_fault += 1,
-                    ExitCause::Permitted => {
-                        match unrelated_error(facts, *node, observation.time, log) {
-                            Some(error) => doubtful.push(format!("{exit}: {error}; {UNRELATED}")),
-                            None => permitted.push(exit),
+                    ExitCause::Permitted => match uncaught_error(log) {
+                        Some(error) if !is_related(facts, *node, observation.time, &error) => {
+                            doubtful.push(format!("{exit}: {error}; {UNRELATED}"));
                         }
-                    }
+                        error => {
+                            errors.extend(error.map(|error| format!("{exit}, as it may: {error}")));
+                            permitted.push(exit);
+                        }
+                    },
                     ExitCause::NotReady => {
                         let late =
                             format!("{node} did not become ready after a restart, at {at:.1} s");
@@ -94,28 +99,35 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     } else {
         (Verdict::Valid, format!("every exit was injected ({by_fault})"))
     };
-    Check::of(CheckName::Crashes, ruling, message)
-        .at_nodes(&nodes)
-        .with_symptom(unexplained.first().cloned())
-        .fact("by_fault", by_fault)
-        .fact("permitted", permitted)
-        .fact("unexplained", unexplained)
+    Check {
+        warnings: Vec::from_iter(first_of(&errors)),
+        ..Check::of(CheckName::Crashes, ruling, message)
+    }
+    .at_nodes(&nodes)
+    .with_symptom(unexplained.first().cloned())
+    .fact("by_fault", by_fault)
+    .fact("permitted", permitted)
+    .fact("unexplained", unexplained)
 }
 
-/// Returns the uncaught error of a permitted exit, unless the node ran on a file that had just been damaged, or its disk
+fn uncaught_error(log: &[String]) -> Option<String> {
+    fatal_error::uncaught(log).and(fatal_error::find(log)).map(|error| error.message)
+}
+
+/// Returns whether a fault explains an uncaught error: the node had just been removed or its files damaged, or its disk
 /// has had a fault and the error is about storage.
-fn unrelated_error(facts: &Facts<'_>, node: NodeId, time: Nanos, log: &[String]) -> Option<String> {
-    let error = fatal_error::uncaught(log).and(fatal_error::find(log))?.message;
+fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool {
     // The source location in parentheses names a file, and not the error.
-    let words = error.rsplit_once(" (").map_or(&*error, |(words, _)| words).to_lowercase();
+    let words = error.rsplit_once(" (").map_or(error, |(words, _)| words).to_lowercase();
     let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part));
-    let is_related = facts.injections.iter().filter(|one| one.nodes.contains(&node)).any(|one| {
+    facts.injections.iter().filter(|one| one.nodes.contains(&node)).any(|one| {
         let damages = registry::by_name(&one.fault).is_some_and(Fault::damages_files);
+        // The harness keeps polling a removed member of a built-in system, which no operator would.
+        let removes = facts.own_clients && one.fault == Membership.name();
         // A node may refuse its files before the fault counts as in effect.
-        damages && one.end.is_none_or(|end| time <= end) && one.began <= time
+        (damages || removes) && one.end.is_none_or(|end| time <= end) && one.began <= time
             || is_of_storage && (damages || one.fault == DiskError.name())
-    });
-    (!is_related).then_some(error)
+    })
 }
 
 /// Returns whether a busy machine explains that a restart was given up at `time`.

@@ -139,6 +139,7 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
         ("drain", 6, python("KeyError: 3"), Verdict::Unknown),
         ("disk-error", 6, python("OSError: [Errno 5] Input/output error"), Verdict::Valid),
         ("disk-error", 6, python("KeyError: 3"), Verdict::Unknown),
+        ("membership", 6, "panic: no such member".to_owned(), Verdict::Valid),
         ("bit-flip", 6, "panic: index out of range".to_owned(), Verdict::Valid),
         ("bit-flip", 20, "panic: index out of range".to_owned(), Verdict::Unknown),
         ("bit-flip", 20, "panic: wrong checksum".to_owned(), Verdict::Valid),
