@@ -130,8 +130,6 @@ impl Snapshots {
             StateCommand::Next => return self.take_best().unwrap_or_default(),
             StateCommand::KeepBaseline => self.baseline.clone_from(&self.current),
             StateCommand::Tried(moment) => {
-                let same = self.waiting.iter_mut().filter(|((other, _), _)| *other == moment);
-                same.for_each(|(_, waiting)| waiting.rank.0 = true);
                 self.tried.extend((self.tried.len() < SITUATION_LIMIT).then_some(moment));
             }
             StateCommand::Write { is_baseline, form, folder } => {
@@ -157,6 +155,11 @@ impl Snapshots {
     }
 
     fn take_best(&mut self) -> Option<StateReply> {
+        // Every moment looks rare when it first comes.
+        for ((moment, _), WaitingSnapshot { rank, .. }) in &mut self.waiting {
+            *rank =
+                (self.tried.contains(moment), rank.1, *self.seen.get(moment).unwrap_or(&rank.2));
+        }
         let best = self.waiting.iter().min_by_key(|(_, waiting)| waiting.rank)?.0.clone();
         let WaitingSnapshot { tree, time, .. } = self.waiting.remove(&best)?;
         self.current = Some(Arc::new(Snapshot::new(tree, self.random.as_mut()?.draw())));
