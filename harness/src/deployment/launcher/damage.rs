@@ -152,7 +152,8 @@ pub(super) fn wipe(folder: &Confined, since: SystemTime) -> Result<bool> {
         let (path, about) = (folder.join(path).path(), about.map_err(advise)?);
         has_files |= about.is_file();
         if about.is_symlink() && leads_to_data(&path, &folder.path(), since) {
-            let what = format!("{} links to files that have changed in this run", path.display());
+            let what =
+                format!("{} links to files that may have changed in this run", path.display());
             return Err(advise(Error::new(ErrorKind::CrossesDevices, what)));
         }
     }
@@ -161,7 +162,7 @@ pub(super) fn wipe(folder: &Confined, since: SystemTime) -> Result<bool> {
     File::open(folder.path())?.sync_all().map(|()| has_files)
 }
 
-/// Returns whether a link leads out of the node's folder, to a file that has changed `since`.
+/// Returns whether a link leads out of the node's folder, to a file that has changed `since` or to too many to tell.
 fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
     let node = data.parent().and_then(|node| node.canonicalize().ok());
     // `canonicalize` leaves the namespace of a simulated disk, and so would not find the link itself.
@@ -177,7 +178,7 @@ fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
             return true;
         }
     }
-    false
+    !next.is_empty()
 }
 
 fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
