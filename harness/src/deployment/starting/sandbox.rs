@@ -178,8 +178,22 @@ impl Sandbox {
         if let Some(what) = seen.limitations.keys().find(|one| **one != Limitation::UnknownRange) {
             return Some(format!("the simulated disk {what}"));
         }
+        let (nodes, run) = (&self.folder.nodes, self.folder.live.parent()?.canonicalize().ok()?);
+        let mut targets = nodes
+            .walk()
+            .unwrap_or_default()
+            .into_iter()
+            .flat_map(|(path, _)| nodes.join(path).path().canonicalize());
+        if let Some(outside) =
+            targets.find(|to| !to.starts_with(&run) && (to.is_dir() || to.is_file()))
+        {
+            return Some(format!(
+                "its files link to {}, which may have changed",
+                outside.display()
+            ));
+        }
         let log = logs::tail(&self.folder.log.path(), 0).ok()?.to_lowercase();
-        let errors = [Errno::EROFS, Errno::ENOSPC, Errno::EACCES].map(Errno::desc);
+        let errors = [Errno::EROFS, Errno::ENOSPC, Errno::EACCES, Errno::EXDEV].map(Errno::desc);
         let error = errors.into_iter().find(|error| log.contains(&error.to_lowercase()))?;
         Some(format!("it logged `{error}`, which its sandbox may have caused"))
     }
@@ -210,7 +224,10 @@ fn obstacle(live: &Deployment) -> Option<&'static str> {
     let obstacles = [
         (live.inner.settings.hosts.is_some(), "the nodes run on other hosts"),
         (system.profile().nodes.containers.is_some(), "the nodes are containers"),
-        (live.traffic().packet_network().is_none(), "the nodes have no networks of their own"),
+        (
+            live.traffic().packet_network().is_none(),
+            "they need a system file whose nodes have network namespaces",
+        ),
         (!system.profile().reach.is_empty(), "the nodes `reach` a service outside the run"),
         (
             own_folders.is_some_and(|count| count < VOLATILE_FOLDERS.len()),
