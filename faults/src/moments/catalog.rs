@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 /// The most moments on disks, and the most others. Names with random letters could otherwise add moments without end.
 const MOMENT_LIMIT: usize = 500;
 /// A step is rare if the most frequent moment came so many times as often, and a line also if it came at most so often.
+/// A change of names or lengths always counts as rare.
 const RARITY: u128 = 50;
 /// A rare step gets so many strikes for each that a common one gets, which faults by the clock meet too.
 const RARE_STRIKES: u128 = 3;
@@ -130,8 +131,8 @@ impl Catalog {
             let (tries, seen): (u128, u128) =
                 step.iter().fold((0, 0), |(tries, seen), one| (tries + one.0, seen + one.1.0));
             let &(.., moment) = step.iter().filter(|one| one.1.0 > 0).min()?;
-            let is_rare = !in_restart
-                && (seen * RARITY <= most_seen || !moment.is_on_disk() && seen <= RARITY);
+            let is_seldom = seen * RARITY <= most_seen || !moment.is_on_disk() && seen <= RARITY;
+            let is_rare = !in_restart && (is_seldom || moment.follows_layout_change());
             let tries = if is_rare { tries } else { tries * RARE_STRIKES };
             let tries = tries.min(u32::MAX.into()) as u64;
             // Writes are frequent, but a torn one is as rare as anything.

@@ -59,6 +59,11 @@ impl Moment {
         after.strip_prefix("sync ").is_some_and(|path| !before.ends_with(path))
     }
 
+    /// Returns whether the node has just created, resized, renamed or removed a file.
+    pub(crate) fn follows_layout_change(&self) -> bool {
+        matches!(self, Self::Between(Some(after), _) if !matches!(first_word(after).0, "write" | "sync"))
+    }
+
     /// Moves a moment after a disk operation to just before the next sync.
     pub(crate) fn extend_to_sync(&mut self) {
         if let Self::Between(Some(_), before) = self {

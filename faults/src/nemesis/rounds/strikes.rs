@@ -19,6 +19,9 @@ use std::time::Duration;
 /// The classes that strike, with their weights.
 pub(super) const CLASSES: [(u64, &str); 4] =
     [(70, POWER_LOSS), (20, "kill"), (6, "partition"), (4, "pause")];
+/// Their weights in a cluster that is explored. Other rounds pause and cut off its nodes, and a kill heals sooner.
+const IN_CLUSTER: [(u64, &str); 4] =
+    [(40, POWER_LOSS), (55, "kill"), (3, "partition"), (2, "pause")];
 /// The most moments that one strike waits for.
 const WANTED_LIMIT: usize = 100;
 /// The most moments that a strike waits for in a restart, where they all count at once.
@@ -47,13 +50,14 @@ impl Strikes {
         catalog: &mut Catalog,
         may_crash_all: bool,
     ) -> Option<Vec<Entry>> {
-        let mut strike = composer.entry(&CLASSES, None)?;
+        let is_explored = composer.playback.explores && composer.environment.nodes().len() > 1;
+        let mut strike = composer.entry(if is_explored { &IN_CLUSTER } else { &CLASSES }, None)?;
         let crashes = registry::by_name(&strike.fault)?.tests_crashes();
         let (settings, random) = (composer.settings_of(&strike), &mut composer.random);
         let (is_single, loses_power) = (settings.nodes == 1, strike.fault == POWER_LOSS);
         let in_restart = crashes && random.chance(if is_single { 30 } else { 15 });
         // There are far more kinds of lines than of disk operations, and few of them matter.
-        let is_on_disk = random.chance(if loses_power { 90 } else { 60 });
+        let is_on_disk = random.chance(if loses_power { 90 } else { 75 });
         let fits = |moment: &Moment| moment.is_on_disk() == is_on_disk;
         let wanted = catalog.most_wanted(&strike.fault, in_restart, fits, random);
         wanted.first()?;
