@@ -11,7 +11,7 @@ use crate::entry::{Entry, whole_milliseconds};
 use crate::environment::Environment;
 use crate::nemesis::scope::Scope;
 use crate::schedule::Schedule;
-use crate::schedule::rounds::{Round, restarts_nodes, scale};
+use crate::schedule::rounds::{Round, is_within_budget, restarts_nodes, scale};
 use crate::schedule::settings::Settings;
 use crate::target::Target;
 use history::NodeId;
@@ -203,6 +203,12 @@ impl<'a> Pacer<'a> {
             let factor = round.factor(known.unwrap_or(ASSUMED_FAILOVER));
             // Longer delays would only make every operation time out.
             scale(&mut schedule, factor, factor.min(1.0), self.settings);
+            // Heals and brief gaps are not scaled, so faults that were drawn apart can overlap.
+            let fits = |one: &Schedule| is_within_budget(&one.entries, self.settings);
+            let may_overlap = self.settings.budget.survives_outage(self.settings.nodes);
+            if !may_overlap && !fits(&schedule) && fits(&round.schedule) {
+                schedule.clone_from(&round.schedule);
+            }
         }
         if let ([entry], true) = (&mut schedule.entries[..], self.playback.explores && is_new) {
             // The opening of a fast system must not take the time of hundreds of its elections.
