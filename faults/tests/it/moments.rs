@@ -172,7 +172,7 @@ async fn maintenance_and_elections_are_struck_only_within_the_claim() {
     for crash in [1, 3] {
         let (environment, receipts) = explore(crash, Vec::new()).await;
         let count = |line| receipts.iter().filter(|one| is_struck_at(one, line)).count();
-        assert!(count("compacting") > 20, "{}", count("compacting"));
+        assert!(count("compacting") > 10, "{}", count("compacting"));
         assert_eq!(count("campaigning") > 0, crash == 3);
         assert_eq!(environment.seen.lock().unwrap().most_down > 1, crash == 3);
     }

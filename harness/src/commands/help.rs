@@ -84,6 +84,7 @@ const FOLDERS: &[Folder] = folders! {
         "clocks": "clocks that jump or drift";
         "disks": "what a simulated disk keeps and loses";
         "power-loss" or "machines": "what a power loss does to connections and temporary folders";
+        "your-files": "what the harness may delete";
         "histories": "formats, workloads and the promises that are judged";
         "consistency" or "models": "sequential, causal and other models below linearizability";
         "delivery": "at least or at most once, Kafka's transactions, total order";

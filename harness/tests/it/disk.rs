@@ -225,8 +225,8 @@ fn a_durable_store_is_accused_only_if_it_does_not_sync() {
 #[test]
 fn an_own_fault_reaches_the_disk_and_no_node_is_blamed_for_its_size() {
     const GROW: &str = "os.path.exists(path + '.grow') and os.system(f'fallocate -l 2G {path}.grow') and os._exit(1)";
-    const FAULT: &str = "faults.grow = { loses_node = false, inject = 'cp {data}/log {data}/log.grow && sync -f {data}', \
-                         evidence = 'test -e {data}/log.grow' }";
+    const FAULT: &str = "faults.grow = { loses_node = false, inject = 'cd $HARNESS_DATA && cp log log.grow && sync -f .', \
+                         evidence = 'test -e $HARNESS_DATA/log.grow' }";
     const SCHEDULE: &str = "entry = [{ at = '0s', fault = 'disk-slow', target = 'n1', for = '50ms', how.ms = 1 }, \
                             { at = '500ms', fault = 'grow', target = 'n1', for = '50ms' }]";
     if !has_disks() {

@@ -110,8 +110,8 @@ evidence = "! flock -n $HARNESS_HERE/lock true"
 "#;
     let Some(place) = place_with(keys) else { return };
     // The second fault gets the lock only if the first heal has freed it.
-    place.file("my.toml", schedule(&[(200, "hold", "n2"), (600, "hold", "n3")]));
-    let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml"));
+    place.file("my.toml", schedule(&[(200, "hold", "n2"), (900, "hold", "n3")]));
+    let left = place.harness(&format!("{RUN} --min-time 2s --schedule my.toml"));
     for id in [1, 2] {
         assert_eq!(receipt(&place, id)["effective"], true, "{left:?}");
     }

@@ -31,7 +31,14 @@ fn only_an_outage_after_writes_of_the_work_tests_durability() {
 fn a_run_goes_on_until_a_kill_has_put_a_write_at_risk() {
     for seed in 1..=4 {
         let flags = format!("--nodes 1 --keys 1 --faults kill --min-time 1s --seed {seed}");
-        let run = read_only_at_first().run(&flags).expect(Exit::Valid);
+        // What the first kill could lose is overwritten before anybody reads it.
+        let system = Simulation::of_file("durable = true").replying(|call| {
+            let is_write = matches!(call.operation, KvOperation::Write { .. });
+            let is_blind = call.heals == 1 && call.since_heal.as_secs() < 2;
+            if is_blind && !is_write { Reply::Refuse("rejected") } else { Reply::Serve }
+        });
+        let run = system.run(&flags).expect(Exit::Valid);
+        assert!(run.lines("faults.jsonl").len() > 1, "seed {seed}");
         assert_eq!(run.check("coverage").facts["durability"], "crash");
     }
 }
