@@ -169,13 +169,19 @@ pub(super) fn panics(
 ) -> Vec<Panic> {
     let Ok(file) = File::open(path) else { return Vec::new() };
     let mut lines = BufReader::new(file.take(length)).split(b'\n').map_while(Result::ok);
-    let mut found = Vec::new();
+    let (mut found, mut go_panic) = (Vec::new(), None);
     while let Some(line) = lines.next() {
         if found.len() == PANIC_LIMIT {
             break;
         }
         let text = plain(&line);
-        if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
+        if text.starts_with("panic: ") && !is_panic(&text, marks) {
+            go_panic = (!may_abort).then(|| Panic { node, lines: vec![shorten(&text)] });
+        } else if let Some(panic) = go_panic.take_if(|_| text.starts_with("goroutine ")) {
+            // A Go program that recovers often prints the same words, but no trace or one of its own.
+            let is_fatal = lines.next().is_some_and(|frame| !frame.starts_with(b"runtime/debug."));
+            found.extend(is_fatal.then_some(panic));
+        } else if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
             // Only a Rust panic has its message in the next line.
             let message = if is_rust_panic(&text) { lines.next() } else { None };
             let message = message.map(|line| shorten(&plain(&line)));
@@ -352,7 +358,10 @@ mod tests {
             true,
         );
         assert_eq!(own[0].lines, ["fine"], "the next line is another matter");
-        let log = file("recovered from panic: x\n\x1b[31mpanic\x1b[0m: y\nstarted again\n");
+        let log = file(
+            "panic: recovered\ngoroutine 7 [running]:\nruntime/debug.Stack()\n\
+            \x1b[31mpanic\x1b[0m: y\n\ngoroutine 1 [running]:\nmain.main()\nstarted again\npanic: recovered\n",
+        );
         let count = |may_abort| panics(NodeId(2), log.path(), u64::MAX, &[], may_abort).len();
         assert_eq!([false, true].map(count), [1, 0]);
     }
