@@ -27,16 +27,14 @@ pub(in crate::verdicts) fn excuse(
     facts: &Facts<'_>,
     notes: Option<&[DiskNote]>,
 ) {
-    use CheckName::{Assertions, Crashes, Programs, Recovery, Replicas};
+    use CheckName::{Assertions, Crashes, Programs, Recovery};
     let crash = first_crash(facts);
     let logged =
         crash.and_then(|(.., log)| cross_device::advice(log).or_else(|| notes.and(refusal(log))));
     for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid) {
         // A node may give up after a refused call, but must not give wrong answers.
-        let is_of_nodes = matches!(
-            check.known_name(),
-            Some(Assertions | Crashes | Programs | Recovery | Replicas)
-        );
+        let is_of_nodes =
+            matches!(check.known_name(), Some(Assertions | Crashes | Programs | Recovery));
         let crash = crash.filter(|_| check.is(Crashes));
         let failed = first_failure(check, facts);
         let explains = |note: &&DiskNote| {
