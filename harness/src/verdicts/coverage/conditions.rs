@@ -8,6 +8,7 @@ use super::writes::WriteTrace;
 use crate::plans::Plan;
 use crate::verdicts::facts::{Facts, Injection, completed};
 use crate::verdicts::judging::shortfall::{Remedy, Shortfall};
+use checker::registers::Model;
 use faults::{Capability, Fault, OwnClass, Receipt, Round, Upgrade, registry};
 use history::{Nanos, Operation};
 use workloads::Properties;
@@ -52,9 +53,12 @@ impl<'a> Conditions<'a> {
         facts: &'a Facts<'a>,
         receipts: &'a [Receipt],
         plan: Option<&'a Plan>,
-        properties: Properties,
+        mut properties: Properties,
         is_refuted: bool,
     ) -> Self {
+        let model = plan.and_then(|plan| Model::from_name(plan.consistency.as_deref()?));
+        properties.shows_lost_writes &=
+            model.is_none_or(|one| one == Model::ReadAfterWrite || one.implies(Model::Causal));
         let writes = WriteTrace::new(facts, &properties, is_refuted);
         Self { facts, receipts, properties, plan, writes }
     }

@@ -38,9 +38,10 @@ pub(in crate::verdicts) fn note_durability(
                 "durability was tested only by kills, which keep what was not synced; `--faults power-loss` loses it",
             ),
         ),
-        (false, true) if !properties.shows_lost_writes => {
-            ("untested", Some("durability was not tested: this workload cannot show a lost write"))
-        }
+        (false, true) if !properties.shows_lost_writes => (
+            "untested",
+            Some("durability was not tested: this workload or model cannot show a lost write"),
+        ),
         (false, true) if conditions.outages().next().is_some() => (
             "untested",
             Some(
