@@ -109,7 +109,7 @@ fn haproxy(to: SocketAddr) -> Result<(Haproxy, Path), String> {
         "global\n nbthread 1\n maxconn 4000\ndefaults\n mode tcp\n timeout connect 5s\n timeout client 60s\n \
          timeout server 60s\nfrontend in\n bind {address}\n default_backend out\nbackend out\n server echo {to}\n"
     );
-    faults::confined::Confined::entry(&config).write(text).map_err(|error| error.to_string())?;
+    faults::disk::Confined::entry(&config).write(text).map_err(|error| error.to_string())?;
     let mut command = Command::new("haproxy");
     command.arg("-db").arg("-f").arg(&config).stdout(Stdio::null()).stderr(Stdio::null());
     let child = command.spawn().map_err(|error| format!("haproxy does not start: {error}"))?;

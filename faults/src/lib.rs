@@ -21,7 +21,6 @@
 //! | `moments` | disk operations, log lines and connections at which a fault can strike |
 //! | `nemesis` | the player of schedules and rounds |
 //! | `environment` | the interface to the system under test |
-//! | [`confined`] | the only way to remove, replace or damage a file |
 //! | `network`, [`packets`], [`proxy`], [`netns`], [`message`], [`disk`], [`clock`] | the mechanisms from which an environment is built |
 //!
 //! Invariants, each covered by a test:
@@ -47,7 +46,6 @@
 
 mod classes;
 pub mod clock;
-pub mod confined;
 pub mod disk;
 mod entry;
 mod environment;

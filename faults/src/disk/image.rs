@@ -1,7 +1,7 @@
 //! The files of a folder as a value. Holes and zeros cost neither time nor memory, because a store may map terabytes.
 
 use super::content::{Content, PAGE};
-use crate::confined::Confined;
+use crate::disk::Confined;
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 use std::collections::BTreeMap;

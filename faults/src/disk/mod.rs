@@ -16,6 +16,7 @@
 //! | [`mount`] | a mounted model, which answers the kernel and obeys the fault that controls it |
 //! | `watch` | the moments of a disk, and how it stops at one |
 //! | `states` | what a power loss at a moment would have left |
+//! | `confined` | the only way to remove, replace or damage a real file |
 //! | [`listener`], `tripwire` | two ways to learn of `sync` and `syncfs` |
 //! | [`namespace`] | private mounts that end with their processes |
 //!
@@ -30,6 +31,7 @@
 //! The kernel itself checks permissions and handles file locks. It turns `O_SYNC`, `O_DSYNC`, `msync` and
 //! `copy_file_range` into reads, writes and syncs.
 
+mod confined;
 mod content;
 mod crash_point;
 mod file;
@@ -51,6 +53,7 @@ mod xattrs;
 
 use crate::error::TryFuture;
 pub use crate::released::disk::*;
+pub use confined::Confined;
 use history::NodeId;
 pub use image::{Image, data_ranges};
 pub use limitation::Limitation;

@@ -8,7 +8,7 @@
 //! it. `/tmp` is also an overlay of the real one where the kernel allows that: a node reads the other entries, and changes
 //! only copies of them.
 
-use crate::confined::Confined;
+use crate::disk::Confined;
 use crate::environment::PowerEffect;
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, OFlag, open};

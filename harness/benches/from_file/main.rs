@@ -10,7 +10,7 @@
 mod crowd;
 
 use crowd::Crowd;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::error::Error;
 use std::io::{BufWriter, Write};
 use std::path::Path;

@@ -5,7 +5,7 @@ use crate::systems::compose::{self, Outline};
 use crate::values::exit::{Exit, Failure};
 use crate::values::text::shell_path;
 use clap::ValueEnum;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::path::{Path, PathBuf};
 
 /// A file's name and content.

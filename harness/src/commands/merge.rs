@@ -7,7 +7,7 @@ use super::nightly::publish;
 use crate::commands::cli::{MergeArgs, Shard};
 use crate::output::terminal::announce;
 use crate::values::exit::{Exit, Failure};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -16,7 +16,7 @@ use crate::records::event::{Event, Phase, Sink};
 use crate::systems::{RetriedCommand, SetUp};
 use crate::values::exit::Failure;
 use crate::values::secrets::{MaskedWriter, Secrets};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use super::logs::LogFile;
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::NodeId;
 use serde::Serialize;
 use std::collections::BTreeSet;

@@ -8,7 +8,7 @@ use crate::records::RunFolder;
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use crate::verdicts::{Verdict, VerdictDocument, judging};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::path::Path;
 use std::{fmt, fs};
 

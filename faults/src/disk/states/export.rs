@@ -1,7 +1,7 @@
 //! Writes a tree to a real folder, with all that a server may look at: owners, modes, times, links and attributes.
 
 use super::forms::listing;
-use crate::confined::Confined;
+use crate::disk::Confined;
 use crate::disk::content::PAGE;
 use crate::disk::metadata::Special;
 use crate::disk::model::{ROOT, Tree};

@@ -12,7 +12,7 @@ use crate::records::{RunFolder, list_runs, point_latest, write_text};
 use crate::values::duration;
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::{Verdict, VerdictDocument, explanation};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Instant;

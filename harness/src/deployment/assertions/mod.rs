@@ -17,7 +17,7 @@ use super::StartSettings;
 use super::launcher::assertion_file;
 use crate::records::{ASSERTIONS_VARIABLE, RunFolder};
 use crate::systems::compose::Container;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::NodeId;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;

@@ -2,7 +2,7 @@
 
 use super::{PLAIN_FILE, SDK_FILE, gap_line};
 use crate::records::NODE_ASSERTIONS;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use flate2::Crc;
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use serde::de::IgnoredAny;

@@ -3,7 +3,7 @@
 use crate::deployment::launcher::Location;
 use crate::records::ASSERTIONS_VARIABLE;
 use crate::systems::{NodeCommand, RetriedCommand};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::NodeId;
 use std::io;
 use std::path::PathBuf;

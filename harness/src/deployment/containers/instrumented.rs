@@ -10,7 +10,7 @@ use crate::deployment::assertions::LIBRARY;
 use crate::records::ResultsError;
 use crate::systems::compose::Container;
 use crate::values::exit::Failure;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

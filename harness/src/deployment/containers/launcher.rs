@@ -18,7 +18,7 @@ use crate::deployment::launcher::{
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
 use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess};
 use crate::systems::{NodeSpec, System};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use faults::netns::Namespaces;
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;

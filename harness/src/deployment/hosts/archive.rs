@@ -2,7 +2,7 @@
 //! back.
 
 use crate::records::RunFolder;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use sha2::{Digest, Sha256};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};

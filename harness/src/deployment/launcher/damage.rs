@@ -3,7 +3,7 @@
 //! The place is always among the written data. Damage to the zeros of a preallocated file would test nothing.
 
 use faults::Random;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use faults::disk::{FlippedBit, TruncatedFile, data_ranges};
 use std::fs::{self, File};
 use std::io::{Error, ErrorKind, Result};

@@ -21,7 +21,7 @@ use crate::deployment::supervisor::Supervisor;
 use crate::records::confine;
 use crate::records::disks::CAPACITY_GIB;
 use crate::systems::{FaultProfile, System};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use faults::disk::{
     DiskCommand, DiskReply, FlippedBit, Image, Promises, Sightings, TruncatedFile, WatchCommand,
 };

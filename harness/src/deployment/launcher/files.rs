@@ -3,7 +3,7 @@
 use crate::deployment::assertions;
 use crate::records::{confine, node_assertions, shared_folder};
 use crate::systems::{Account, Lifecycle, NodeFile, NodeSpec};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::fs::{File, Metadata, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};

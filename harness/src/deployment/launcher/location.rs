@@ -4,7 +4,7 @@ use super::ExitStatus;
 use crate::deployment::assertions::{self, SDK_FILE, STOP_FAULTS_VARIABLE};
 use crate::records::RunFolder;
 use crate::systems::{NodeCommand, RetriedCommand};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use std::path::PathBuf;

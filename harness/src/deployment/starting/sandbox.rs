@@ -14,7 +14,7 @@ use crate::records::recorder::crash_states::StateFolder;
 use crate::records::{node_work_folder, shared_folder};
 use crate::systems::NodeSpec;
 use faults::PowerStep;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use faults::disk::{Limitation, StateCommand, StateReply, WatchCommand};
 use faults::netns::VOLATILE_FOLDERS;
 use history::NodeId;

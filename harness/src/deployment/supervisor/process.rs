@@ -388,7 +388,7 @@ impl SupervisorProcess {
     /// nobody to report to.
     fn remove_files(&self) {
         for file in self.files_to_remove.iter().filter(|file| !file.is_dir()) {
-            let _ = faults::confined::Confined::entry(file).remove();
+            let _ = faults::disk::Confined::entry(file).remove();
         }
     }
 

@@ -13,7 +13,7 @@ use crate::deployment::error::DeployError;
 use crate::deployment::launcher::create_machines;
 use crate::deployment::settings::StartSettings;
 use crate::systems::{FixedAddresses, NodeAddresses, Profile};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::packets::{CLIENTS, PacketNetwork, PacketTotals, Packets};
 use faults::{

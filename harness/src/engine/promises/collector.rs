@@ -9,7 +9,7 @@ use crate::records::logs::{FileWatch, WatchThread};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::records::{AssertionKind, Stated, Statement};
 use crate::values::text::label;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

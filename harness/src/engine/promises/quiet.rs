@@ -3,7 +3,7 @@
 //! That command leaves a ticket and writes a request among its assertions. The nemesis heals all faults, and then the
 //! ticket is removed, which ends the command. The seconds count from there. Periods that overlap are merged.
 
-use faults::confined::Confined;
+use faults::disk::Confined;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::PathBuf;

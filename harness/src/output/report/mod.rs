@@ -39,7 +39,7 @@ pub(crate) use markdown::markdown;
 pub(crate) use operations::describe;
 
 use crate::records::RunFolder;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::io;
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 use super::json_lines::JsonLines;
 use crate::records::{ResultsError, RunFolder, read_lines, start_file};
 use faults::Moment;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fs::File;

@@ -11,7 +11,7 @@
 //!
 //! Numbers are little-endian. Only a sent message has content. Times are on the machine's steady clock.
 
-use faults::confined::Confined;
+use faults::disk::Confined;
 use memmap2::MmapMut;
 use parking_lot::Mutex;
 use std::fs::{self, File};

@@ -10,7 +10,7 @@ use cluster::backup::{self, BackupError, Progress, Source, Target};
 use cluster::node::Addresses;
 use cluster::proto::kv_client::KvClient as Stub;
 use cluster::proto::{self, Consistency, RangeResult, request, response};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use faults::{BackupMode, Random, RestoreOutcome};
 use history::Nanos;
 use std::collections::BTreeMap;

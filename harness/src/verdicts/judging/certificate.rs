@@ -12,7 +12,7 @@
 use super::STDIN;
 use crate::values::exit::Failure;
 use checker::Order;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::Header;
 use serde_json::json;
 use std::fs::File;

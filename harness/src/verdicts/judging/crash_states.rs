@@ -9,7 +9,7 @@ use crate::records::recorder::crash_states::{
 use crate::values::text::{and_more, label, printable};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Verdict, Violation, explanation};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::History;
 use std::collections::BTreeSet;
 use std::io::BufWriter;

@@ -47,7 +47,7 @@ use crate::verdicts::{
     self, Check, CheckName, Coverage, Seconds, Verdict, VerdictDocument, Violation,
 };
 use checker::{Halt, Limits, Order};
-use faults::confined::Confined;
+use faults::disk::Confined;
 use figures::{harness_facts, seconds};
 use history::{Format, Header, History};
 use serde_json::Value;

@@ -9,7 +9,7 @@
 
 use crate::deployment::hosts::archive::Spool;
 use crate::deployment::hosts::protocol::Place;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

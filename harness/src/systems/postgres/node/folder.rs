@@ -4,7 +4,7 @@
 //! `2-n3`, consists of a sequence number and the node that the database was copied from.
 
 use super::super::sandbox::Sandbox;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use history::NodeId;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use std::fs::{self, File};

@@ -12,7 +12,7 @@ use super::{FIRST_PRIMARY, statements};
 use crate::systems::Probe;
 use crate::values::exit::{Exit, Failure};
 use failover::RoleChange;
-use faults::confined::Confined;
+use faults::disk::Confined;
 use folder::DataFolder;
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
