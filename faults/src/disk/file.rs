@@ -319,7 +319,7 @@ impl File {
         let pages = self
             .dirty
             .union(&self.unwritten)
-            .filter(|page| version.page(**page) != other.page(**page));
+            .filter(|page| version.written(**page) != other.written(**page));
         let sectors = pages.flat_map(|page| (0..PAGE / SECTOR).map(|sector| (*page, sector)));
         let counts = sectors.map(|(page, sector)| {
             let length =
