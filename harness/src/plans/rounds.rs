@@ -47,6 +47,13 @@ pub(super) fn timing(
     is_possible.then_some(timing)
 }
 
+/// Returns the cluster sizes from which the seed chooses.
+pub(super) fn sizes(request: &Request, system: &dyn System) -> [u16; 6] {
+    let explores =
+        request.time >= EXPLORING_TIME && system.profile().nodes.fastest_timing.is_none();
+    if explores { choice::EXPLORING_SIZES } else { choice::SIZES }
+}
+
 impl Plan {
     /// Repeats a schedule from a file in rounds. The seed varies the random choices of each round.
     pub(super) fn repeat_in_rounds(&mut self, schedule: &Schedule) {

@@ -18,7 +18,9 @@ use std::time::Duration;
 const TIME_PER_CLASS: Duration = Duration::from_secs(3);
 /// The cluster sizes to choose from, weighted by repetition. Some bugs need an even number of nodes, and some need a
 /// quorum of only two.
-const SIZES: [u16; 6] = [5, 5, 5, 3, 4, 6];
+pub(super) const SIZES: [u16; 6] = [5, 5, 5, 3, 4, 6];
+/// The sizes for a run that explores. Rare states take many writes, and a small cluster makes them much sooner.
+pub(super) const EXPLORING_SIZES: [u16; 6] = [3, 3, 3, 3, 4, 5];
 
 /// The IDs of the random streams that this module uses.
 const CLASSES_STREAM: u64 = 0;
@@ -43,9 +45,9 @@ pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
     }
 }
 
-/// Returns the cluster size for this seed, or `None` if the system supports none of [`SIZES`].
-pub(super) fn nodes(seed: Seed, is_possible: impl Fn(u16) -> bool) -> Option<u16> {
-    let sizes: Vec<u16> = SIZES.into_iter().filter(|&size| is_possible(size)).collect();
+/// Returns the cluster size for this seed, or `None` if the system supports none of these.
+pub(super) fn nodes(sizes: [u16; 6], seed: Seed, is_possible: impl Fn(u16) -> bool) -> Option<u16> {
+    let sizes: Vec<u16> = sizes.into_iter().filter(|&size| is_possible(size)).collect();
     deal(&sizes, 1, seed, SIZES_STREAM).first().copied()
 }
 

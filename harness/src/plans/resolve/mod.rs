@@ -460,7 +460,8 @@ fn find_nodes(request: &Request, system: &dyn System, seed: Seed) -> u16 {
             && (1..=most).contains(&down)
             && request.slow_node.is_none_or(|slow| slow.0 <= nodes)
     };
-    let drawn = || choice::nodes(seed, is_possible).filter(|_| is_drawn(request));
+    let sizes = rounds::sizes(request, system);
+    let drawn = || choice::nodes(sizes, seed, is_possible).filter(|_| is_drawn(request));
     request.nodes.or(system.profile().nodes.default_count).or_else(drawn).unwrap_or(USUAL_NODES)
 }
 
