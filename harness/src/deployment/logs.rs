@@ -20,6 +20,8 @@ const TAIL_BYTES: u64 = 1 << 20;
 const LINE_LIMIT: usize = 500;
 /// The maximum number of panics to report per node.
 const PANIC_LIMIT: usize = 10;
+/// How many lines of a Go panic show whether it was fatal.
+const GO_TRACE_LINES: usize = 12;
 /// The maximum number of protocol violations to quote per node. All of them are counted.
 const VIOLATION_LIMIT: usize = 10;
 
@@ -169,18 +171,21 @@ pub(super) fn panics(
 ) -> Vec<Panic> {
     let Ok(file) = File::open(path) else { return Vec::new() };
     let mut lines = BufReader::new(file.take(length)).split(b'\n').map_while(Result::ok);
-    let (mut found, mut go_panic) = (Vec::new(), None);
+    let (mut found, mut go_panic) = (Vec::new(), None::<Vec<String>>);
+    let judge = |trace: Vec<String>| {
+        fatal_error::ends_go_program(&trace).then(|| Panic { node, lines: trace[..1].to_vec() })
+    };
     while let Some(line) = lines.next() {
-        if found.len() == PANIC_LIMIT {
+        if found.len() >= PANIC_LIMIT {
             break;
         }
         let text = plain(&line);
-        if text.starts_with("panic: ") && !is_panic(&text, marks) {
-            go_panic = (!may_abort).then(|| Panic { node, lines: vec![shorten(&text)] });
-        } else if let Some(panic) = go_panic.take_if(|_| text.starts_with("goroutine ")) {
-            // A Go program that recovers often prints the same words, but no trace or one of its own.
-            let is_fatal = lines.next().is_some_and(|frame| !frame.starts_with(b"runtime/debug."));
-            found.extend(is_fatal.then_some(panic));
+        let is_go = text.starts_with("panic: ") && !is_panic(&text, marks);
+        let complete = go_panic.take_if(|trace| is_go || trace.len() == GO_TRACE_LINES);
+        found.extend(complete.and_then(judge));
+        go_panic.iter_mut().for_each(|trace| trace.push(shorten(&text)));
+        if is_go {
+            go_panic = (!may_abort).then(|| vec![shorten(&text)]);
         } else if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
             // Only a Rust panic has its message in the next line.
             let message = if is_rust_panic(&text) { lines.next() } else { None };
@@ -189,6 +194,7 @@ pub(super) fn panics(
             found.push(Panic { node, lines });
         }
     }
+    found.extend(go_panic.and_then(judge));
     found
 }
 
@@ -360,7 +366,8 @@ mod tests {
         assert_eq!(own[0].lines, ["fine"], "the next line is another matter");
         let log = file(
             "panic: recovered\ngoroutine 7 [running]:\nruntime/debug.Stack()\n\
-            \x1b[31mpanic\x1b[0m: y\n\ngoroutine 1 [running]:\nmain.main()\nstarted again\npanic: recovered\n",
+            \x1b[31mpanic\x1b[0m: y\n\ngoroutine 1 [running]:\nmain.main()\nstarted again\n\
+            panic: handled\ngoroutine 8 [running]:\nmain.guard()\n\ta.go:1\npanic({0x1})\npanic: no trace\n",
         );
         let count = |may_abort| panics(NodeId(2), log.path(), u64::MAX, &[], may_abort).len();
         assert_eq!([false, true].map(count), [1, 0]);

@@ -358,7 +358,7 @@ fn length(log: &Path) -> u64 {
 /// a failing disk or a removal permits a panic. The check `crashes` decides whether the fault explains the error.
 fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> ExitCause {
     let killed = status == ExitStatus::Signal(libc::SIGKILL);
-    // A shell reports the signal that ended its server by a code.
+    // A shell reports the signal that ended its server by a code. If it hides a panic, the search of the log finds it.
     let is_signal = |signal: i32| {
         [ExitStatus::Signal(signal), ExitStatus::Code(128 + signal)].contains(&status)
     };
@@ -367,14 +367,14 @@ fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> Exi
         .any(is_signal);
     // A Rust program that panics ends with code 101.
     let crashed = trapped || status == ExitStatus::Code(101);
-    let panicked = crashed || is_signal(libc::SIGABRT) || error == Some(Uncaught::Panic);
+    let obeyed = status == ExitStatus::Code(0)
+        || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
+    let panicked = crashed || is_signal(libc::SIGABRT) || !obeyed && error == Some(Uncaught::Panic);
     let gave_up = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
     let aborted =
         !trapped && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
     // With damaged files, a node may also hang during its start.
     let permitted = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
-    let obeyed = status == ExitStatus::Code(0)
-        || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
     let stopped = intents.contains(&Intent::Stop);
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
@@ -488,7 +488,7 @@ mod tests {
                 process_log.record_intent(NODE, intent);
                 process_log.exited(exit(ExitStatus::Code(code)));
                 let is_crash = process_log.exits()[0].cause == ExitCause::Unexplained;
-                assert_eq!(is_crash, code != 1, "{intent:?} {code}");
+                assert_eq!(is_crash, code > 1, "{intent:?} {code}");
             }
         }
     }

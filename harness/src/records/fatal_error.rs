@@ -90,6 +90,18 @@ pub(crate) fn is_abort(line: &str) -> bool {
         || line.contains(": Assertion `") && line.ends_with("failed.")
 }
 
+/// Returns whether these lines, from `panic: ` on, are those of Go's runtime. A program that recovers often prints the
+/// same words, but no trace, or one that has its handler above the panic.
+pub(crate) fn ends_go_program(lines: &[String]) -> bool {
+    let Some(heading) = lines.iter().position(|line| line.starts_with("goroutine ")) else {
+        return false;
+    };
+    let is_handler = |(depth, frame): (usize, &String)| {
+        frame.starts_with("runtime/debug.") || depth > 0 && frame.starts_with("panic(")
+    };
+    lines[0].contains("[recovered") || !lines[heading + 1..].iter().enumerate().any(is_handler)
+}
+
 /// Returns the uncaught error with which a process ended, given its output or an [`excerpt`].
 pub(crate) fn uncaught<T: AsRef<str>>(lines: &[T]) -> Option<Uncaught> {
     let FatalError { first, message, .. } = find(lines)?;

@@ -16,7 +16,7 @@ const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
 
 /// Parts of the errors that a failed sync or a damaged file causes, in lower case.
-const STORAGE_ERRORS: [&str; 15] = [
+const STORAGE_ERRORS: [&str; 14] = [
     "input/output",
     "i/o",
     "io error",
@@ -31,7 +31,6 @@ const STORAGE_ERRORS: [&str; 15] = [
     "eof",
     "storage",
     "flush",
-    "failed to",
 ];
 
 /// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message
@@ -119,15 +118,20 @@ fn uncaught_error(log: &[String]) -> Option<String> {
 fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool {
     // The source location in parentheses names a file, and not the error.
     let words = error.rsplit_once(" (").map_or(error, |(words, _)| words).to_lowercase();
-    let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part));
-    facts.injections.iter().filter(|one| one.nodes.contains(&node)).any(|one| {
-        let damages = registry::by_name(&one.fault).is_some_and(Fault::damages_files);
-        // The harness keeps polling a removed member of a built-in system, which no operator would.
-        let removes = facts.own_clients && one.fault == Membership.name();
-        // A node may refuse its files before the fault counts as in effect.
-        (damages || removes) && one.end.is_none_or(|end| time <= end) && one.began <= time
-            || is_of_storage && (damages || one.fault == DiskError.name())
-    })
+    let words = ["async", ": sync: "].iter().fold(words, |words, other| words.replace(other, " "));
+    // The built-in etcd logs the error of the disk apart from the panic.
+    let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part))
+        || facts.own_clients && words.contains("failed to");
+    facts.injections.iter().filter(|one| one.nodes.contains(&node) && one.began <= time).any(
+        |one| {
+            let damages = registry::by_name(&one.fault).is_some_and(Fault::damages_files);
+            // The harness keeps polling a removed member of a built-in system, which no operator would.
+            let removes = facts.own_clients && one.fault == Membership.name();
+            // A node may refuse its files before the fault counts as in effect.
+            (damages || removes) && one.end.is_none_or(|end| time <= end)
+                || is_of_storage && (damages || one.fault == DiskError.name())
+        },
+    )
 }
 
 /// Returns whether a busy machine explains that a restart was given up at `time`.

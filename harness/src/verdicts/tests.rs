@@ -139,6 +139,8 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
         ("drain", 6, python("KeyError: 3"), Verdict::Unknown),
         ("disk-error", 6, python("OSError: [Errno 5] Input/output error"), Verdict::Valid),
         ("disk-error", 6, python("KeyError: 3"), Verdict::Unknown),
+        ("disk-error", 6, "panic: sync: negative counter".to_owned(), Verdict::Unknown),
+        ("disk-error", 2, "panic: input/output error".to_owned(), Verdict::Unknown),
         ("membership", 6, "panic: no such member".to_owned(), Verdict::Valid),
         ("bit-flip", 6, "panic: index out of range".to_owned(), Verdict::Valid),
         ("bit-flip", 20, "panic: index out of range".to_owned(), Verdict::Unknown),
@@ -147,7 +149,11 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
         let (node, log) = (NodeId(2), log.lines().map(str::to_owned).collect());
         let exit = Observed::Exit { node, status: String::new(), cause: ExitCause::Permitted, log };
         let observations = [seen(0, Observed::Ready { node }), seen(at, exit)];
-        let faults = [Injection { fault: class.to_owned(), ..kill(5, Some(10), None) }];
+        let faults = [Injection {
+            fault: class.to_owned(),
+            began: Nanos(4 * SECOND),
+            ..kill(5, Some(10), None)
+        }];
         let check = crashes(&facts(&history(&[]), &faults, &observations, &[]));
         assert_eq!(check.verdict, expected, "{class}: {}", check.message);
     }
