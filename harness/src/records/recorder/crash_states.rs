@@ -54,6 +54,8 @@ pub(crate) enum TrialResult {
     Valid,
     /// Holds why the trial proves nothing.
     Unknown(String),
+    /// The server gave a wrong answer, which the harness may have caused. Holds both.
+    Unconfirmed(String),
     Invalid(StateFailure),
 }
 
@@ -72,6 +74,17 @@ pub(crate) enum StateFailureKind {
     Exit,
     NotServed,
     WrongAnswer,
+}
+
+impl StateFailure {
+    /// Returns the result of a trial whose failure accuses nobody, for this reason.
+    pub(crate) fn doubted(&self, why: &str) -> TrialResult {
+        let text = format!("{}; but {why}", self.what);
+        match self.kind {
+            StateFailureKind::WrongAnswer => TrialResult::Unconfirmed(text),
+            StateFailureKind::Exit | StateFailureKind::NotServed => TrialResult::Unknown(text),
+        }
+    }
 }
 
 pub(crate) fn start(folder: &RunFolder) -> Result<JsonLines, ResultsError> {

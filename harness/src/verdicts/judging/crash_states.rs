@@ -68,12 +68,16 @@ pub(super) fn add(checks: &mut Vec<Check>, recorded: &CheckInput, folder: &RunFo
 }
 
 fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: bool) {
-    let (mut started, mut read, mut failed) = (0_u64, 0_u64, None);
+    let (mut started, mut read, mut failed, mut unconfirmed) = (0_u64, 0_u64, None, None);
     let (mut moments, mut unknown, mut given_up) = (BTreeSet::new(), Vec::new(), None);
     for record in records {
         match record {
             StateRecord::GivenUp { why } => given_up = given_up.or(Some(why.as_str())),
             StateRecord::Trial { result: TrialResult::Unknown(why), .. } => unknown.push(why),
+            StateRecord::Trial { result: TrialResult::Unconfirmed(why), .. } => {
+                unconfirmed = unconfirmed.or(Some(why));
+                unknown.push(why);
+            }
             StateRecord::Trial { state, result: TrialResult::Invalid(why) } => {
                 failed = Some((state, why))
             }
@@ -110,24 +114,20 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
         check.message = format!("on the files in crash-state/, {}", failure.what);
         let is_answer = failure.kind == StateFailureKind::WrongAnswer;
         if is_answer && !has_own_model {
-            check.verdict = Verdict::Unknown;
-            check.hints.push(
-                "the run judged that by its own model; check crash-state/trial.jsonl too"
-                    .to_owned(),
-            );
+            let hint = "the run judged that by its own model; check crash-state/trial.jsonl too";
+            (check.verdict, check.hints) = (Verdict::Unknown, vec![hint.to_owned()]);
         } else {
             check.verdict = Verdict::Invalid;
             let symptom = if is_answer { "a crash state has wrong data" } else { &failure.what };
             check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
             // A failure of the live run keeps the headline, because the report can show more of it.
             if checks.iter().all(|other| other.verdict != Verdict::Invalid) {
-                check.violations.push(violation(
-                    state,
-                    failure,
-                    explanation::promise(&check, None),
-                ));
+                let promise = explanation::promise(&check, None);
+                check.violations.push(violation(state, failure, promise));
             }
         }
+    } else if let Some(why) = unconfirmed {
+        (check.verdict, check.message) = (Verdict::Unknown, format!("on a crash state, {why}"));
     } else {
         check.warnings.extend(doubts);
     }
@@ -187,6 +187,8 @@ mod tests {
         let check = last_check(vec![unknown(), TrialResult::Started], true);
         assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 1));
         assert!(check.facts["started"] == 1 && check.facts["read"] == 0, "{check:?}");
+        let results = vec![TrialResult::Valid, TrialResult::Unconfirmed(String::new())];
+        assert_eq!(last_check(results, true).verdict, Verdict::Unknown);
     }
 
     #[test]

@@ -191,7 +191,9 @@ impl<'a> Search<'a> {
                     self.links.stage.send_replace(SearchStage::Confirming);
                     failed.get_or_insert((case.clone(), failure, began.elapsed()));
                 }
-                Some(result @ TrialResult::Unknown(_)) => self.record(&case, result),
+                Some(result @ (TrialResult::Unknown(_) | TrialResult::Unconfirmed(_))) => {
+                    self.record(&case, result)
+                }
                 Some(result) => {
                     self.record(&case, result);
                     self.note_pass(&case, began.elapsed())?;
@@ -251,7 +253,7 @@ impl<'a> Search<'a> {
         let patience = Patience { limit: self.full_limit(), rest };
         let doubt = |why: &str| {
             let why = if self.is_over() { "the run ended before that was confirmed" } else { why };
-            Ok(TrialResult::Unknown(format!("{}; but {why}", failure.what)))
+            Ok(failure.doubted(why))
         };
         for (control, why) in [
             (passed, "no other state of that moment passed"),
@@ -266,7 +268,17 @@ impl<'a> Search<'a> {
             Some(TrialResult::Invalid(again)) if again.kind == failure.kind => {
                 Ok(TrialResult::Invalid(again))
             }
-            Some(TrialResult::Unknown(why)) if !self.is_over() => Ok(TrialResult::Unknown(why)),
+            Some(result @ (TrialResult::Unknown(_) | TrialResult::Unconfirmed(_)))
+                if !self.is_over() =>
+            {
+                Ok(result)
+            }
+            // The first answer came before the time that the system may take to converge.
+            Some(TrialResult::Valid)
+                if failure.kind == StateFailureKind::WrongAnswer && !rest.is_zero() =>
+            {
+                Ok(TrialResult::Valid)
+            }
             _ => doubt("that did not happen again"),
         }
     }
@@ -290,7 +302,7 @@ impl<'a> Search<'a> {
         })?;
         let result =
             Trial::start(self.settings, self.sandbox, spec, patience)?.run(expectation.as_deref());
-        let TrialResult::Invalid(StateFailure { what, .. }) = &result else {
+        let TrialResult::Invalid(failure) = &result else {
             return Ok(Some(result));
         };
         let doubt = match (self.sandbox.own_error(state.node), changes.used()) {
@@ -300,11 +312,11 @@ impl<'a> Search<'a> {
             }
             _ => return Ok(Some(result)),
         };
-        Ok(Some(TrialResult::Unknown(format!("{what}; but {doubt}"))))
+        Ok(Some(failure.doubted(&doubt)))
     }
 
     fn record(&self, case: &Case, result: TrialResult) {
-        if !matches!(result, TrialResult::Unknown(_)) {
+        if !matches!(result, TrialResult::Unknown(_) | TrialResult::Unconfirmed(_)) {
             let mut log = self.links.moments.lock().unwrap_or_else(PoisonError::into_inner);
             log.catalog.count_state(&case.state.moment);
         }
