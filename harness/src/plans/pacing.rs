@@ -61,7 +61,7 @@ impl Pacing {
         playback.failover = self.failover;
         playback.fits_classes = self.fits_classes;
         playback.strikes_moments = self.strikes_moments;
-        playback.explores = self.explores;
+        (playback.explores, playback.may_omit) = (self.explores, self.may_omit);
         (playback.keeps_rate, playback.keeps_keys) = (self.keeps_rate, self.keeps_keys);
         playback
     }

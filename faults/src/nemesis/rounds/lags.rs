@@ -21,7 +21,7 @@ const FIRST_WRITES: f64 = 8000.0;
 /// A short absence lasts about one failover time, within these bounds.
 const SHORT: [Duration; 2] = [Duration::from_millis(400), Duration::from_millis(1500)];
 /// A long absence takes at most one of so many parts of the run, and at most [`LONGEST`].
-const LONGEST_PART: u32 = 8;
+const LONGEST_PART: u32 = 5;
 const LONGEST: Duration = Duration::from_secs(120);
 /// How long the clients work hard before a long absence.
 const WARM_UP: Duration = Duration::from_millis(600);
@@ -118,7 +118,9 @@ impl Lags {
         }
         if self.length.is_zero() {
             let factor = (FIRST_WRITES / outcome.writes.max(1) as f64).max(3.0);
-            self.length = longest.min(first.duration.mul_f64(factor));
+            let needed = first.duration.mul_f64(factor);
+            // If so many writes are far out of reach, only a system with a much lower border can be brought there.
+            self.length = if needed > longest * 5 { longest / 4 } else { longest.min(needed) };
         }
         self.usual_steps.extend(steps.iter().cloned());
         self.short_steps = steps;

@@ -57,6 +57,8 @@ pub struct Playback {
     pub election: Option<Duration>,
     /// Whether further rounds drive the system into its rare states, and vary the load. This needs `strikes_moments`.
     pub explores: bool,
+    /// Whether they may take the time of classes that have not had their turn.
+    pub may_omit: bool,
     /// Whether such rounds must keep the rate of operations.
     pub keeps_rate: bool,
     /// Whether they must keep the number of keys in use.

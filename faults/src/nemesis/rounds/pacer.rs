@@ -102,12 +102,15 @@ impl<'a> Pacer<'a> {
         self.unplayed.is_empty() && !self.untested.has_attempts()
     }
 
-    /// Returns whether the drawn rounds must come before all others. An exploring run spreads its opening over three
-    /// quarters of its time. In another run with an opening, every class has its turn first, but classes that may be left
+    /// Returns whether the drawn rounds must come before all others. An exploring run owes an early partition, and a turn
+    /// to each named class. In another run with an opening, every class has its turn first, but classes that may be left
     /// out get only half of the run.
     pub(super) fn is_behind(&self, left: Duration) -> bool {
         let Playback { is_scaled, fits_classes, explores, .. } = self.playback;
         let Settings { work, classes, .. } = self.settings;
+        if explores && self.playback.may_omit {
+            return self.unplayed.contains("partition") && left < *work * 9 / 10;
+        }
         if explores {
             let open = self.unplayed.len() as f64 / classes.len().max(1) as f64;
             return !self.has_opened() && left < work.mul_f64(0.2 + 0.75 * open);
@@ -180,6 +183,13 @@ impl<'a> Pacer<'a> {
             let classes = round.schedule.classes();
             let is_new = classes.iter().any(|class| self.unplayed.contains(class));
             let is_measuring = round.name == Round::FAILOVER && self.can_measure;
+            // A class needs no opening if another source of rounds has tested it.
+            let is_tested = |class: &&str| *class != "partition" && !self.untested.contains(class);
+            let must_measure = is_measuring && self.measured.is_empty();
+            if self.playback.explores && is_new && !must_measure && classes.iter().all(is_tested) {
+                self.unplayed.retain(|class| !classes.contains(class));
+                continue;
+            }
             if let Some(schedule) = self.fitted(round, is_new, is_measuring, left) {
                 self.unplayed.retain(|class| !classes.contains(class));
                 return Some((schedule, is_measuring));

@@ -32,6 +32,10 @@ impl<'a> UntestedClasses<'a> {
         }
     }
 
+    pub(super) fn contains(&self, class: &str) -> bool {
+        self.0.contains_key(class)
+    }
+
     pub(super) fn has_attempts(&self) -> bool {
         self.0.values().any(|(attempts, _)| *attempts < MAX_ATTEMPTS)
     }
