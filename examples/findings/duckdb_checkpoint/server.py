@@ -1,4 +1,4 @@
-"""Serves a DuckDB database with frequent checkpoints: python3 server.py ADDRESS FOLDER."""
+"""Serves a DuckDB database: python3 server.py ADDRESS FOLDER CHECKPOINT_THRESHOLD."""
 import json
 import socket
 import sys
@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import duckdb
 
-db = duckdb.connect(f"{sys.argv[2]}/db", config={"checkpoint_threshold": "2KB"})
+db = duckdb.connect(f"{sys.argv[2]}/db", config={"checkpoint_threshold": sys.argv[3]})
 db.execute("CREATE TABLE IF NOT EXISTS t (k TEXT PRIMARY KEY, v BIGINT)")
 lock = threading.Lock()
 
