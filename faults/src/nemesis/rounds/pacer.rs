@@ -217,7 +217,7 @@ impl<'a> Pacer<'a> {
             let fits = |one: &Schedule| is_within_budget(&one.entries, self.settings);
             let may_overlap = self.settings.budget.survives_outage(self.settings.nodes);
             if !may_overlap && !fits(&schedule) && fits(&round.schedule) {
-                schedule.clone_from(&round.schedule);
+                return None;
             }
         }
         if let ([entry], true) = (&mut schedule.entries[..], self.playback.explores && is_new) {
