@@ -17,7 +17,7 @@ use std::time::Duration;
 /// The classes that keep a node behind. Returns are compared only for the first one that the run has.
 const CLASSES: [(u64, &str); 3] = [(50, "partition"), (25, "kill"), (25, "pause")];
 /// How many writes the first long absence should miss. Most systems keep some thousands of entries.
-const FIRST_WRITES: f64 = 8000.0;
+const FIRST_WRITES: f64 = 12_000.0;
 /// A short absence lasts about one failover time, within these bounds.
 const SHORT: [Duration; 2] = [Duration::from_millis(400), Duration::from_millis(1500)];
 /// A long absence takes at most one of so many parts of the run, and at most [`LONGEST`].
