@@ -91,7 +91,7 @@ fn maintenance(plan: &Plan, coverage: &Coverage, log: &MomentLog) -> Gap {
         }
         _ if has_run => return None,
         _ if plan.faults.iter().any(|class| is_maintenance(class)) => "a longer `--time`",
-        _ if plan.has_client_program() => "an own fault in `--faults`, such as `[faults.compact]`",
+        _ if plan.has_client_program() => "an own fault for it, named in `--faults`",
         _ if plan.pacing.fits_classes && !plan.pacing.may_omit => "`--faults all`",
         _ => return None,
     };
