@@ -70,6 +70,8 @@ struct SharedState {
     written: i64,
     /// The key of the last change that was acknowledged.
     last_changed: Option<String>,
+    /// How many writes were acknowledged, if some are to be preserved: the first, second, fourth, eighth and so on.
+    acknowledged: Option<u64>,
 }
 
 impl KeyedGenerator {
@@ -80,6 +82,7 @@ impl KeyedGenerator {
             keys: ActiveKeys::new(settings),
             written: 0,
             last_changed: None,
+            acknowledged: None,
         };
         Self { seed: settings.seed, workers: BTreeMap::new(), shared }
     }
@@ -183,6 +186,12 @@ impl Generator for KeyedGenerator {
         }
         if matches!(completion, Completion::Ok(_)) && invocation.f != "read" {
             self.shared.last_changed = Some(key.clone());
+            if let (Some(count), "write") = (&mut self.shared.acknowledged, invocation.f) {
+                *count += 1;
+                if count.is_power_of_two() {
+                    self.shared.keys.retire(&key);
+                }
+            }
         }
         let Some(worker) = self.workers.get_mut(&caller.worker) else { return };
         match completion {
@@ -204,6 +213,10 @@ impl Generator for KeyedGenerator {
             // Reads and writes are required, because a run without them shows nothing.
             _ => {}
         }
+    }
+
+    fn preserve_writes(&mut self) {
+        self.shared.acknowledged = Some(0);
     }
 
     fn emphasize(&mut self, emphasis: Emphasis) {

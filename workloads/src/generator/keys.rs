@@ -88,6 +88,13 @@ impl ActiveKeys {
         self.count(key, |active| &mut active.unknown, self.retire_unknown);
     }
 
+    /// Lets a new key take the place of `key`.
+    pub(crate) fn retire(&mut self, key: &str) {
+        if let Some(place) = self.place_of.remove(key) {
+            self.active[place] = self.new_key(place);
+        }
+    }
+
     /// Returns every key ever used, in order of first use.
     pub(crate) fn used(&self) -> &[String] {
         &self.used
@@ -98,8 +105,7 @@ impl ActiveKeys {
         let count = counter(&mut self.active[place]);
         *count += 1;
         if *count >= limit {
-            self.place_of.remove(key);
-            self.active[place] = self.new_key(place);
+            self.retire(key);
         }
     }
 

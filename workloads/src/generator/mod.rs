@@ -112,6 +112,10 @@ pub trait Generator: Send {
     /// read without a commit protocol, and may acknowledge a transaction before all its shards have applied it.
     fn follow_writes(&mut self) {}
 
+    /// Asks that a few acknowledged writes are never overwritten. Otherwise the writes that wait for the end of an outage
+    /// may replace every value before it is read, and a loss of all data would not show.
+    fn preserve_writes(&mut self) {}
+
     /// Asks for other operations until the next call. A generator may ignore this.
     fn emphasize(&mut self, emphasis: Emphasis) {
         let _ = emphasis;

@@ -143,6 +143,10 @@ impl<G: Generator> Generator for Opening<G> {
         self.usual.follow_writes();
     }
 
+    fn preserve_writes(&mut self) {
+        self.usual.preserve_writes();
+    }
+
     fn emphasize(&mut self, emphasis: Emphasis) {
         self.usual.emphasize(emphasis);
     }

@@ -51,3 +51,15 @@ fn a_model_that_allows_lost_writes_tests_no_durability() {
         assert_eq!(run.check("coverage").facts["durability"], tested);
     }
 }
+
+#[test]
+fn a_single_outage_tests_durability_although_writes_come_first_after_it() {
+    let system = Simulation::of_file("durable = true").replying(|call| {
+        let is_write = matches!(call.operation, KvOperation::Write { .. });
+        let is_blind = call.heals == 1 && call.since_heal.as_secs() < 2;
+        if is_blind && !is_write { Reply::Refuse("rejected") } else { Reply::Serve }
+    });
+    let outage = "[[entry]]\nat = '500ms'\nfault = 'kill'\ntarget = 'all'\nfor = '100ms'\n";
+    let run = system.schedule(outage).run("--nodes 1 --keys 1 --rate 100 --time 9s");
+    assert_eq!(run.expect(Exit::Valid).check("coverage").facts["durability"], "crash");
+}
