@@ -30,7 +30,11 @@ const SCHEDULE: &str = r#"
 
 fn receipts(place: &Place) -> Vec<Value> {
     let text = place.read("results/latest/faults.jsonl");
-    text.lines().skip(1).map(|line| serde_json::from_str(line).unwrap()).collect()
+    let lines = text.lines().skip(1);
+    let mut receipts = Vec::<Value>::from_iter(lines.map(|line| line.parse().unwrap()));
+    // The file has the order in which the faults ended.
+    receipts.sort_by_key(|receipt| receipt["id"].as_u64());
+    receipts
 }
 
 #[test]
