@@ -15,7 +15,7 @@ use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles, s
 use crate::plans::Plan;
 use crate::records::event::{Event, WorkProgress};
 use crate::values::exit::Failure;
-use faults::{Fault, registry};
+use crate::verdicts::coverage::needs_surviving_writes;
 use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -242,9 +242,7 @@ fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
     if plan.tuning().follows_writes {
         generator.follow_writes();
     }
-    // A written schedule is played once, so its crashes get no second chance to test something.
-    let crashes = |class: &&str| registry::by_name(class).is_some_and(Fault::tests_crashes);
-    if plan.rounds.is_empty() && plan.schedule.classes().iter().any(crashes) {
+    if needs_surviving_writes(plan) {
         generator.preserve_writes();
     }
     Ok(Arc::new(Mutex::new(generator)))

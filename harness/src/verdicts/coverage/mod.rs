@@ -11,6 +11,7 @@ pub(super) mod unreached;
 mod writes;
 
 pub(super) use conditions::Conditions;
+pub(crate) use conditions::needs_surviving_writes;
 
 use super::causes::advice;
 use super::facts::{Facts, Injection, completed, ok_operations};

@@ -1,6 +1,6 @@
 //! Tests the condition of every class and claim, with a history that meets it and one that just does not.
 
-use super::conditions::Condition;
+use super::conditions::{Condition, needs_surviving_writes};
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
 use crate::plans::Plan;
 use crate::records::event::Phase;
@@ -111,6 +111,35 @@ fn an_outage_needs_a_write_of_the_work_that_is_read_after_it() {
         let check = judge(workload, operations, &[fault("power-loss", 3, 20)]);
         let seen = [check.verdict == Verdict::Valid, check.facts["durability"] == "power-loss"];
         assert_eq!(seen, [is_tested; 2], "{workload}: {operations}: {}", check.message);
+    }
+}
+
+#[test]
+fn a_run_in_progress_counts_on_its_final_reads_only_for_what_cannot_be_overwritten() {
+    let receipts = [fault("power-loss", 3, 20)];
+    let injections = &injections(&receipts, &[]);
+    let what = Observed::Phase { phase: Phase::Work };
+    let observations = &[Observation { time: Nanos(10), what }];
+    for (workload, operations, is_tested) in [
+        ("kv", "15 write 1", false),
+        ("kv", "15 write 1; 40 read 1", true),
+        ("queue", "15 enqueue 1", true),
+        ("queue", "15 enqueue 1; 16 dequeue 1", false),
+        ("g-set", "15 add 1", true),
+    ] {
+        let history = history(workload, operations);
+        let facts = Facts { nodes: 3, injections, observations, ..Facts::of(&history) };
+        let conditions = Conditions::new(&facts, &receipts, None, facts.properties(), false);
+        assert_eq!(conditions.tests_durability(&injections[0]), is_tested, "{operations}");
+    }
+}
+
+#[test]
+fn writes_are_preserved_for_every_class_that_needs_one_to_survive() {
+    for (class, expected) in
+        [("kill", true), ("membership", true), ("wipe", true), ("bit-flip", true), ("slow", false)]
+    {
+        assert_eq!(needs_surviving_writes(&plan(&[fault(class, 1, 20)])), expected, "{class}");
     }
 }
 

@@ -23,8 +23,8 @@ pub(super) struct WriteTrace<'a> {
     exposed: Vec<(Nanos, Nanos)>,
     /// When each value was last written.
     values: HashMap<(Slot<'a>, &'a Value), Nanos>,
-    /// When the values that the slots hold now were written.
-    held: HashMap<Slot<'a>, Nanos>,
+    /// When the items that the queues hold now were enqueued.
+    queued: HashMap<Slot<'a>, Nanos>,
     /// The last read of a state that every earlier write has a part in, such as a sum or a list.
     last_whole_read: Option<Nanos>,
 }
@@ -40,10 +40,10 @@ impl<'a> WriteTrace<'a> {
                 trace.add(operation, value, *time, properties);
             }
         }
-        // The final reads of a run in progress will show all that the system holds.
+        // The final reads of a run in progress will drain the queues. A register may be overwritten before they come.
         let is_working = work.is_some() && facts.phase(Phase::FinalReads).is_none();
         if is_working {
-            trace.exposed.extend(trace.held.values().map(|written| (*written, FOREVER)));
+            trace.exposed.extend(trace.queued.values().map(|written| (*written, FOREVER)));
         }
         if is_refuted || is_working && trace.values.is_empty() {
             trace.last_whole_read = Some(FOREVER);
@@ -82,14 +82,15 @@ impl<'a> WriteTrace<'a> {
             }
             (Object::Register, "write") => self.write(register, input, done),
             // A system that has lost everything also shows a deleted key as empty.
-            (Object::Register, _) => _ = self.held.remove(&register),
+            (Object::Register, _) => {}
             (Object::Queue | Object::UnorderedQueue, "enqueue") => {
-                self.write((key, input), input, done)
+                self.write((key, input), input, done);
+                self.queued.insert((key, input), done);
             }
             (Object::Queue | Object::UnorderedQueue, _) => {
                 for item in items {
                     self.read((key, item), item, invoked);
-                    self.held.remove(&(key, item));
+                    self.queued.remove(&(key, item));
                 }
             }
             _ if properties.answers == AnswerSource::Transactions => {
@@ -116,7 +117,6 @@ impl<'a> WriteTrace<'a> {
     fn write(&mut self, slot: Slot<'a>, value: &'a Value, done: Nanos) {
         self.acknowledged.push(done);
         self.values.insert((slot, value), done);
-        self.held.insert(slot, done);
     }
 
     fn read(&mut self, slot: Slot<'a>, value: &'a Value, invoked: Nanos) {
