@@ -8,6 +8,8 @@ use nix::libc::{XATTR_CREATE, XATTR_REPLACE};
 
 /// The space for the names and values of one inode. ext4 has a block, and the rest of the inode.
 const LIMIT_BYTES: usize = 4096 + 96;
+/// The space for one attribute, which must fit into the block beside its headers.
+const SINGLE_LIMIT_BYTES: usize = 4096 - 52;
 /// The length of an access control list that says no more than a mode. `cp -p` tries one before it calls `chmod`.
 const PLAIN_LIST_BYTES: u32 = 28;
 
@@ -20,7 +22,10 @@ pub(super) fn read(
     let (limit, _padding) = (fields.u32()? as usize, fields.u32()?);
     let xattrs = &tree.metadata(header.inode)?.xattrs;
     let bytes = match header.operation {
-        op::GETXATTR => xattrs.get(fields.name()?).ok_or(Errno::ENODATA)?.clone(),
+        op::GETXATTR => {
+            let name = fields.name()?;
+            xattrs.get(name).ok_or_else(|| why_missing(name))?.clone()
+        }
         _ => xattrs.keys().flat_map(|name| name.bytes().chain([0])).collect(),
     };
     match limit {
@@ -40,12 +45,14 @@ pub(super) fn change(
     if header.operation == op::REMOVEXATTR {
         let name = fields.name()?;
         if xattrs.remove(name).is_none() {
-            return if is_access_list(name) { Ok(()) } else { Err(Errno::ENODATA) };
+            return if is_access_list(name) { Ok(()) } else { Err(why_missing(name)) };
         }
     } else {
         let (size, flags, name) = (fields.u32()?, fields.u32()?.cast_signed(), fields.name()?);
-        if !matches!(name.split_once('.'), Some(("user" | "trusted" | "security", _))) {
-            return Err(Errno::EOPNOTSUPP);
+        let padded =
+            [without_namespace(name)?.len(), size as usize].map(|bytes| bytes.next_multiple_of(4));
+        if padded.iter().sum::<usize>() > SINGLE_LIMIT_BYTES {
+            return Err(Errno::ENOSPC);
         }
         match xattrs.insert(name.to_owned(), fields.bytes(size as usize)?.to_vec()) {
             Some(_) if flags & XATTR_CREATE != 0 => return Err(Errno::EEXIST),
@@ -65,6 +72,19 @@ pub(super) fn sets_access_list(mut fields: Arguments<'_>) -> bool {
     let (size, _flags, name) = (fields.u32(), fields.u32(), fields.name());
     name.is_ok_and(is_access_list)
         && (size, name) != (Ok(PLAIN_LIST_BYTES), Ok("system.posix_acl_access"))
+}
+
+/// Returns the rest of a name that the disk can store.
+fn without_namespace(name: &str) -> nix::Result<&str> {
+    match name.split_once('.') {
+        Some(("user" | "trusted" | "security", "")) => Err(Errno::EINVAL),
+        Some(("user" | "trusted" | "security", rest)) => Ok(rest),
+        _ => Err(Errno::EOPNOTSUPP),
+    }
+}
+
+fn why_missing(name: &str) -> Errno {
+    without_namespace(name).err().filter(|_| !is_access_list(name)).unwrap_or(Errno::ENODATA)
 }
 
 fn is_access_list(name: &str) -> bool {
