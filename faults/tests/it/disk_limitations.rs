@@ -93,7 +93,10 @@ os._exit(all(libc.syncfs(other) == 0 for _ in range(100_000)))
     with_mounts(|| {
         let Some(mut mounted) = run_node(CALLS) else { return };
         mounted.tell(LOSE).unwrap();
-        assert_eq!(limitations(&mut mounted), [Limitation::InterruptedSync]);
+        assert_eq!(
+            limitations(&mut mounted),
+            [Limitation::InterruptedSync, Limitation::UnknownRange]
+        );
         assert_eq!(std::fs::read(mounted.path("log")).unwrap(), b"new");
     });
 }

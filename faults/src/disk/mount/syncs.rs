@@ -41,9 +41,10 @@ impl Mount {
                 Event::Sync if self.is_stopped() => self.figures.held += 1,
                 Event::Sync => self.figures.slow_syncs += u64::from(!self.sync_delay.is_zero()),
                 Event::Limited(limitation) => self.note(limitation),
-                // `sync` returns no error, so its caller relies on it.
+                // `sync` returns no error, so its caller relies on it. The call may also have been for another disk.
                 Event::Missed => {
                     self.sync_all();
+                    self.note(Limitation::UnknownRange);
                     self.note(Limitation::InterruptedSync);
                 }
             }
