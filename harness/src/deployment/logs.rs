@@ -20,6 +20,8 @@ const TAIL_BYTES: u64 = 1 << 20;
 const LINE_LIMIT: usize = 500;
 /// The maximum number of panics to report per node.
 const PANIC_LIMIT: usize = 10;
+/// How Go begins to report a panic, and an error that no program can recover from, such as a race on a map.
+const GO_STARTS: [&str; 2] = ["panic: ", "fatal error: "];
 /// How many lines of a Go panic show whether it was fatal.
 const GO_TRACE_LINES: usize = 12;
 /// The maximum number of protocol violations to quote per node. All of them are counted.
@@ -180,7 +182,8 @@ pub(super) fn panics(
             break;
         }
         let text = plain(&line);
-        let is_go = text.starts_with("panic: ") && !is_panic(&text, marks);
+        let is_go =
+            GO_STARTS.iter().any(|start| text.starts_with(start)) && !is_panic(&text, marks);
         let complete = go_panic.take_if(|trace| is_go || trace.len() == GO_TRACE_LINES);
         found.extend(complete.and_then(judge));
         go_panic.iter_mut().for_each(|trace| trace.push(shorten(&text)));
@@ -371,5 +374,16 @@ mod tests {
         );
         let count = |may_abort| panics(NodeId(2), log.path(), u64::MAX, &[], may_abort).len();
         assert_eq!([false, true].map(count), [1, 0]);
+    }
+
+    #[test]
+    fn a_fatal_error_of_go_counts_although_a_wrapper_has_started_the_server_again() {
+        let log = file(
+            "fatal error: concurrent map writes\n\ngoroutine 9 [running]:\nmain.put()\nstarted again\n\
+            fatal error: the program's own words\nstarted again\n",
+        );
+        let found = panics(NodeId(1), log.path(), u64::MAX, &[], false);
+        let lines = Vec::from_iter(found.into_iter().flat_map(|panic| panic.lines));
+        assert_eq!(lines, ["fatal error: concurrent map writes"]);
     }
 }
