@@ -4,6 +4,7 @@
 //! are: `survives`, `survives_damage`, and the bounds for clocks. `durable` and `survives_downgrade` need more.
 //! `consistency` and `recovery_limit` do not depend on a class, and the checks `power` and `recovery` ask for their evidence.
 
+use super::outages::has_no_syncs;
 use super::writes::WriteTrace;
 use crate::plans::Plan;
 use crate::verdicts::facts::{Facts, Injection, completed};
@@ -54,6 +55,7 @@ pub(in crate::verdicts) struct Conditions<'a> {
     pub(super) properties: Properties,
     plan: Option<&'a Plan>,
     writes: WriteTrace<'a>,
+    is_refuted: bool,
 }
 
 impl<'a> Conditions<'a> {
@@ -69,7 +71,7 @@ impl<'a> Conditions<'a> {
         properties.shows_lost_writes &=
             model.is_none_or(|one| one == Model::ReadAfterWrite || one.implies(Model::Causal));
         let writes = WriteTrace::new(facts, &properties, is_refuted);
-        Self { facts, receipts, properties, plan, writes }
+        Self { facts, receipts, properties, plan, writes, is_refuted }
     }
 
     /// Returns why the run cannot be valid, although each class had an effect.
@@ -118,6 +120,16 @@ impl<'a> Conditions<'a> {
         }
     }
 
+    /// Returns whether the writes survived a power loss of all nodes although no disk was ever synced. The system then
+    /// keeps them elsewhere, or has kept them by chance.
+    pub(super) fn has_missed_data(&self, fault: &Injection) -> bool {
+        let receipt = self.receipts.iter().find(|one| one.id == fault.id);
+        self.properties.shows_lost_writes
+            && !self.is_refuted
+            && self.is_outage(fault)
+            && receipt.is_some_and(has_no_syncs)
+    }
+
     fn is_outage(&self, fault: &Injection) -> bool {
         let nodes = usize::from(self.facts.nodes);
         fault.nodes.len() == nodes && self.crashed_at_once(fault) == nodes
@@ -138,6 +150,9 @@ impl<'a> Conditions<'a> {
             Condition::Survivor if !writes.is_exposed_at(*start) => {
                 format!("no write from before the last {class}{whom} was read after it")
             }
+            _ if self.has_missed_data(fault) => format!(
+                "no node synced a file in {{data}} before the last {class}, so the writes lie elsewhere or survived by chance"
+            ),
             _ if !writes.has_write(Nanos(0), end.unwrap_or(Nanos(u64::MAX))) => {
                 format!("no write of the workload was acknowledged before the last {class} ended")
             }

@@ -18,6 +18,13 @@ struct DiskReport {
     answer: DiskReply,
 }
 
+impl DiskReport {
+    /// Returns how many syncs the node has begun since the work began. A delayed sync may count twice.
+    fn syncs(&self) -> u64 {
+        self.answer.figures.syncs + self.answer.figures.slow_syncs
+    }
+}
+
 /// Adds the fact `durability` to the check `coverage`, and says what is missing. `budget` is what the system claims.
 pub(in crate::verdicts) fn note_durability(
     check: &mut Check,
@@ -30,8 +37,15 @@ pub(in crate::verdicts) fn note_durability(
         registry::needs(&one.fault, Capability::Disk) && conditions.tests_durability(one)
     });
     let is_claimed = budget.crash >= usize::from(facts.nodes);
+    let has_missed_data = conditions.outages().any(|one| conditions.has_missed_data(one));
     let (tested, warning) = match (lost_power, is_untested) {
         (true, _) => ("power-loss", None),
+        (false, _) if has_missed_data => (
+            if is_untested { "untested" } else { "crash" },
+            Some(
+                "no power loss tested durability: no node synced a file in {data}, and files elsewhere lose nothing",
+            ),
+        ),
         (false, false) => (
             "crash",
             Some(
@@ -71,15 +85,20 @@ pub(in crate::verdicts) fn note_durability(
     check.warnings.extend(never_synced(receipts));
 }
 
+/// Returns whether this is a power loss before which none of its nodes had made a sync.
+pub(super) fn has_no_syncs(receipt: &Receipt) -> bool {
+    let reports = Vec::<DiskReport>::deserialize(&receipt.evidence["lost"]).unwrap_or_default();
+    !reports.is_empty() && reports.iter().all(|report| report.syncs() == 0)
+}
+
 /// Names the nodes that had written data and never synced when they last lost power.
 pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> {
     let reports = receipts.iter().map(|one| Vec::<DiskReport>::deserialize(&one.evidence["lost"]));
     let mut suspects = BTreeMap::new();
-    for DiskReport { node, answer } in reports.flatten().flatten() {
-        let has_written = answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
-        let is_suspect = suspects.entry(node).or_insert(false);
-        *is_suspect =
-            (*is_suspect || has_written) && answer.figures.syncs + answer.figures.slow_syncs == 0;
+    for report in reports.flatten().flatten() {
+        let has_written = report.answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
+        let is_suspect = suspects.entry(report.node).or_insert(false);
+        *is_suspect = (*is_suspect || has_written) && report.syncs() == 0;
     }
     let nodes = suspects.iter().filter(|(_, is_suspect)| **is_suspect);
     let nodes: Vec<String> = nodes.map(|(node, _)| node.to_string()).collect();

@@ -166,6 +166,23 @@ fn only_a_crash_of_all_nodes_at_once_tests_durability() {
 }
 
 #[test]
+fn writes_that_survive_a_power_loss_without_any_sync_test_nothing() {
+    for (syncs, tested, verdict) in
+        [([0, 0, 0], "untested", Verdict::Unknown), ([0, 1, 0], "power-loss", Verdict::Valid)]
+    {
+        let disks = ["n1", "n2", "n3"].into_iter().zip(syncs).map(|(node, syncs)| {
+            let mut answer = faults::disk::DiskReply::default();
+            answer.figures.syncs = syncs;
+            json!({ "node": node, "answer": answer })
+        });
+        let evidence = json!({ "lost": Vec::from_iter(disks) });
+        let loss = Receipt { evidence, ..fault("power-loss", 3, 20) };
+        let check = judge("kv", "15 write 1; 90 read 1", &[loss]);
+        assert_eq!((&check.facts["durability"], check.verdict), (&json!(tested), verdict));
+    }
+}
+
+#[test]
 fn a_downgrade_needs_a_write_of_the_new_variant() {
     let back = Receipt { how: json!({ "back": true }), ..fault("upgrade", 1, 50) };
     let receipts = [fault("upgrade", 1, 20), back];
