@@ -29,6 +29,7 @@ const MQ_TIMEDSEND: i64 = 242;
 const MQ_TIMEDRECEIVE: i64 = 243;
 const EPOLL_PWAIT: i64 = 281;
 const TIMERFD_SETTIME: i64 = 286;
+const IO_URING_ENTER: i64 = 426;
 const FUTEX_WAITV: i64 = 449;
 const FUTEX_WAIT: i64 = 455;
 /// `poll`, `select`, `io_getevents`, `pselect6`, `ppoll`, `io_pgetevents` and `epoll_pwait2`.
@@ -82,6 +83,12 @@ impl Call {
 
     pub(super) fn may_read_timer(&self) -> bool {
         self.entry.call() == READ
+    }
+
+    /// The argument of a timer is replaced only if the timer is armed, and on a clock that can be off.
+    pub(super) fn may_use_fixed_timer(&self) -> bool {
+        let call = self.entry.call();
+        call == IO_URING_ENTER || (call == TIMER_SETTIME && self.replaced.is_some())
     }
 
     pub(super) fn enter(&mut self, thread: Thread, registers: &mut Registers, table: &Table) {

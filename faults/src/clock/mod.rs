@@ -78,4 +78,12 @@ pub trait Clocks: Send + Sync {
     /// # Errors
     /// If the node has no clocks of its own.
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError>;
+
+    /// Returns whether the node has had [fixed timers](NodeClock::has_fixed_timers) during a drift.
+    ///
+    /// # Errors
+    /// If the node has no clocks of its own.
+    fn has_fixed_timers(&self, _node: NodeId) -> Result<bool, EnvironmentError> {
+        Ok(false)
+    }
 }

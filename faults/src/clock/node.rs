@@ -33,6 +33,7 @@ struct ClockState {
     has_scanner: bool,
     has_processes: bool,
     reading: ClockReading,
+    has_fixed_timers: bool,
     /// `None` until the first skew.
     tracer: Option<Tracer>,
 }
@@ -41,9 +42,19 @@ impl NodeClock {
     /// Creates clocks without skew. `list` returns the processes that the node has at the time, parents first. Only they
     /// and their later children are touched.
     pub fn new(list: impl Fn() -> Vec<i32> + Send + 'static) -> Self {
-        let (skew, has_scanner, has_processes, reading, tracer) = Default::default();
+        let (skew, has_scanner, has_processes, reading, has_fixed_timers, tracer) =
+            Default::default();
         let (list, changed) = (Box::new(list), Instant::now());
-        let state = ClockState { list, skew, changed, has_scanner, has_processes, reading, tracer };
+        let state = ClockState {
+            list,
+            skew,
+            changed,
+            has_scanner,
+            has_processes,
+            reading,
+            has_fixed_timers,
+            tracer,
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -87,6 +98,13 @@ impl NodeClock {
     #[must_use]
     pub fn reading(&self) -> ClockReading {
         self.0.lock().reading
+    }
+
+    /// Returns whether the node has had timers during a drift that cannot follow it, and so may expire early: those of
+    /// `timer_create`, a repeating SIGALRM, or possible timeouts in `io_uring`.
+    #[must_use]
+    pub fn has_fixed_timers(&self) -> bool {
+        self.0.lock().has_fixed_timers
     }
 }
 
@@ -135,11 +153,11 @@ impl ClockState {
         }
         let can_change = is_healed || adopted.is_ok();
         self.has_processes = !pids.is_empty();
-        self.reading = tracer.run(&pids, move |tracees| {
+        (self.reading, self.has_fixed_timers) = tracer.run(&pids, move |tracees| {
             if can_change {
                 tracees.set(skew);
             }
-            tracees.reading()
+            (tracees.reading(), tracees.has_fixed_timers)
         })?;
         adopted.err().filter(|error| !is_healed && !is_blocked(error)).map_or(Ok(()), Err)
     }

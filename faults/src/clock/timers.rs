@@ -26,6 +26,13 @@ pub(super) fn clock_of_timer(pid: i32, id: i32) -> Option<Clock> {
     Clock::new(field(text.split_once(&format!("ID: {id}\nsignal"))?.1, "ClockID:")?.parse().ok()?)
 }
 
+/// Returns whether a process has a timer from `timer_create` on a clock that can be off.
+pub(super) fn has_posix_timer(pid: i32) -> bool {
+    let text = fs::read_to_string(format!("/proc/{pid}/timers")).unwrap_or_default();
+    text.lines()
+        .any(|line| field(line, "ClockID:").and_then(|id| Clock::new(id.parse().ok()?)).is_some())
+}
+
 /// Returns copies of the timer descriptors of a process. Linux has allowed that since 5.6.
 pub(super) fn descriptors(pid: i32) -> Vec<TimerFd> {
     let is_timer =

@@ -39,6 +39,8 @@ struct Tracee {
     is_reading: bool,
     /// For a process: how far the steady clock was ahead when it last asked for SIGALRM or got it.
     alarm_ahead: Nanos,
+    /// For a process: whether it has got SIGALRM since it last asked for it.
+    has_rung: bool,
 }
 
 /// The state of the tracer's thread.
@@ -53,6 +55,8 @@ pub(super) struct Tracees {
     reading: ClockReading,
     /// Up to which steady time of the machine the reading includes the current drift.
     drifted: Nanos,
+    /// Whether a drift has ever met a timer that cannot be moved from outside.
+    pub(super) has_fixed_timers: bool,
 }
 
 /// Returns whether a thread with this status was stopped by SIGSTOP or the like.
@@ -63,7 +67,16 @@ pub(super) fn is_pause(status: i32) -> bool {
 impl Tracees {
     pub(super) fn new(vdso: &'static Vdso) -> Self {
         let (threads, table, is_active, has_drift, reading, drifted) = Default::default();
-        Self { vdso, threads, table, is_active, has_drift, reading, drifted }
+        Self {
+            vdso,
+            threads,
+            table,
+            is_active,
+            has_drift,
+            reading,
+            drifted,
+            has_fixed_timers: false,
+        }
     }
 
     pub(super) fn reading(&self) -> ClockReading {
@@ -88,6 +101,7 @@ impl Tracees {
         self.has_drift |= skew.rate_ppm != 0;
         let mut result = Ok(false);
         for &pid in pids {
+            self.has_fixed_timers |= self.has_drift && timers::has_posix_timer(pid);
             match self.adopt_process(pid) {
                 Ok(is_new) => result = result.map(|had_new| had_new || is_new),
                 Err(error) if has_ended(&error) || Thread(pid).is_ending() => {}
@@ -217,6 +231,8 @@ impl Tracees {
     /// moved from outside, so the signal is delayed by that much.
     fn mark_alarm(&mut self, thread: Thread, is_signal: bool) -> Nanos {
         let Some(process) = self.threads.get_mut(&thread.process()) else { return 0 };
+        let is_repeated = std::mem::replace(&mut process.has_rung, is_signal) && is_signal;
+        self.has_fixed_timers |= self.has_drift && is_repeated;
         let ahead = self.table.ahead(Clock::STEADY);
         let lost = if is_signal { (process.alarm_ahead - ahead).max(0) } else { 0 };
         // The time that is lost during the delay must not delay the next signal.
@@ -268,6 +284,7 @@ impl Tracees {
                     _ => Call::new(&registers, table),
                 };
                 call.enter(thread, &mut registers, table);
+                self.has_fixed_timers |= self.has_drift && call.may_use_fixed_timer();
                 Activity::Calling(call)
             }
             (_, libc::SIGALRM) if lost > 0 => {

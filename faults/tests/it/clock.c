@@ -160,6 +160,12 @@ int main(int argc, char **argv)
         else if (!strcmp(word, "wait"))
             for (long way = 0; way < 12; way++)
                 pthread_create(&thread, NULL, keep_waiting, (void *)way);
+        else if (!strcmp(word, "timer"))
+            answer = timer_create(number, &(struct sigevent){.sigev_notify = SIGEV_NONE}, &(timer_t){0});
+        else if (!strcmp(word, "repeat"))
+            ualarm(1000, 1000), sigsuspend(&(sigset_t){0}), sigsuspend(&(sigset_t){0});
+        else if (!strcmp(word, "ring")) /* io_uring_enter, which fails without a ring. */
+            syscall(426, -1, 0, 0, 0, NULL, 0);
         else if (!strcmp(word, "race"))
             while (number--)
                 pthread_create(&thread, NULL, race, NULL);

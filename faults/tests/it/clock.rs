@@ -209,6 +209,29 @@ fn no_wait_fails_or_ends_early_during_or_after_a_drift() {
 }
 
 #[test]
+fn a_drift_notes_the_timers_that_cannot_follow_it() {
+    let slow = Skew { step_ms: 0, rate_ppm: -100_000 };
+    // The timer 2 counts processor time.
+    for (command, skew, is_noted) in [
+        ("timer 1", slow, true),
+        ("repeat 0", slow, true),
+        ("ring 0", slow, true),
+        ("timer 2", slow, false),
+        ("ring 0", DAY, false),
+    ] {
+        let Some((mut reader, clock)) = Reader::start() else { return };
+        clock.set(skew).unwrap();
+        eventually(|| {
+            reader.ask("clock 0");
+            clock.reading().wall_off > 0
+        });
+        assert_eq!(reader.ask(command), 0);
+        clock.set(Skew::default()).unwrap();
+        assert_eq!(clock.has_fixed_timers(), is_noted, "{command} under {skew:?}");
+    }
+}
+
+#[test]
 fn a_wait_for_a_time_of_day_follows_the_steps() {
     let Some((mut reader, clock)) = Reader::start() else { return };
     let await_end = |reader: &mut Reader| {

@@ -62,6 +62,8 @@ pub(crate) struct Injection {
     pub(crate) ineffective: Option<String>,
     /// The error and the output of a command of the fault that failed.
     pub(crate) command_failure: Option<String>,
+    /// The nodes with timers that could not follow the drift of this fault.
+    pub(crate) fixed_timers: Vec<NodeId>,
 }
 
 impl Injection {

@@ -62,6 +62,7 @@ fn from_event(id: u64, event: &Event) -> Injection {
         cause: Some(Cause::Other),
         ineffective: Some(NO_RECEIPT.to_owned()),
         command_failure: None,
+        fixed_timers: Vec::new(),
     }
 }
 
@@ -81,6 +82,7 @@ fn from_receipt(receipt: &Receipt) -> Injection {
         cause: receipt.cause(),
         ineffective: (!receipt.effective).then(|| receipt.reason.clone()),
         command_failure: receipt.command_failure().map(str::to_owned),
+        fixed_timers: Vec::deserialize(&receipt.evidence["fixed_timers"]).unwrap_or_default(),
     }
 }
 

@@ -225,7 +225,15 @@ impl Fault for Clock {
             // Reset the clocks first, so that a failure to read the counters does not leave them skewed.
             set(context, Skew::default())?;
             let how = ClockOptions::in_effect(context)?;
-            Ok(prove(how, seen, &readings(context)?))
+            let mut found = prove(how, seen, &readings(context)?);
+            let mut fixed = Vec::new();
+            for &node in context.nodes.iter().filter(|_| how.rate_ppm != 0) {
+                fixed.extend(clocks(context)?.has_fixed_timers(node)?.then_some(node));
+            }
+            if !fixed.is_empty() {
+                found.evidence["fixed_timers"] = json!(fixed);
+            }
+            Ok(found)
         })
     }
 }

@@ -264,6 +264,10 @@ impl Clocks for HostLauncher {
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError> {
         self.ask(node, NodeRequest::ReadClock).map_err(EnvironmentError)
     }
+
+    fn has_fixed_timers(&self, node: NodeId) -> Result<bool, EnvironmentError> {
+        self.ask(node, NodeRequest::HasFixedTimers).map_err(EnvironmentError)
+    }
 }
 
 /// Reads the answers of a probe program that runs beside its node.

@@ -133,6 +133,7 @@ pub(super) enum NodeRequest {
     Wipe,
     SetClock(Skew),
     ReadClock,
+    HasFixedTimers,
     /// Sends an archive of these files of the node.
     SendFiles(FileKind),
 }

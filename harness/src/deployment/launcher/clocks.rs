@@ -61,4 +61,8 @@ impl Clocks for NodeClocks {
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError> {
         Ok(self.of(node).clock.reading())
     }
+
+    fn has_fixed_timers(&self, node: NodeId) -> Result<bool, EnvironmentError> {
+        Ok(self.of(node).clock.has_fixed_timers())
+    }
 }

@@ -155,6 +155,7 @@ impl Nodes {
             NodeRequest::Wipe => reply(disks.wipe(node)),
             NodeRequest::SetClock(skew) => reply(clocks()?.set(node, skew)),
             NodeRequest::ReadClock => reply(clocks()?.reading(node)),
+            NodeRequest::HasFixedTimers => reply(clocks()?.has_fixed_timers(node)),
             NodeRequest::SendFiles(kind) => reply(self.send_files(node, paths, kind)),
         }
     }
