@@ -52,9 +52,8 @@ use crate::plans::Plan;
 use crate::records::event::{Event, NullSink, Phase, Sink};
 use crate::records::recorder::RunClock;
 use crate::records::{RunFolder, write_json};
-use crate::systems::{ClientObservers, ClientSettings, System};
+use crate::systems::{ClientObservers, ClientSettings};
 use crate::values::exit::{Exit, Failure};
-use crate::values::secrets::Secrets;
 use crate::verdicts::VerdictDocument;
 use crate::verdicts::judging::{self, CheckOptions};
 use context::RunContext;
@@ -189,7 +188,7 @@ fn execute_in(
     let plan = &mut plan.clone();
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
     let mounts = mounts(&*system, plan.host_setup().as_ref()).filter(|_| plan.has_disk_faults());
-    let secrets = secrets(&*system);
+    let secrets = system.secrets();
     let supervisor = Supervisor::start_own(host.is_test(), mounts)
         .and_then(|supervisor| supervisor.mask(&secrets).map(|()| supervisor))
         .map_err(|e| Failure::environment(e.to_string()))
@@ -234,15 +233,6 @@ async fn run(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         () = twice => Ok(interrupted(folder)),
         ended = run_phases(setup) => ended,
     }
-}
-
-/// Returns what must not be written to the run folder. A part of a crash mark is left out, because masking it would
-/// hide a crash.
-fn secrets(system: &dyn System) -> Secrets {
-    let nodes = &system.profile().nodes;
-    let all = nodes.containers.iter().flat_map(|project| &project.secrets);
-    let is_mark = |value: &str| nodes.crash_marks.iter().any(|mark| mark.contains(value));
-    Secrets::new(all.filter(|secret| !is_mark(&secret.value)).cloned().collect())
 }
 
 /// Runs all phases in order.

@@ -51,6 +51,7 @@ pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> 
     let limit = system.lifecycle().map_or(ELECTION_LIMIT, |lifecycle| lifecycle.start_limit());
     if let Some(lifecycle) = system.lifecycle() {
         let (addresses, host) = (run.deployment.own_addresses(), run.deployment.clients_host());
+        lifecycle.hosts.set_addresses(addresses.clone());
         let data = run.folder.node_data(NodeId(1));
         let data = std::path::absolute(&data).unwrap_or(data);
         if let Some(command) = lifecycle.setup(addresses, &data, host) {

@@ -75,6 +75,7 @@ pub use status::{NodeStatus, Probe, RaftState, ReplicaState};
 pub(crate) use workplace::{Account, Workplace};
 
 use crate::values::exit::Failure;
+use crate::values::secrets::{Secret, Secrets};
 use faults::netns::NamespaceHandle;
 use faults::{Budget, NodeKind};
 use history::NodeId;
@@ -193,6 +194,15 @@ impl dyn System {
     pub(crate) fn own_classes(&self) -> faults::OwnClasses {
         let built_in = || self.profile().maintenance.iter().copied().collect();
         self.lifecycle().map_or_else(built_in, Lifecycle::own_classes)
+    }
+
+    /// Returns what must not be written to the run folder. A part of a crash mark is left out, because masking it would
+    /// hide a crash.
+    pub(crate) fn secrets(&self) -> Secrets {
+        let Profile { nodes, secrets, .. } = self.profile();
+        let all = nodes.containers.iter().flat_map(|project| &project.secrets).chain(secrets);
+        let is_mark = |one: &Secret| nodes.crash_marks.iter().any(|mark| mark.contains(&one.value));
+        Secrets::new(all.filter(|secret| !is_mark(secret)).cloned().collect())
     }
 
     /// Returns the version under test, or a text that says why there is none.

@@ -48,6 +48,8 @@ pub struct NodeProfile {
     pub(crate) is_port_unknown: bool,
     /// Whether the probe is a program of its own, which runs beside its node.
     pub(crate) is_probe_a_program: bool,
+    /// Whether the nodes of the main kind have a built-in probe, even if those of other kinds have programs.
+    pub(crate) is_main_probe_built_in: bool,
     /// A note on the node names in the program's messages and logs, if they differ from those in the report.
     pub names: Option<&'static str>,
     /// Returns the number by which the logs name a member, if it changes when a node is replaced.
@@ -101,6 +103,7 @@ impl Default for NodeProfile {
             has_leaders: false,
             is_port_unknown: false,
             is_probe_a_program: false,
+            is_main_probe_built_in: false,
             names: None,
             logged_id: None,
             program: None,
@@ -124,6 +127,12 @@ impl Default for NodeProfile {
 }
 
 impl NodeProfile {
+    /// Returns whether the probe of a node is a program that runs beside it.
+    pub(crate) fn is_probed_by_program(&self, node: NodeId) -> bool {
+        let is_main = self.kinds.first().is_none_or(|main| main.kind.nodes.contains(&node));
+        self.is_probe_a_program && !(is_main && self.is_main_probe_built_in)
+    }
+
     /// Returns the ports of a node that has one address for all peers.
     pub(crate) fn ports(&self, node: NodeId) -> Ports {
         match (self.kinds.iter().find(|one| one.kind.nodes.contains(&node)), &self.addressing) {

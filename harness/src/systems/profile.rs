@@ -5,6 +5,7 @@ use super::{
     Administrator, BugCount, ClientProfile, Companion, FaultProfile, KnownBug, Layers, NodeCommand,
     NodeProfile, SeededBug, ShardCalls, System, Timing,
 };
+use crate::values::secrets::Secret;
 use std::io;
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
@@ -40,6 +41,8 @@ pub struct Profile {
     pub(crate) reach: Vec<SocketAddrV4>,
     /// The user's own programs that the system's file names.
     pub(crate) programs: OwnPrograms,
+    /// The password of a built-in client, in each form in which it is sent.
+    pub(crate) secrets: Vec<Secret>,
     /// Creates the interface for administering the system while it runs, if there is one.
     pub administrator: CreateAdministrator,
     /// The classes of faults that [`Probe::maintain`](super::Probe::maintain) carries out.
@@ -109,6 +112,7 @@ impl Profile {
             uses_udp: false,
             reach: Vec::new(),
             programs: OwnPrograms::default(),
+            secrets: Vec::new(),
             administrator: Box::new(|| None),
             maintenance: Vec::new(),
             thresholds: None,

@@ -1,5 +1,6 @@
-//! The list of built-in systems, and the choice of one by name or file.
+//! The lists of built-in systems and protocols, and the choice of a system by name or file.
 
+use super::described::standard::{self, CreateProtocol};
 use super::described::{self, ClientKind};
 use super::etcd::Etcd;
 use super::maelstrom::Maelstrom;
@@ -24,6 +25,15 @@ const BUILT_IN: &[Create] = &[
     #[cfg(feature = "postgres")]
     |selection| Ok(Box::new(super::postgres::Postgres::new(selection, true))),
     |selection| Ok(Box::new(Maelstrom::new(selection))),
+];
+
+/// The protocols that a system file can name under `client`.
+pub(super) const PROTOCOLS: &[(&str, CreateProtocol)] = &[
+    ("redis", standard::redis::create),
+    #[cfg(feature = "postgres")]
+    ("postgres", super::postgres::protocol::create),
+    ("etcd", super::etcd::protocol::create),
+    ("http", standard::http::create),
 ];
 
 /// The system to test, as selected on the command line or in a plan.

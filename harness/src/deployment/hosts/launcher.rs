@@ -106,7 +106,7 @@ impl Launcher for HostLauncher {
         spec: Option<&NodeSpec>,
         address: SocketAddr,
     ) -> Box<dyn Probe> {
-        match spec.filter(|_| system.profile().nodes.is_probe_a_program) {
+        match spec.filter(|spec| system.profile().nodes.is_probed_by_program(spec.node)) {
             Some(spec) => Box::new(HostProbe {
                 fleet: Arc::clone(&self.fleet),
                 node: spec.node,

@@ -117,7 +117,7 @@ fn probe_port(
     profile: &Profile,
 ) -> io::Result<ForwardTarget> {
     let new_socket = inside(namespaces, node);
-    if !profile.nodes.is_probe_a_program {
+    if !profile.nodes.is_probed_by_program(node) {
         return ForwardTarget::on_loopback(to, new_socket);
     }
     // The address identifies the node, also among several runs in one process, so each gets another port.

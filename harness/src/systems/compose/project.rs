@@ -47,6 +47,15 @@ impl Project {
         (1..=path.len()).rev().find_map(|end| self.lines.get(&path[..end])).map(String::as_str)
     }
 
+    /// Returns the node of each host name and fixed address. Replicas share their names, so they are left out.
+    pub(crate) fn node_hosts(&self) -> BTreeMap<String, NodeId> {
+        let of = |(node, Container { service: name, .. }): (&NodeId, &Container)| {
+            let service = self.services.get(name).filter(|service| service.replicas == 1)?;
+            Some(Vec::from_iter(service.hosts(name).map(|host| (host, *node))))
+        };
+        self.nodes.iter().filter_map(of).flatten().collect()
+    }
+
     /// Records the ID of a container that was just created, so that commands can run in it.
     pub(crate) fn set_id(&self, container: Container, id: String) {
         self.ids.lock().insert(container, id);
@@ -152,6 +161,20 @@ pub(crate) struct Service {
     /// Whether the engine would pass its output on to a log server.
     pub(crate) has_log_server: bool,
     pub(crate) provisions: Provisions,
+}
+
+impl Service {
+    /// Returns the names and fixed addresses by which other containers reach the service of this name.
+    pub(super) fn hosts<'a>(&'a self, name: &'a str) -> impl Iterator<Item = String> + 'a {
+        let Self { container_name, hostname, networks, .. } = self;
+        let aliases = networks.values().flat_map(|network| &network.aliases);
+        let addresses = networks.values().filter_map(|network| network.address);
+        let names = container_name.iter().chain(hostname).chain(aliases).cloned();
+        [name.to_owned()]
+            .into_iter()
+            .chain(names)
+            .chain(addresses.map(|address| address.to_string()))
+    }
 }
 
 /// What Compose gives a container when it starts or stops it. `Debug` shows nothing of it, because of passwords.

@@ -181,11 +181,7 @@ impl ServiceConfig {
 
     /// Returns the names and fixed addresses by which other containers reach this service.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = String> {
-        let Service { container_name, hostname, networks, .. } = &self.service;
-        let aliases = networks.values().flat_map(|network| &network.aliases);
-        let addresses = networks.values().filter_map(|network| network.address);
-        let names = [&self.name].into_iter().chain(container_name).chain(hostname).chain(aliases);
-        names.cloned().chain(addresses.map(|address| address.to_string()))
+        self.service.hosts(&self.name)
     }
 }
 

@@ -78,6 +78,7 @@ pub(super) fn create(
     kinds.complete(&mut inputs.keys);
     let mut described =
         describe(&mut inputs, &project, port.or(is_port_unknown.then_some(1)), client)?;
+    described.add_protocol(selection.isolation, client).map_err(|why| inputs.wrong(&why))?;
     let profile = described.profile_mut();
     profile.nodes.is_port_unknown = is_port_unknown;
     if let Some(adapter) = &adapter {
@@ -122,6 +123,7 @@ pub(super) fn adapt(
     else {
         return Err(Failure::usage(format!("the harness has no client for the nodes {names}"))
             .hint(OWN_CLIENT)
+            .hint("for a standard protocol, add `--client` and its name: `harness help protocols`")
             .hint("if other services are the nodes, name them: `-- nodes=a,b,c`"));
     };
     let adapter = (recognizer.adapt)(chosen, selection).map_err(|why| {

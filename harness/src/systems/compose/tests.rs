@@ -132,6 +132,15 @@ fn a_service_that_is_named_as_a_workload_can_stand_in_for_a_client() {
 }
 
 #[test]
+fn a_protocol_brings_its_client_and_its_probe() {
+    let keys = "x-harness: {client: {protocol: redis}, ports: {client: 1}}";
+    let system = Machine::new(&format!("{keys}\nservices: {{a: {{image: s}}}}")).system("");
+    let profile = system.profile();
+    assert!(profile.nodes.has_leaders && profile.clients.workloads.contains(&"queue"));
+    assert_eq!(project(system).node_hosts(), [("a".to_owned(), NodeId(1))].into());
+}
+
+#[test]
 fn both_versions_of_compose_give_the_same_project() {
     let old = Machine::new(FILE).with("config", RECORDED[0]).with("legacy", "1.29.2");
     let [old, new] =

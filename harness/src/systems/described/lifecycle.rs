@@ -10,6 +10,7 @@ use super::file::kinds::KindKeys;
 use super::file::lifecycle::{NodeKeys, Ready};
 use super::file::own_faults::{INJECTED, OwnFault, PEER};
 use super::process::{self, CommandOutput, Program};
+use super::standard::HostNames;
 use super::template::{self, SHARED};
 use super::values::Values;
 use super::variant::Variant;
@@ -37,6 +38,8 @@ pub(crate) struct Lifecycle {
     accounts: BTreeMap<String, Account>,
     /// The project whose containers are the nodes.
     project: Option<Arc<Project>>,
+    /// The names by which servers may refer a built-in client to other nodes.
+    pub(crate) hosts: Arc<HostNames>,
 }
 
 /// A configuration file of one node.
@@ -92,7 +95,9 @@ impl Lifecycle {
             Account::find(&user).filter(|account| account.uid != 0).map(|account| (user, account))
         });
         let accounts = accounts.collect();
-        let mut lifecycle = Self { description, variant, has_folders: false, accounts, project };
+        let hosts = Arc::new(HostNames::new(project.as_deref()));
+        let mut lifecycle =
+            Self { description, variant, has_folders: false, accounts, project, hosts };
         lifecycle.has_folders = lifecycle.project.is_none()
             && (lifecycle.description.wants_folders()
                 || lifecycle.uses("folder")
@@ -208,6 +213,11 @@ impl Lifecycle {
     /// Returns the value of a variable, if the file declares it.
     pub(crate) fn variable(&self, name: &str) -> Option<&String> {
         self.variant.variables.get(name).or(self.description.lifecycle.variables.get(name))
+    }
+
+    /// Returns the variables that the command line sets.
+    pub(super) fn typed_variables(&self) -> &BTreeMap<String, String> {
+        &self.variant.variables
     }
 
     /// Returns the command that sets up the nodes at `addresses` from `host`, if the file has one. `data` is the data

@@ -14,6 +14,7 @@
 //! | `protocol` | the messages between the harness and a client |
 //! | `request` | the operations in these messages, and their results |
 //! | `client` | a client that runs as a separate process |
+//! | `standard` | the built-in clients of standard protocols |
 //! | `probe` | reads a node's role by running a command |
 //! | `process` | starts clients and commands as processes |
 //! | `subreaper` | ends such a process together with all its descendants |
@@ -33,6 +34,7 @@ mod probe;
 mod process;
 mod protocol;
 mod request;
+pub(super) mod standard;
 mod subreaper;
 mod template;
 mod values;
@@ -48,8 +50,8 @@ pub(crate) use request::Request;
 use super::compose::{Project, is_compose_file};
 use super::{
     Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
-    NoProbe, NodeCommand, NodeProfile, NodeSpec, PROGRAMS, Probe, Profile, Recovery, Selection,
-    Setting, Side, System,
+    Isolation, NoProbe, NodeCommand, NodeProfile, NodeSpec, PROGRAMS, Probe, Profile, Recovery,
+    Selection, Setting, Side, System,
 };
 use crate::values::exit::Failure;
 use client::ChildClient;
@@ -59,6 +61,7 @@ use faults::netns::NamespaceHandle;
 use file::{Description, Version};
 use probe::{Answers, CommandProbe};
 use process::Program;
+use standard::{Protocol, ProtocolSettings};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -84,7 +87,7 @@ pub fn is_file(name: &str) -> bool {
 /// What performs the operations on a system from a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientKind {
-    /// The program under the key `client`.
+    /// The program or the protocol under the key `client`.
     Program,
     /// A client that a test brings along. The key `client` is ignored, and [`System::client`] must not be called.
     Rust,
@@ -109,7 +112,8 @@ pub(super) fn create_for(
     let words = description.claims.take_overrides(&selection.arguments).map_err(Failure::usage)?;
     let (words, bin) = (&words, selection.program.clone());
     let variant = Variant::parse(words, bin, &description.lifecycle.variables)?;
-    let system = DescribedSystem::new(name, description, variant, None);
+    let mut system = DescribedSystem::new(name, description, variant, None);
+    system.add_protocol(selection.isolation, client).map_err(|why| unusable(name, &why))?;
     if selection.program.is_some() && !system.lifecycle.uses("bin") {
         return Err(Failure::usage(format!("`--bin`: what `{name}` runs is set in that file"))
             .hint("write `{bin}` in its commands to refer to this program"));
@@ -153,6 +157,8 @@ pub(super) struct DescribedSystem {
     profile: Profile,
     version: OnceLock<String>,
     answers: Answers,
+    /// The protocol that the key `client` names.
+    protocol: Option<Box<dyn Protocol>>,
 }
 
 impl DescribedSystem {
@@ -202,7 +208,43 @@ impl DescribedSystem {
             profile,
             version: OnceLock::new(),
             answers: Answers::default(),
+            protocol: None,
         }
+    }
+
+    /// Takes the client and the probe from the protocol that the key `client` names, if it names one.
+    pub(super) fn add_protocol(
+        &mut self,
+        isolation: Option<Isolation>,
+        client: ClientKind,
+    ) -> Result<(), String> {
+        let (file, typed) = (&self.description, self.lifecycle.typed_variables());
+        let Some(table) = &file.protocol else { return Ok(()) };
+        let create = standard::find(table)?;
+        let mut settings = ProtocolSettings {
+            table,
+            variables: file.lifecycle.variables.clone().into_iter().chain(typed.clone()).collect(),
+            user: None,
+            password: None,
+            isolation,
+            workloads: file.lists_workloads.then_some(&file.workloads[..]),
+            hosts: Arc::clone(&self.lifecycle.hosts),
+        };
+        settings.read_login(typed, client == ClientKind::Program)?;
+        let protocol = create(&settings)?;
+        if client == ClientKind::Program {
+            self.profile.clients = standard::clients(&*protocol, table, file)?;
+        }
+        self.profile.secrets = settings.secrets();
+        let (main, nodes) = (file.main(), &mut self.profile.nodes);
+        nodes.is_main_probe_built_in = protocol.has_roles()
+            && main.probe.is_none()
+            && main.ports.client.is_some()
+            && !self.profile.is_leaderless;
+        nodes.has_leaders |= nodes.is_main_probe_built_in;
+        nodes.kinds.iter_mut().take(1).for_each(|main| main.has_probe = nodes.has_leaders);
+        self.protocol = Some(protocol);
+        Ok(())
     }
 
     fn ask_version(&self) -> String {
@@ -280,6 +322,9 @@ impl System for DescribedSystem {
         settings: &ClientSettings,
         observers: &ClientObservers,
     ) -> Box<dyn KvClient> {
+        if let Some(protocol) = &self.protocol {
+            return protocol.client(settings, observers);
+        }
         let command = self.description.client.as_ref().expect("a test uses its own client");
         let command = self.lifecycle.fill(command, &self.lifecycle.file_values());
         let program = Program { host: host.cloned(), ..command.into() };
@@ -287,6 +332,11 @@ impl System for DescribedSystem {
     }
 
     fn probe(&self, spec: Option<&NodeSpec>, probe_address: SocketAddr) -> Box<dyn Probe> {
+        let is_built_in =
+            spec.is_some_and(|spec| !self.profile.nodes.is_probed_by_program(spec.node));
+        if let Some(protocol) = self.protocol.as_ref().filter(|_| is_built_in) {
+            return protocol.probe(probe_address);
+        }
         let command = spec.and_then(|spec| self.description.kind_of(spec.node).probe.as_ref());
         let (Some(spec), Some(command)) = (spec, command) else {
             return Box::new(NoProbe);
@@ -298,8 +348,11 @@ impl System for DescribedSystem {
 
     fn stop(&self, spec: &NodeSpec, probe_address: SocketAddr, pid: i32, limit: Duration) {
         if let Some(command) = &self.description.kind_of(spec.node).stop {
-            let values =
-                self.lifecycle.node_values(spec).with_probe_address(probe_address).with_pid(pid);
+            // The port of a built-in probe is not in the node's network, where the command runs.
+            let own =
+                spec.addresses.filter(|_| !self.profile.nodes.is_probed_by_program(spec.node));
+            let address = own.map_or(probe_address, |fixed| fixed.own.client);
+            let values = self.lifecycle.node_values(spec).with_probe_address(address).with_pid(pid);
             // Errors are ignored, because a node that is still running receives SIGTERM next.
             let _ = process::run(&self.lifecycle.beside(spec, command, &values), limit);
         }
@@ -327,8 +380,8 @@ impl System for DescribedSystem {
         self.description.budget(nodes)
     }
 
-    fn consistency(&self, _: &dyn Workload, _: u16) -> Option<&'static str> {
-        self.description.consistency
+    fn consistency(&self, workload: &dyn Workload, _: u16) -> Option<&'static str> {
+        self.description.consistency.or_else(|| self.protocol.as_ref()?.consistency(workload))
     }
 }
 
@@ -361,10 +414,7 @@ fn profile(file: &Description) -> Profile {
         },
         clients: ClientProfile {
             workloads: workloads.clone(),
-            default_workload: workloads
-                .first()
-                .filter(|_| !workloads.contains(&"kv"))
-                .unwrap_or(&"kv"),
+            default_workload: default_workload(workloads),
             operations: file.operations.clone(),
             is_program: file.client.is_some(),
             ..ClientProfile::default()
@@ -384,6 +434,11 @@ fn profile(file: &Description) -> Profile {
     file.claims.add_to(&mut profile);
     file.failover.add_to(&mut profile);
     profile
+}
+
+/// Returns `kv` if it is among the workloads, or else the first one.
+fn default_workload(workloads: &[&'static str]) -> &'static str {
+    workloads.first().filter(|_| !workloads.contains(&"kv")).unwrap_or(&"kv")
 }
 
 /// Returns whether the program exists and is executable. A name without a folder is looked up on

@@ -16,13 +16,13 @@
 //! | `administrator` | changes the members and the leader |
 //! | `maintenance` | compaction, defragmentation and small thresholds |
 //! | `replica` | the digests by which members are compared |
-//! | `containers` | recognises etcd in a compose file |
+//! | `containers`, `protocol` | lend the client to a compose file and to a system file |
 //! | `version` | the version of the etcd program |
 //! | [`api`] | the messages and calls |
 //!
 //! `docs/test/etcd.md` describes etcd for users: flags, errors, and what it is assumed to survive.
 //!
-//! Not supported: authentication and TLS. etcd's own settings
+//! Not supported: TLS, and authentication without a system file. etcd's own settings
 //! can be given after `--`; they are recorded in the plan.
 
 mod administrator;
@@ -32,6 +32,7 @@ pub mod client;
 mod containers;
 mod maintenance;
 pub mod probe;
+pub(super) mod protocol;
 mod replica;
 mod version;
 
@@ -200,6 +201,10 @@ impl System for Etcd {
     }
 }
 
+fn clients() -> ClientProfile {
+    ClientProfile { is_store: true, has_revisions: true, ..ClientProfile::default() }
+}
+
 fn profile(program: &Path) -> Profile {
     let about = "unmodified etcd (3.4, 3.5, 3.6), each member in a network namespace of its own where that is allowed; `--bin` names its program";
     Profile {
@@ -226,7 +231,7 @@ fn profile(program: &Path) -> Profile {
             is_added_before_start: true,
             ..NodeProfile::default()
         },
-        clients: ClientProfile { is_store: true, has_revisions: true, ..ClientProfile::default() },
+        clients: clients(),
         faults: FaultProfile {
             capabilities: vec![
                 Capability::Cut,

@@ -4,7 +4,7 @@
 //! members from the member that it probes. The peer address in the list identifies the node.
 
 use super::api::{
-    self, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse, Stub, within,
+    self, Login, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse, Stub, within,
 };
 use super::{maintenance, replica};
 use crate::systems::{NodeStatus, Probe, ReplicaState, Role};
@@ -54,10 +54,8 @@ impl Members {
 /// Maps each member ID to its node, by the member's peer address.
 fn nodes(list: &MemberListResponse, hosts: Option<&Hosts>) -> BTreeMap<u64, NodeId> {
     let node = |url: &String| {
-        if let Some(hosts) = hosts {
-            return hosts.get(url.split_once("://")?.1.split(':').next()?).copied();
-        }
-        node_at(url)
+        let host = url.split_once("://")?.1.split(':').next()?;
+        hosts.and_then(|hosts| hosts.get(host).copied()).or_else(|| node_at(url))
     };
     let of = |member: &api::Member| Some((member.id, member.peer_urls.iter().find_map(node)?));
     list.members.iter().filter_map(of).collect()
@@ -79,6 +77,7 @@ pub struct EtcdProbe {
     address: SocketAddr,
     channel: Option<Channel>,
     members: Members,
+    login: Option<Arc<Login>>,
     /// The revision of the last comparison.
     compared: i64,
 }
@@ -87,11 +86,21 @@ impl EtcdProbe {
     /// Creates a probe of the member behind `address`. It connects on its first use.
     #[must_use]
     pub fn new(address: SocketAddr) -> Self {
-        Self { address, channel: None, members: Members::default(), compared: 0 }
+        Self { address, channel: None, members: Members::default(), login: None, compared: 0 }
     }
 
     fn stub(&mut self, limit: Duration) -> Stub {
-        Stub::new(self.channel.get_or_insert_with(|| api::channel(self.address, limit)).clone())
+        let channel = self.channel.get_or_insert_with(|| api::channel(self.address, limit));
+        Stub::new(channel.clone()).with_login(self.login.clone())
+    }
+
+    /// Returns a stub with a connection of its own.
+    fn new_stub(&self, limit: Duration) -> Stub {
+        Stub::new(api::channel(self.address, limit)).with_login(self.login.clone())
+    }
+
+    pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
+        Self { login, ..self }
     }
 
     /// Makes the probe name the leader among containers with these names.
@@ -117,7 +126,7 @@ impl Probe for EtcdProbe {
 
     fn version(&mut self, limit: Duration) -> BoxFuture<'_, Result<Option<String>, String>> {
         Box::pin(async move {
-            let mut stub = Stub::new(api::channel(self.address, limit));
+            let mut stub = self.new_stub(limit);
             let answer = tokio::time::timeout(limit, stub.version(StatusRequest {})).await;
             let answer = answer.map_err(|_| format!("no answer in {limit:?}"))?;
             Ok(Some(answer.map_err(|status| status.message().to_owned())?.version))
@@ -129,7 +138,7 @@ impl Probe for EtcdProbe {
         limit: Duration,
     ) -> BoxFuture<'a, Result<Option<ReplicaState>, String>> {
         Box::pin(async move {
-            let mut stub = Stub::new(api::channel(self.address, limit));
+            let mut stub = self.new_stub(limit);
             within(limit, replica::newest(&mut stub)).await.map(Some)
         })
     }
@@ -210,7 +219,7 @@ mod tests {
         let wanted = BTreeMap::from([(u64::MAX, NodeId(1)), (5, NodeId(300)), (8, NodeId(2))]);
         assert_eq!(nodes(&list, None), wanted);
         let hosts = Arc::new([("10.78.0.3".to_owned(), NodeId(4))].into());
-        assert_eq!(nodes(&list, Some(&hosts)), BTreeMap::from([(6, NodeId(4))]));
+        assert_eq!(nodes(&list, Some(&hosts))[&6], NodeId(4));
     }
 
     #[test]

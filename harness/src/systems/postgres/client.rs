@@ -5,7 +5,8 @@
 //! transaction committed.
 //!
 //! A pinned client reads on its own node. Replicas refuse writes, so the client sends writes to the primary, as a
-//! connection pool on that node would. Other clients use the primary alone.
+//! connection pool on that node would. Other clients use the primary alone. So do all clients of a system file, but a
+//! pinned one asks its own node first, and waits for that node while it is down.
 
 use super::connection::{Connection, Login, SqlError, within};
 use super::statements::Transaction;
@@ -29,6 +30,8 @@ pub(super) struct PostgresClient {
     /// The last known primary, or the next node to try.
     primary: NodeId,
     asked: Option<NodeId>,
+    /// Whether a pinned client reads on its own node even if that is a replica.
+    reads_replicas: bool,
 }
 
 impl PostgresClient {
@@ -40,7 +43,20 @@ impl PostgresClient {
             idle: BTreeMap::new(),
             primary: NodeId(1),
             asked: None,
+            reads_replicas: true,
         }
+    }
+
+    /// Makes the client send all transactions to a primary, which may be any node.
+    pub(super) fn primary_only(self) -> Self {
+        let mut nodes = self.settings.addresses.keys().copied();
+        let first = nodes.nth(self.settings.first % nodes.len().max(1));
+        let primary = self.pinned().or(first).unwrap_or(self.primary);
+        Self { primary, reads_replicas: false, ..self }
+    }
+
+    fn pinned(&self) -> Option<NodeId> {
+        if let Route::Node(node) = self.settings.route { Some(node) } else { None }
     }
 
     async fn perform(
@@ -71,7 +87,7 @@ impl PostgresClient {
 
     /// Chooses the node for a transaction, and returns a connection to it.
     async fn route(&mut self, writes: bool) -> Result<(NodeId, (Connection, Role)), SqlError> {
-        if let (Route::Node(node), false) = (self.settings.route, writes) {
+        if let Some(node) = self.pinned().filter(|_| self.reads_replicas && !writes) {
             return Ok((node, self.connect(node).await?));
         }
         let mut last_error = SqlError::Unanswered("no node is the primary".to_owned());
@@ -79,10 +95,14 @@ impl PostgresClient {
             match self.connect(self.primary).await {
                 Ok(found @ (_, Role::Leader)) => return Ok((self.primary, found)),
                 Ok(_) => {}
+                Err(error) if !self.reads_replicas && self.pinned() == Some(self.primary) => {
+                    return Err(error);
+                }
                 Err(error) => last_error = error,
             }
-            let next = self.settings.addresses.keys().find(|node| **node > self.primary);
-            self.primary = next.copied().unwrap_or(NodeId(1));
+            let mut nodes = self.settings.addresses.keys().copied();
+            let next = nodes.clone().find(|node| *node > self.primary).or(nodes.next());
+            self.primary = next.unwrap_or(self.primary);
         }
         Err(last_error)
     }
@@ -96,7 +116,7 @@ impl PostgresClient {
         let address = address.ok_or_else(|| SqlError::Unanswered(format!("there is no {node}")))?;
         let open = async {
             let sql = Connection::open(*address, &self.login).await?;
-            let role = sql.status().await?.role;
+            let role = sql.role().await?;
             Ok((sql, role))
         };
         within(self.settings.attempt, open).await
@@ -125,15 +145,12 @@ impl KvClient for PostgresClient {
 
     fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
         let transaction = Transaction::from_invocation(self.settings.workload, invocation)?;
-        transaction.writes().then_some(self.primary)
+        (self.reads_replicas && transaction.writes()).then_some(self.primary)
     }
 
-    /// A pinned client always reports its own node, also for a write that went to the primary.
+    /// A client that reads on its own node always reports that node, also for a write that went to the primary.
     fn node(&self) -> Option<NodeId> {
-        match self.settings.route {
-            Route::Node(node) => Some(node),
-            Route::Leader => self.asked,
-        }
+        self.pinned().filter(|_| self.reads_replicas).or(self.asked)
     }
 }
 

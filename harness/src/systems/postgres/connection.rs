@@ -111,6 +111,12 @@ impl Connection {
         Ok(columns)
     }
 
+    /// Returns the server's role. Unlike [`Self::status`], this works with other servers that speak the protocol.
+    pub(super) async fn role(&self) -> Result<Role, SqlError> {
+        let is_replica = self.query("select pg_is_in_recovery()").await? == ["t"];
+        Ok(if is_replica { Role::Follower } else { Role::Leader })
+    }
+
     /// Returns the server's status. A primary is a leader, and its timeline is the term.
     pub(super) async fn status(&self) -> Result<NodeStatus, SqlError> {
         let columns = self.query(STATUS).await?;
@@ -172,7 +178,15 @@ impl Probe for StatusProbe {
                 Some(open) => open,
                 None => Connection::open(self.address, &self.login).await?,
             };
-            let status = connection.status().await?;
+            let status = match connection.status().await {
+                // An unknown function, an unsupported feature, or missing rights.
+                Err(SqlError::Server { state, .. })
+                    if ["42883", "0A000", "42501"].contains(&&*state) =>
+                {
+                    NodeStatus::of(connection.role().await?, 0)
+                }
+                status => status?,
+            };
             self.connection = Some(connection);
             Ok(status)
         };

@@ -1,16 +1,14 @@
 //! Recognises PostgreSQL in the services of a compose file, and creates the tables there.
-//!
-//! The tables lie in a schema of their own, so they cannot collide with those of the user.
 
-use super::connection::{Connection, Login, SqlError, USER, within};
-use super::{FIRST_PRIMARY, Postgres, statements};
+use super::connection::{Connection, Login, USER, within};
+use super::tables::{self, SET_UP_LIMIT};
+use super::{FIRST_PRIMARY, Postgres};
 use crate::systems::compose::{Adapter, Recognizer, ServiceConfig};
 use crate::systems::{Role, Selection, SetUpError};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 pub(super) const RECOGNIZER: Recognizer = Recognizer {
     program: "postgres",
@@ -19,13 +17,6 @@ pub(super) const RECOGNIZER: Recognizer = Recognizer {
 };
 
 const PORT: u16 = 5432;
-const SCHEMA: &str = "harness_test";
-/// The settings of every session. They keep a client that is cut off from blocking the others for long.
-const OPTIONS: &str = "-c idle_in_transaction_session_timeout=1s -c lock_timeout=1500ms";
-/// Resolves the frequent conflicts quickly. Only a superuser may set it.
-const SUPERUSER_OPTIONS: &str = "-c deadlock_timeout=20ms -c log_min_messages=log";
-/// The timeout of one attempt to create the tables.
-const SET_UP_LIMIT: Duration = Duration::from_secs(10);
 
 fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, String> {
     let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
@@ -92,30 +83,28 @@ fn login(primary: &ServiceConfig) -> Login {
     let user = variable(primary, "USER", "USERNAME").unwrap_or_else(|| USER.to_owned());
     // Only the official image makes every user a superuser.
     let is_superuser = user == USER || primary.variable("BITNAMI_APP_NAME").is_none();
-    let more = if is_superuser { SUPERUSER_OPTIONS } else { "" };
     Login {
         password: variable(primary, "PASSWORD", "PASSWORD").unwrap_or_default(),
         database: variable(primary, "DB", "DATABASE").unwrap_or_else(|| user.clone()),
-        options: format!("-c search_path={SCHEMA} {OPTIONS} {more}"),
+        options: tables::session_options(is_superuser),
         user,
     }
 }
 
 /// Creates the tables on the primary, and checks that the other servers are replicas.
 async fn set_up(login: Login, addresses: BTreeMap<NodeId, SocketAddr>) -> Result<(), SetUpError> {
-    let tables = statements::schema().replace('\n', ";");
-    let create =
-        format!("drop schema if exists {SCHEMA} cascade; create schema {SCHEMA}; {tables}");
+    let advice = "the client logs in without TLS, as POSTGRES_USER with POSTGRES_PASSWORD";
     for (node, address) in addresses.into_iter().rev() {
         let step = async {
             let sql = Connection::open(address, &login).await?;
-            let is_primary = sql.status().await?.role == Role::Leader;
+            let is_primary = sql.role().await? == Role::Leader;
             if is_primary && node == FIRST_PRIMARY {
-                sql.query(&create).await?;
+                tables::create(&sql).await?;
             }
             Ok(is_primary)
         };
-        let is_primary = within(SET_UP_LIMIT, step).await.map_err(|error| explain(node, &error))?;
+        let is_primary = within(SET_UP_LIMIT, step).await;
+        let is_primary = is_primary.map_err(|error| tables::explain(node, &error, advice))?;
         if is_primary != (node == FIRST_PRIMARY) {
             let role = if is_primary { "a primary" } else { "a replica" };
             let why = format!(
@@ -125,14 +114,6 @@ async fn set_up(login: Login, addresses: BTreeMap<NodeId, SocketAddr>) -> Result
         }
     }
     Ok(())
-}
-
-fn explain(node: NodeId, error: &SqlError) -> SetUpError {
-    // The classes for a refused login and for missing rights.
-    let is_refusal = |state: &str| state.starts_with("28") || state == "42501";
-    let is_final = matches!(error, SqlError::Server { state, .. } if is_refusal(state));
-    let advice = "; the client logs in without TLS, as POSTGRES_USER with POSTGRES_PASSWORD";
-    SetUpError { why: format!("{node}: {error}{}", if is_final { advice } else { "" }), is_final }
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@
 //! | `statements` | the tables, and the SQL of each operation |
 //! | `client` | which server gets a transaction, and what each error proves |
 //! | `maintenance` | checkpoints, vacuums and small thresholds |
-//! | `containers` | recognises PostgreSQL in a compose file |
+//! | `containers`, `protocol` | lend the client to a compose file and to a system file |
+//! | `tables` | creates the tables on the servers of such files |
 //! | [`node`] | the process that creates a database, runs the server and fails over |
 //!
 //! PostgreSQL never promotes a replica by itself, and neither does the system `postgres`. The system
@@ -21,8 +22,10 @@ mod containers;
 mod installation;
 mod maintenance;
 pub mod node;
+pub(super) mod protocol;
 mod sandbox;
 mod statements;
+mod tables;
 
 use super::{
     ClientObservers, ClientProfile, ClientSettings, FaultProfile, Isolation, NodeAddresses,
@@ -199,6 +202,15 @@ impl System for Postgres {
     }
 }
 
+fn clients(isolation: Isolation) -> ClientProfile {
+    ClientProfile {
+        workloads: vec!["append", "rw-register", "predicate", "bank"],
+        default_workload: "append",
+        isolation: Some(isolation),
+        ..ClientProfile::default()
+    }
+}
+
 fn profile(has_failover: bool, isolation: Isolation) -> Profile {
     let (name, about) = match has_failover {
         false => (
@@ -235,13 +247,7 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
             ready_limit: Some(Duration::from_secs(120)),
             ..NodeProfile::default()
         },
-        clients: ClientProfile {
-            workloads: vec!["append", "rw-register", "predicate", "bank"],
-            default_workload: "append",
-            isolation: Some(isolation),
-            primary: Some(Box::new(primary)),
-            ..ClientProfile::default()
-        },
+        clients: ClientProfile { primary: Some(Box::new(primary)), ..clients(isolation) },
         faults,
         maintenance: maintenance::classes(if has_failover {
             Target::Leader

@@ -19,7 +19,10 @@ const KEYS: [(&str, &str); 22] = [
     ("name", r#"name = "my-store""#),
     ("about", r#"about = "what it is, in one sentence""#),
     ("start", r#"start = ["my-store", "--listen", "{address}:7001", "--data", "{data}"]"#),
-    ("client", r#"client = ["python3", "{here}/my_client.py"]"#),
+    (
+        "client",
+        r#"client = ["python3", "{here}/my_client.py"], or client = { protocol = "redis" }"#,
+    ),
     ("ports", "ports = { peers = [7000], client = 7001 }, each from 1 to 65535"),
     ("version", r#"version = "1.2", or a command: version = ["my-store", "--version"]"#),
     ("running_version", r#"running_version = ["my-cli", "--host={address}", "version"]"#),

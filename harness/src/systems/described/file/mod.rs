@@ -17,6 +17,7 @@
 //! exist.
 
 mod claims;
+pub(super) mod client;
 mod clocks;
 mod failover;
 mod folders;
@@ -26,7 +27,7 @@ pub(super) mod lifecycle;
 mod network;
 pub(super) mod own_faults;
 mod programs;
-mod workloads;
+pub(super) mod workloads;
 
 use super::ClientKind;
 use super::command::{Command, OWN_CONTAINER};
@@ -72,6 +73,8 @@ pub(in crate::systems) struct Description {
     pub(super) kinds: Vec<KindKeys>,
     /// `None` if the client is written in Rust.
     pub(super) client: Option<Command>,
+    /// The key `client`, if it names a protocol instead of a command.
+    pub(super) protocol: Option<client::ClientKey>,
     pub(super) powers: Vec<Capability>,
     /// The fault classes that the system does not claim to survive.
     pub(super) does_not_survive: Vec<String>,
@@ -83,6 +86,8 @@ pub(in crate::systems) struct Description {
     /// Whether the nodes can listen on one address and advertise another.
     pub(super) shareable: bool,
     pub(super) workloads: Vec<&'static str>,
+    /// Whether the file has the key `workloads`.
+    pub(super) lists_workloads: bool,
     /// The operations that the client supports, or `None` if it supports all.
     pub(super) operations: Option<Vec<&'static str>>,
     /// The consistency model that the system promises.
@@ -288,7 +293,6 @@ struct File {
     version: Option<Spanned<CommandText>>,
     #[serde(default)]
     needs: BTreeMap<String, String>,
-    client: Option<Spanned<CommandText>>,
     powers: Option<Vec<Spanned<String>>>,
     #[serde(default)]
     does_not_survive: Vec<Spanned<String>>,
@@ -344,12 +348,17 @@ pub(in crate::systems) fn parse(
     let at = |offset: usize, why: String| format!("line {}: {why}", line_of(text, offset));
     let locate = |(offset, why)| at(offset, why);
     keys::check(text, client).map_err(locate)?;
-    let mut file: File = keys::read(text).map_err(locate)?;
-    file.client.take_if(|_| client != ClientKind::Program);
-    describe(file, here, text).map_err(locate)
+    let file: File = keys::read(text).map_err(locate)?;
+    describe(file, here, text, client).map_err(locate)
 }
 
-fn describe(file: File, here: &Path, text: &str) -> Result<Description, FileError> {
+fn describe(
+    file: File,
+    here: &Path,
+    text: &str,
+    kind: ClientKind,
+) -> Result<Description, FileError> {
+    let (command, protocol) = client::parse(text)?;
     check_name("name", &file.name)?;
     check_text("about", &file.about)?;
     let variables = lifecycle::variables(text)?;
@@ -362,10 +371,12 @@ fn describe(file: File, here: &Path, text: &str) -> Result<Description, FileErro
     let patterns = file.crashes.iter().map(|piece| check_text("crashes", piece));
     patterns.collect::<Result<(), FileError>>()?;
     let kinds = tables.parse(&mut reader)?;
-    let client = reader.optional("client", file.client, Scope::File)?;
+    let client =
+        reader.optional("client", command.filter(|_| kind == ClientKind::Program), Scope::File)?;
     let lifecycle = lifecycle::parse(text, &variables, &mut reader)?;
     let programs = programs::parse(text, &mut reader)?;
     let recovery_limit = file.recovery_limit.map(|value| limit("recovery_limit", value));
+    let lists_workloads = file.workloads.is_some();
     let workloads = workloads::names(file.workloads)?;
     let operations = file.operations.map(|words| workloads::operations(&words, &workloads));
     Ok(Description {
@@ -374,6 +385,7 @@ fn describe(file: File, here: &Path, text: &str) -> Result<Description, FileErro
         version,
         kinds,
         client,
+        protocol,
         lifecycle,
         programs,
         powers: powers(file.powers)?,
@@ -384,6 +396,7 @@ fn describe(file: File, here: &Path, text: &str) -> Result<Description, FileErro
         recovery_limit: recovery_limit.unwrap_or(Ok(RECOVERY_LIMIT))?,
         shareable: file.shared_network,
         workloads,
+        lists_workloads,
         operations: operations.transpose()?,
         consistency: file.consistency.map(workloads::consistency).transpose()?,
         crashes: file.crashes.into_iter().map(Spanned::into_inner).collect(),

@@ -4,7 +4,7 @@ use super::keys::FileError;
 use toml::Spanned;
 
 /// The default of the key `workloads`.
-const DEFAULT_WORKLOADS: [&str; 2] = ["kv", "register"];
+pub(in super::super) const DEFAULT_WORKLOADS: [&str; 2] = ["kv", "register"];
 /// The operations that a client need not implement.
 const OPTIONAL_OPERATIONS: [&str; 7] =
     ["cas", "delete", "remove", "contains", "renew", "revoke", "abandon"];
@@ -43,14 +43,22 @@ pub(super) fn operations(
         return wrong(word.span().start, why);
     }
     known.retain(|f| words.iter().any(|word| word.get_ref() == f));
-    let is_missing = |f: &&str| !known.contains(f) && !OPTIONAL_OPERATIONS.contains(f);
-    match functions(workloads).into_iter().find(is_missing) {
+    match missing_operation(workloads, &known) {
         Some("write") => {
             wrong(start, "there is no `write`, and without it nothing ever changes".to_owned())
         }
         Some(f) => wrong(start, format!("there is no `{f}`, and without it nothing can be judged")),
         None => Ok(known),
     }
+}
+
+/// Returns an operation that these workloads need, and that is not among `known`.
+pub(in super::super) fn missing_operation(
+    workloads: &[&str],
+    known: &[&str],
+) -> Option<&'static str> {
+    let is_missing = |f: &&str| !known.contains(f) && !OPTIONAL_OPERATIONS.contains(f);
+    functions(workloads).into_iter().find(is_missing)
 }
 
 /// Returns the functions of these workloads under any model, without duplicates.

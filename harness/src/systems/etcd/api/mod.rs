@@ -9,16 +9,19 @@
 
 mod kv;
 mod lease;
+mod login;
 mod socket;
 mod watch;
 
 pub use kv::*;
 pub use lease::*;
+pub(super) use login::Login;
 pub use watch::*;
 
 use prost::Message;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::client::Grpc;
 use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder};
@@ -133,6 +136,7 @@ pub(super) async fn within<T>(
 #[derive(Clone, Debug)]
 pub struct Stub {
     grpc: Grpc<Channel>,
+    login: Option<Arc<Login>>,
 }
 
 macro_rules! calls {
@@ -180,7 +184,21 @@ impl Stub {
     /// Creates a client that calls over `channel`.
     #[must_use]
     pub fn new(channel: Channel) -> Self {
-        Self { grpc: Grpc::new(channel).max_decoding_message_size(ANSWER_LIMIT_BYTES) }
+        Self { grpc: Grpc::new(channel).max_decoding_message_size(ANSWER_LIMIT_BYTES), login: None }
+    }
+
+    /// Makes all calls as this user.
+    pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
+        Self { login, ..self }
+    }
+
+    /// Adds the user's token to a message, if there is a user.
+    async fn signed<A>(&mut self, message: A) -> Result<Request<A>, Status> {
+        let mut request = Request::new(message);
+        if let Some(login) = self.login.clone() {
+            request.metadata_mut().insert("token", login.token(self).await?);
+        }
+        Ok(request)
     }
 
     /// Opens a watch. etcd keeps sending after the stream of requests has ended.
@@ -191,13 +209,10 @@ impl Stub {
         &mut self,
         request: WatchRequest,
     ) -> Result<Streaming<WatchResponse>, Status> {
+        let request = self.signed(request).await?;
         self.grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
-        Ok(self
-            .grpc
-            .server_streaming(Request::new(request), path, Codec::default())
-            .await?
-            .into_inner())
+        Ok(self.grpc.server_streaming(request, path, Codec::default()).await?.into_inner())
     }
 
     pub(super) async fn call<A, B>(&mut self, path: PathAndQuery, request: A) -> Result<B, Status>
@@ -205,10 +220,20 @@ impl Stub {
         A: Message + 'static,
         B: Message + Default + 'static,
     {
+        let request = self.signed(request).await?;
+        let answer = self.send(path, request).await;
+        answer.inspect_err(|error| self.login.iter().for_each(|login| login.note(error)))
+    }
+
+    async fn send<A, B>(&mut self, path: PathAndQuery, request: Request<A>) -> Result<B, Status>
+    where
+        A: Message + 'static,
+        B: Message + Default + 'static,
+    {
         let ready = self.grpc.ready().await;
         ready.map_err(|error| Status::unavailable(error.to_string()))?;
         let codec = Codec::<A, B>::default();
-        Ok(self.grpc.unary(Request::new(request), path, codec).await?.into_inner())
+        Ok(self.grpc.unary(request, path, codec).await?.into_inner())
     }
 }
 

@@ -20,7 +20,9 @@ mod store;
 mod watch;
 
 use super::answer::{self, Answer, AttemptError, MALFORMED, Next, PROTOCOL, TIMEOUT};
-use super::api::{self, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, Stub};
+use super::api::{
+    self, Compare, DeleteRangeRequest, Login, PutRequest, RangeRequest, RequestOp, Stub,
+};
 use super::probe::{Hosts, Members};
 use crate::records::Revision;
 use crate::records::recorder::RevisionLog;
@@ -85,6 +87,7 @@ pub struct EtcdClient {
     /// The index of the member that last timed out, and the end of its cooldown.
     timed_out: Option<(usize, Instant)>,
     members: Members,
+    login: Option<Arc<Login>>,
     channels: BTreeMap<NodeId, Channel>,
     asked: Option<NodeId>,
     revisions: Option<Arc<RevisionLog>>,
@@ -116,6 +119,7 @@ impl EtcdClient {
             located: false,
             timed_out: None,
             members: Members::default(),
+            login: None,
             channels: BTreeMap::new(),
             asked: None,
             revisions,
@@ -129,6 +133,10 @@ impl EtcdClient {
     pub(super) fn with_hosts(mut self, hosts: Option<Hosts>) -> Self {
         self.members.hosts = hosts;
         self
+    }
+
+    pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
+        Self { login, ..self }
     }
 
     /// Retries until an attempt succeeds or the operation must end. `send` makes one attempt on a member.
@@ -234,7 +242,7 @@ impl EtcdClient {
     fn stub(&mut self, limit: Duration) -> Option<(NodeId, Stub)> {
         let (node, address) = self.nodes.get(self.target).copied()?;
         let channel = self.channels.entry(node).or_insert_with(|| api::channel(address, limit));
-        Some((node, Stub::new(channel.clone())))
+        Some((node, Stub::new(channel.clone()).with_login(self.login.clone())))
     }
 }
 

@@ -1,0 +1,235 @@
+//! The request of an operation: texts with placeholders, each escaped for the place where it stands.
+
+use super::super::super::file::client::ClientKey;
+use super::super::super::template::{self, Piece};
+use super::super::ProtocolSettings;
+use super::super::routing::Call;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::http::uri::PathAndQuery;
+use hyper::{Method, Request};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use std::collections::HashMap;
+
+/// The keys of an operation that describe its request.
+pub(super) const KEYS: &[&str] = &["method", "path", "headers", "body", "json", "form"];
+/// The keys that give a body, each with its escaping and its content type.
+const BODIES: [(&str, Escape, &str); 3] = [
+    ("body", Escape::None, "text/plain"),
+    ("json", Escape::Json, "application/json"),
+    ("form", Escape::Url, "application/x-www-form-urlencoded"),
+];
+/// The characters that may have a meaning in a path, a query or a form.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// How a value is written into a text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Escape {
+    None,
+    Url,
+    /// As a value of JSON.
+    Json,
+    /// As a part of a string of JSON.
+    JsonString,
+}
+
+impl Escape {
+    fn apply(self, value: &Value, is_base64: bool) -> String {
+        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let text = if is_base64 { BASE64_STANDARD.encode(text) } else { text };
+        match self {
+            Self::None => text,
+            Self::Url => utf8_percent_encode(&text, RESERVED).to_string(),
+            Self::Json if !is_base64 => value.to_string(),
+            Self::Json => Value::from(text).to_string(),
+            Self::JsonString => {
+                let quoted = Value::from(text).to_string();
+                quoted[1..quoted.len() - 1].to_owned()
+            }
+        }
+    }
+
+    /// Returns the escaping that holds after `text`, which may open or close strings of JSON.
+    fn after(mut self, text: &str) -> Self {
+        let mut characters = text.chars();
+        while let Some(character) = characters.next() {
+            match (self, character) {
+                (Self::Json, '"') => self = Self::JsonString,
+                (Self::JsonString, '"') => self = Self::Json,
+                (Self::JsonString, '\\') => drop(characters.next()),
+                _ => {}
+            }
+        }
+        self
+    }
+}
+
+enum Part {
+    Text(String),
+    /// The key, the value or a field of the value.
+    Field {
+        name: String,
+        is_base64: bool,
+        escape: Escape,
+    },
+}
+
+/// A text in which only the placeholders of the operation are left.
+struct Template(Vec<Part>);
+
+impl Template {
+    fn parse(
+        key: &ClientKey,
+        mut escape: Escape,
+        f: &str,
+        settings: &ProtocolSettings<'_>,
+    ) -> Result<Self, String> {
+        let mut parts = Vec::new();
+        for piece in template::pieces(key.text()?) {
+            let part = match piece {
+                Piece::Text(text) => Part::Text(text.to_owned()),
+                Piece::Doubled(name) => Part::Text(format!("{{{name}}}")),
+                Piece::List(_) => return Err(key.wrong("a request cannot hold a list of nodes")),
+                Piece::Name(name) => placeholder(key, name, escape, f, settings)?,
+            };
+            if let Part::Text(text) = &part {
+                escape = escape.after(text);
+            }
+            parts.push(part);
+        }
+        Ok(Self(parts))
+    }
+
+    fn constant(text: String) -> Self {
+        Self(vec![Part::Text(text)])
+    }
+
+    fn fill(&self, field: &dyn Fn(&str) -> Option<Value>) -> Result<String, String> {
+        let fill = |part: &Part| match part {
+            Part::Text(text) => Ok(text.clone()),
+            Part::Field { name, is_base64, escape } => match field(name) {
+                Some(value) => Ok(escape.apply(&value, *is_base64)),
+                None => Err(format!("the operation has no `{{{name}}}`")),
+            },
+        };
+        self.0.iter().map(fill).collect()
+    }
+
+    /// Checks the text with a number for each placeholder.
+    fn check(self, key: &ClientKey, is_valid: fn(&str) -> bool, why: &str) -> Result<Self, String> {
+        let sample = self.fill(&|_| Some(1.into()))?;
+        if is_valid(&sample) { Ok(self) } else { Err(key.wrong(why)) }
+    }
+}
+
+/// Resolves a placeholder in a request for the function `f`. Variables are inserted as they are.
+fn placeholder(
+    key: &ClientKey,
+    written: &str,
+    escape: Escape,
+    f: &str,
+    settings: &ProtocolSettings<'_>,
+) -> Result<Part, String> {
+    let name = written.strip_suffix(":base64").unwrap_or(written);
+    let is_base64 = name != written;
+    // The fields of other operations are known only when they are invoked.
+    let fields: Option<&[&str]> = match f {
+        "read" | "delete" => Some(&["key"]),
+        "write" => Some(&["key", "value"]),
+        "cas" => Some(&["key", "from", "to"]),
+        _ => None,
+    };
+    let login = match name {
+        "user" => settings.user.clone(),
+        "password" => settings.password.clone(),
+        "database" => settings.text(name)?,
+        _ => None,
+    };
+    let field = Part::Field { name: name.to_owned(), is_base64, escape };
+    match (login, settings.variables.get(written), fields) {
+        _ if fields.unwrap_or(&["key", "value"]).contains(&name) => Ok(field),
+        (Some(text), ..) => Ok(Part::Text(escape.apply(&text.into(), is_base64))),
+        (None, Some(text), _) => Ok(Part::Text(text.clone())),
+        (None, None, None) if !name.contains(':') => Ok(field),
+        (None, None, _) => Err(key.wrong(&format!(
+            "unknown name `{{{written}}}`; here there are {{{}}}, also as in {{key:base64}}, the login and the variables",
+            fields.unwrap_or(&["key", "value"]).join("}, {")
+        ))),
+    }
+}
+
+/// The request of one operation.
+pub(super) struct RequestTemplate {
+    method: Method,
+    path: Template,
+    headers: HashMap<HeaderName, Template>,
+    body: Option<Template>,
+}
+
+impl RequestTemplate {
+    pub(super) fn parse(
+        table: &ClientKey,
+        settings: &ProtocolSettings<'_>,
+    ) -> Result<Self, String> {
+        let parse = |key: &ClientKey, escape| Template::parse(key, escape, &table.name, settings);
+        let key = table.require("method", "\"PUT\"")?;
+        let method = key.text()?.to_ascii_uppercase().parse();
+        let method = method.map_err(|_| key.wrong("expected a method, such as \"PUT\""))?;
+        let key = table.require("path", "\"/kv/{key}\"")?;
+        let is_path = |text: &str| text.starts_with('/') && text.parse::<PathAndQuery>().is_ok();
+        let why = "expected a path that begins with `/` and has no spaces, such as \"/kv/{key}\"";
+        let path = parse(key, Escape::Url)?.check(key, is_path, why)?;
+        let (mut headers, mut body) = (HashMap::new(), None);
+        if let Some(credentials) = settings.basic_credentials() {
+            headers.insert(AUTHORIZATION, Template::constant(format!("Basic {credentials}")));
+        }
+        for (name, escape, content_type) in BODIES {
+            let Some(key) = table.get(name) else { continue };
+            let mut template = parse(key, escape)?;
+            if escape == Escape::Json {
+                let is_json = |text: &str| serde_json::from_str::<Value>(text).is_ok();
+                let why =
+                    r#"this is not JSON; write it like json = '{"key": "{key}", "n": {value}}'"#;
+                template = template.check(key, is_json, why)?;
+            }
+            if body.replace(template).is_some() {
+                return Err(key.wrong("a request has one body; keep `body`, `json` or `form`"));
+            }
+            headers.insert(CONTENT_TYPE, Template::constant(content_type.to_owned()));
+        }
+        for table in [settings.table, table].iter().filter_map(|table| table.get("headers")) {
+            if !table.value.is_object() {
+                return Err(table.wrong("expected a table, such as { Accept = \"text/plain\" }"));
+            }
+            for key in &table.children {
+                let name =
+                    key.name.parse().map_err(|_| key.wrong("no header can have this name"))?;
+                let is_value = |text: &str| HeaderValue::from_str(text).is_ok();
+                let value = parse(key, Escape::None)?.check(key, is_value, "expected one line")?;
+                headers.insert(name, value);
+            }
+        }
+        Ok(Self { method, path, headers, body })
+    }
+
+    /// Builds the request. A header has no escapes, so a value with a line break is an error there.
+    pub(super) fn fill(&self, call: &Call<'_>) -> Result<Request<Full<Bytes>>, String> {
+        let field = |name: &str| match (name, call.value) {
+            ("key", _) if call.key.is_some() => call.key.map(Value::from),
+            (_, Value::Object(fields)) if fields.contains_key(name) => fields.get(name).cloned(),
+            ("value", value) => Some(value.clone()),
+            ("from", Value::Array(pair)) => pair.first().cloned(),
+            ("to", Value::Array(pair)) => pair.get(1).cloned(),
+            (_, value) => value.get(name.parse::<usize>().ok()?).cloned(),
+        };
+        let mut request = Request::builder().method(&self.method).uri(self.path.fill(&field)?);
+        for (name, value) in &self.headers {
+            request = request.header(name, value.fill(&field)?);
+        }
+        let body = self.body.as_ref().map(|body| body.fill(&field)).transpose()?;
+        request.body(body.unwrap_or_default().into()).map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,282 @@
+//! A client for protocols with one answer to each request.
+//!
+//! A pinned client begins each operation at its own node. Another client stays with a node until that one fails.
+//!
+//! Invariants:
+//! - A request is sent again only after a node has answered with a redirect, which says that nothing happened.
+//! - An error is definite only if the request was not sent, or if the node said so.
+//! - A connection is used again only after a whole answer, so a late answer is never taken for that of a later request.
+
+use super::super::request::Request;
+use super::HostNames;
+use crate::systems::{ClientNotes, ClientObservers, ClientSettings, Route};
+use history::NodeId;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout_at};
+use workloads::{
+    BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, MISMATCH,
+};
+
+/// The size of the largest answer.
+pub(super) const ANSWER_LIMIT_BYTES: usize = 8 << 20;
+/// How many requests an operation may make beyond one for each node.
+const SPARE_REQUESTS: usize = 2;
+
+/// One operation, as it is sent to one node.
+pub(super) struct Call<'a> {
+    pub(super) workload: &'static str,
+    pub(super) f: &'a str,
+    pub(super) key: Option<&'a str>,
+    pub(super) value: &'a Value,
+    /// Whether a node has redirected the operation because its key is being moved.
+    pub(super) is_key_moving: bool,
+    /// The time limit of the request.
+    pub(super) limit: Duration,
+}
+
+/// What a node has answered.
+#[derive(Debug, PartialEq)]
+pub(super) enum Reply {
+    /// The operation was executed. The value is null if there is none, or if the key does not exist.
+    Done(Value),
+    /// The condition of the operation did not hold.
+    Mismatch,
+    /// The operation was not executed, because another node is in charge. `to` is its host, if the answer names it.
+    Redirect {
+        to: Option<String>,
+        is_key_moving: bool,
+    },
+    Error(ClientError),
+}
+
+/// The requests and answers of one protocol.
+pub(super) trait Transport: Send + Sync + 'static {
+    type Connection: Send;
+
+    /// Opens a connection. A proxy accepts it even if its node is down, which is likely if the last one `was_lost`.
+    fn open(
+        &self,
+        address: SocketAddr,
+        was_lost: bool,
+    ) -> impl Future<Output = Result<Self::Connection, String>> + Send;
+
+    /// Returns whether an idle connection can take another request.
+    fn is_open(connection: &mut Self::Connection) -> impl Future<Output = bool> + Send;
+
+    /// Sends an operation once. After an error, the outcome is unknown and the connection useless.
+    fn send(
+        &self,
+        connection: &mut Self::Connection,
+        call: &Call<'_>,
+    ) -> impl Future<Output = Result<Reply, String>> + Send;
+}
+
+pub(super) async fn connect(address: SocketAddr) -> Result<TcpStream, String> {
+    let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
+    stream.set_nodelay(true).map_err(|error| error.to_string())?;
+    Ok(stream)
+}
+
+/// Creates the error of an operation that may have happened.
+pub(super) fn unknown(code: &'static str, message: impl Into<String>) -> ClientError {
+    ClientError { class: ErrorClass::Indefinite, code, message: message.into() }
+}
+
+/// A client that sends operations over a [`Transport`]; see the [module](self).
+pub(super) struct RoutingClient<T: Transport> {
+    transport: Arc<T>,
+    settings: ClientSettings,
+    hosts: Arc<HostNames>,
+    notes: Arc<dyn ClientNotes>,
+    idle: BTreeMap<NodeId, T::Connection>,
+    /// The nodes whose last connection broke or timed out.
+    lost: BTreeSet<NodeId>,
+    /// The node at which the next operation begins.
+    first: Option<NodeId>,
+    asked: Option<NodeId>,
+    /// The node and the code of the last error in the log.
+    logged: Option<(NodeId, &'static str)>,
+}
+
+impl<T: Transport> RoutingClient<T> {
+    pub(super) fn new(
+        transport: &Arc<T>,
+        hosts: &Arc<HostNames>,
+        settings: &ClientSettings,
+        observers: &ClientObservers,
+    ) -> Self {
+        let mut nodes = settings.addresses.keys().copied();
+        let first = match settings.route {
+            Route::Node(node) => Some(node),
+            Route::Leader => nodes.nth(settings.first % nodes.len().max(1)),
+        };
+        Self {
+            transport: Arc::clone(transport),
+            settings: settings.clone(),
+            hosts: Arc::clone(hosts),
+            notes: Arc::clone(&observers.notes),
+            idle: BTreeMap::new(),
+            lost: BTreeSet::new(),
+            first,
+            asked: None,
+            logged: None,
+        }
+    }
+
+    async fn perform<R: Request>(
+        &mut self,
+        operation: &R,
+        deadline: Duration,
+    ) -> Result<R::Output, ClientError> {
+        let fields = operation.fields();
+        let mut call = Call {
+            workload: self.settings.workload,
+            f: fields["f"].as_str().unwrap_or_default(),
+            key: fields["key"].as_str(),
+            value: &fields["value"],
+            is_key_moving: false,
+            limit: self.settings.attempt,
+        };
+        let (node, reply) = self.follow(&mut call, Instant::now() + deadline).await?;
+        let outcome = match reply {
+            Reply::Done(value) => {
+                let value = if value.is_null() { empty(&call) } else { value };
+                let wrong = |_| ClientError::wrong_answer(format!("the value {value}"));
+                operation.ok(Some(&value)).map_err(wrong)
+            }
+            Reply::Mismatch => {
+                return operation.mismatch().ok_or_else(|| ClientError::definite(MISMATCH, ""));
+            }
+            Reply::Redirect { .. } => {
+                Err(ClientError::definite("redirect", "no node that was asked is in charge"))
+            }
+            Reply::Error(error) => Err(error),
+        };
+        outcome.inspect_err(|error| self.note_error(node, call.f, error))
+    }
+
+    /// Sends an operation to one node after the other, for as long as they redirect it. Returns the last answer.
+    async fn follow(
+        &mut self,
+        call: &mut Call<'_>,
+        end: Instant,
+    ) -> Result<(NodeId, Reply), ClientError> {
+        let mut node = self.first.ok_or_else(|| not_sent("no node serves clients".to_owned()))?;
+        let mut asked = Vec::new();
+        loop {
+            asked.push(node);
+            let reply = self.ask(node, call, end).await;
+            let Reply::Redirect { to, is_key_moving } = &reply else {
+                self.move_to(node);
+                return Ok((node, reply));
+            };
+            call.is_key_moving |= *is_key_moving;
+            let named = to.as_deref().and_then(|host| self.hosts.node(host));
+            let named = named.filter(|to| *to != node && self.settings.addresses.contains_key(to));
+            let next = named.or_else(|| self.others(node).find(|other| !asked.contains(other)));
+            let has_requests = asked.len() < self.settings.addresses.len() + SPARE_REQUESTS;
+            match next.filter(|_| has_requests && Instant::now() < end) {
+                Some(next) => node = next,
+                None => return Ok((node, reply)),
+            }
+        }
+    }
+
+    /// Sends an operation to one node.
+    async fn ask(&mut self, node: NodeId, call: &Call<'_>, end: Instant) -> Reply {
+        self.asked = Some(node);
+        let limit = || end.min(Instant::now() + call.limit);
+        let (was_lost, late) = (!self.lost.insert(node), "no answer in time");
+        let opened = timeout_at(limit(), self.connection(node, was_lost)).await;
+        let mut connection = match opened.unwrap_or_else(|_| Err(late.to_owned())) {
+            Ok(connection) => connection,
+            Err(why) => return Reply::Error(not_sent(why)),
+        };
+        match timeout_at(limit(), self.transport.send(&mut connection, call)).await {
+            Ok(Ok(reply)) => {
+                self.lost.remove(&node);
+                self.idle.insert(node, connection);
+                reply
+            }
+            Ok(Err(why)) => Reply::Error(unknown("connection", why)),
+            Err(_) => Reply::Error(unknown("timeout", late)),
+        }
+    }
+
+    async fn connection(&mut self, node: NodeId, was_lost: bool) -> Result<T::Connection, String> {
+        if let Some(mut idle) = self.idle.remove(&node)
+            && T::is_open(&mut idle).await
+        {
+            return Ok(idle);
+        }
+        let address = self.settings.addresses.get(&node).copied();
+        self.transport.open(address.ok_or_else(|| format!("there is no {node}"))?, was_lost).await
+    }
+
+    /// Returns the other nodes, beginning after `node`.
+    fn others(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        let nodes = self.settings.addresses.keys().copied();
+        let later = nodes.clone().filter(move |other| *other > node);
+        later.chain(nodes.filter(move |other| *other < node))
+    }
+
+    fn move_to(&mut self, node: NodeId) {
+        if self.settings.route == Route::Leader {
+            self.first = Some(node);
+        }
+    }
+
+    /// Leaves the node, and logs the error unless it repeats the last one. The history has only its code.
+    fn note_error(&mut self, node: NodeId, f: &str, error: &ClientError) {
+        let next = self.others(node).next();
+        self.move_to(next.unwrap_or(node));
+        if self.logged.replace((node, error.code)) != Some((node, error.code)) {
+            self.notes.log_output(format!("{node}: {f}: {error}\n").as_bytes());
+        }
+    }
+}
+
+fn not_sent(why: String) -> ClientError {
+    ClientError::definite("no-connection", why)
+}
+
+/// Returns what an operation finds under a key that does not exist.
+fn empty(call: &Call<'_>) -> Value {
+    match (call.workload, call.f) {
+        ("counter" | "g-counter" | "pn-counter", "read") => json!(0),
+        ("set" | "g-set", "read") | ("queue" | "unordered-queue", "drain") => json!([]),
+        ("set", "contains") => json!(false),
+        _ => Value::Null,
+    }
+}
+
+impl<T: Transport> KvClient for RoutingClient<T> {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        Box::pin(self.perform(operation, deadline))
+    }
+
+    fn request<'a>(
+        &'a mut self,
+        invocation: &'a Invocation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        Box::pin(self.perform(invocation, deadline))
+    }
+
+    fn is_reusable(&self) -> bool {
+        true
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.asked
+    }
+}

@@ -1,0 +1,122 @@
+//! Tests of the requests that a file describes, and of the meaning of their answers.
+
+use super::servers::Server;
+use super::{PATIENCE, TestClient, load};
+use serde_json::{Value, json};
+use workloads::Invocation;
+
+const STORE: &str = r#"[client]
+protocol = "http"
+refused = [429, { status = 500, contains = "no leader" }]
+redirect = 307
+write = { method = "PUT", path = "/{key}" }
+delete = { method = "DELETE", path = "/{key}", missing = 404 }
+cas = { method = "POST", path = "/{key}", missing = 404, mismatch = { status = 200, at = "/done", equals = false } }
+"#;
+const RAW_READ: &str = "read = { method = 'GET', path = '/{key}', missing = 404 }";
+const JSON_READ: &str = "read = { method = 'GET', path = '/{key}', value = '/kvs/0', decode = 'base64', \
+    missing = { status = 200, lacks = '/kvs' } }";
+
+fn answer(status: u16, body: &str) -> String {
+    format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+}
+
+fn client(keys: &str, servers: &[Server]) -> TestClient {
+    let nodes = Vec::from_iter(servers.iter().map(|server| server.address));
+    TestClient::new(&load(keys, &[]).unwrap(), "kv", &nodes)
+}
+
+#[tokio::test]
+async fn only_a_listed_answer_is_definite() {
+    for (read, f, answer, outcome) in [
+        (RAW_READ, "write", answer(201, ""), "ok 1"),
+        (RAW_READ, "write", answer(202, ""), "info status-202"),
+        (RAW_READ, "write", answer(404, ""), "info status-404"),
+        (RAW_READ, "write", answer(503, ""), "info status-503"),
+        (RAW_READ, "write", answer(429, ""), "fail status-429"),
+        (RAW_READ, "write", answer(500, "there is no leader"), "fail status-500"),
+        (RAW_READ, "write", answer(500, "timed out"), "info status-500"),
+        (RAW_READ, "delete", answer(404, ""), "ok null"),
+        (RAW_READ, "cas", answer(404, ""), "fail mismatch"),
+        (RAW_READ, "cas", answer(200, r#"{"done": false}"#), "fail mismatch"),
+        (RAW_READ, "cas", answer(200, r#"{"done": true}"#), "ok [1,2]"),
+        (RAW_READ, "cas", answer(200, r#"{"done": fa"#), "info status-200"),
+        (RAW_READ, "read", answer(200, "12\n"), "ok 12"),
+        (RAW_READ, "read", answer(404, "12"), "ok null"),
+        (RAW_READ, "read", answer(200, ""), "info protocol: the value \"\""),
+        (RAW_READ, "read", "HTTP/1.0 200 X\r\n\r\n12".to_owned(), "info no-value"),
+        (JSON_READ, "read", answer(200, r#"{"kvs": ["MTI="]}"#), "ok 12"),
+        (JSON_READ, "read", answer(200, r#"{"kvs": []}"#), "info no-value"),
+        (JSON_READ, "read", answer(200, "{}"), "ok null"),
+        (JSON_READ, "read", answer(200, "<html>"), "info status-200"),
+    ] {
+        let servers = [Server::http(&answer)];
+        let value = if f == "cas" { json!([1, 2]) } else { json!(1) };
+        let found = client(&format!("{STORE}{read}"), &servers).perform(f, "k", value).await;
+        assert_eq!(found, outcome, "{f}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_listed_redirect_is_followed() {
+    for (status, outcome, counts) in [(307, "ok 1", [1, 0, 1]), (308, "info status-308", [1, 0, 0])]
+    {
+        let moved = format!("HTTP/1.1 {status} X\r\nlocation: http://n3:80/k\r\n\r\n");
+        let done = answer(200, "");
+        let servers = [Server::http(&moved), Server::http(&done), Server::http(&done)];
+        let mut client = client(&format!("{STORE}{RAW_READ}"), &servers);
+        assert_eq!(client.perform("write", "k", json!(1)).await, outcome);
+        assert_eq!(servers.map(|server| server.take_requests().len()), counts);
+    }
+}
+
+#[tokio::test]
+async fn no_write_goes_to_a_lost_node_before_it_answers_again() {
+    let servers = [Server::http("")];
+    let mut client = client(&format!("{STORE}{RAW_READ}"), &servers);
+    for _ in 0..2 {
+        assert_eq!(client.perform("write", "k", json!(1)).await, "info connection");
+    }
+    let requests = servers[0].take_requests();
+    assert_eq!(Vec::from_iter(requests.iter().map(|text| &text[..4])), ["PUT ", "HEAD", "PUT "]);
+}
+
+#[tokio::test]
+async fn a_value_is_escaped_for_its_place() {
+    for (keys, parts) in [
+        ("path = '/{db}/{key}?to={to}'", &["POST /a/b/a%2F%22%20%26?to=%C3%A9%3D%0A HTTP"][..]),
+        ("path = '/{key:base64}'", &["/YS8iICY%3D HTTP", "authorization: Basic bWU6cCZ3"]),
+        ("path = '/', form = 'k={key}&p={password}'", &["urlencoded", "\nk=a%2F%22%20%26&p=p%26w"]),
+        ("path = '/', body = '{key} {{key}}'", &["\na/\" & {key}"]),
+        ("path = '/', headers = { Authorization = 'Key {key}' }", &["authorization: Key a/\" &\n"]),
+        (
+            r#"path = '/', json = '{"a\"": "x{to}", "b": {to}, "c": "{n}", "d": {n}, "e": {n:base64}}'"#,
+            &[
+                "application/json",
+                r#"{"a\"": "xé=\n", "b": "é=\n", "c": "5", "d": 5, "e": "NQ=="}"#,
+            ],
+        ),
+    ] {
+        let (outcome, requests) = rename(keys).await;
+        assert_eq!(outcome, Ok(json!({ "moved": "1" })));
+        assert!(parts.iter().all(|part| requests[0].contains(part)), "{requests:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_request_that_cannot_be_built_is_not_sent() {
+    for keys in ["path = '/', headers = { To = '{to}' }", "path = '/{absent}'"] {
+        assert_eq!(rename(keys).await, (Err("not-sent"), Vec::new()));
+    }
+}
+
+/// Performs an operation that no built-in workload has.
+async fn rename(keys: &str) -> (Result<Value, &'static str>, Vec<String>) {
+    let keys = format!(
+        "variables.db = 'a/b'\n[client]\nprotocol = 'http'\nuser = 'me'\npassword = 'p&w'\nrename = {{ method = 'post', {keys} }}"
+    );
+    let servers = [Server::http(&answer(200, r#"{"moved": "1"}"#))];
+    let call = Invocation::on_key("rename", "a/\" &", json!({ "to": "é=\n", "n": 5 }));
+    let outcome = client(&keys, &servers).client.request(&call, PATIENCE).await;
+    (outcome.map_err(|error| error.code), servers[0].take_requests())
+}

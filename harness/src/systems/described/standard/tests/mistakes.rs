@@ -1,0 +1,40 @@
+//! Tests of what a protocol adds to a system, and of the error for each mistake in the table `client`.
+
+use super::load;
+use history::NodeId;
+
+#[test]
+fn a_mistake_is_told_with_its_line_its_key_and_a_remedy() {
+    let mut cases = include_str!("mistakes.txt").lines();
+    while let Some((keys, expected)) = cases.next().zip(cases.next()) {
+        let http = "[client]; protocol = 'http'; write = { method = 'PUT', path = '/' };";
+        let keys = keys.replace("HTTP;", http).replace("; ", "\n");
+        let message = load(&keys, &[]).err().expect(&keys).message;
+        assert!(message.ends_with(expected.trim()), "{keys}\n{message}");
+    }
+}
+
+#[test]
+fn a_password_is_a_secret_and_never_comes_from_the_command_line() {
+    let keys = "variables.word = 'sesame'\nclient = { protocol = 'redis', user = 'me', password = '{word}!' }";
+    let (system, mut text) = (load(keys, &[]).unwrap(), "sesame! bWU6c2VzYW1lIQ==".to_owned());
+    system.secrets().mask(&mut text);
+    assert_eq!(text, "[masked password] [masked password]");
+    let refusal = load(keys, &["word=other"]).err().unwrap().message;
+    assert!(refusal.contains("the plan would record `word=…`"), "{refusal}");
+}
+
+#[test]
+fn a_protocol_probes_the_main_kind_unless_the_file_says_otherwise() {
+    for (keys, has_leaders, are_programs) in [
+        ("", true, [false, true]),
+        ("probe = 'p'", true, [true, true]),
+        ("failover = 'none'", false, [true, true]),
+    ] {
+        let kind = "kind.other = { start = 's', probe = 'p' }";
+        let system = load(&format!("client.protocol = 'etcd'\n{keys}\n{kind}"), &[]).unwrap();
+        let nodes = &system.profile().nodes;
+        assert_eq!(nodes.has_leaders, has_leaders, "{keys}");
+        assert_eq!([3, 4].map(|node| nodes.is_probed_by_program(NodeId(node))), are_programs);
+    }
+}

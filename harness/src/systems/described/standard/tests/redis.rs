@@ -1,0 +1,127 @@
+//! Tests of the commands, redirects and errors of Redis.
+
+use super::servers::Server;
+use super::{PATIENCE, TestClient, load};
+use crate::systems::Role;
+use history::NodeId;
+use serde_json::{Value, json};
+
+const PLAIN: &str = "client.protocol = 'redis'";
+const REPLICA_OF_N3: (&str, &str) = ("ROLE", "*3\r\n$5\r\nslave\r\n$9\r\n10.77.0.3\r\n:6379");
+
+fn client(keys: &str, workload: &'static str, servers: &[Server]) -> TestClient {
+    let nodes = Vec::from_iter(servers.iter().map(|server| server.address));
+    TestClient::new(&load(keys, &[]).unwrap(), workload, &nodes)
+}
+
+/// Returns the commands of each server, without those that every operation has.
+fn commands(servers: &[Server]) -> Vec<String> {
+    let of = |server: &Server| {
+        let mut commands = server.take_requests();
+        commands.retain(|command| command != "PING" && command != "ROLE");
+        commands.join(", ")
+    };
+    servers.iter().map(of).collect()
+}
+
+#[tokio::test]
+async fn each_answer_has_its_outcome() {
+    for (workload, f, value, row, outcome) in [
+        ("kv", "read", Value::Null, ("GET k", "$2\r\n12"), "ok 12"),
+        ("kv", "read", Value::Null, ("GET k", "$-1"), "ok null"),
+        ("kv", "read", Value::Null, ("GET k", "$1\r\nx"), "info protocol: the value \"x\""),
+        ("kv", "write", json!(1), ("SET k 1", "-LOADING wait"), "fail loading"),
+        ("kv", "write", json!(1), ("SET k 1", "-ERR timed out"), "info server-error"),
+        ("kv", "write", json!(1), ("SET k 1", "-READONLY no"), "fail redirect"),
+        ("kv", "write", json!(1), ("SET k 1", "+OK\r\n+OK"), "info connection"),
+        ("kv", "cas", json!([1, 2]), ("EVAL", ":0"), "fail mismatch"),
+        ("kv", "cas", json!([1, 2]), ("EVAL", ":1"), "ok [1,2]"),
+        ("kv", "delete", Value::Null, ("DEL k", ":0"), "ok null"),
+        ("counter", "read", Value::Null, ("GET k", "$-1"), "ok 0"),
+        ("counter", "add", json!(2), ("INCRBY k 2", ":9"), "ok 2"),
+        ("set", "contains", json!(2), ("SISMEMBER k 2", ":0"), "ok false"),
+        ("set", "read", Value::Null, ("SMEMBERS k", "*2\r\n$1\r\n1\r\n$1\r\n2"), "ok [1,2]"),
+        ("queue", "drain", Value::Null, ("LPOP k ", "*-1"), "ok []"),
+    ] {
+        let servers = [Server::redis(&[row])];
+        assert_eq!(
+            client(PLAIN, workload, &servers).perform(f, "k", value).await,
+            outcome,
+            "{row:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_redirect_of_a_cluster_is_followed() {
+    for (error, expected) in [
+        ("-MOVED 7 10.77.0.3:6379", ["SET k 1", "", "SET k 1"]),
+        ("-ASK 7 n3:6379", ["SET k 1", "", "ASKING, SET k 1"]),
+        ("-MOVED 7 elsewhere:6379", ["SET k 1", "SET k 1", ""]),
+    ] {
+        let first = Server::redis(&[("SET", error)]);
+        let servers = [first, Server::redis(&[]), Server::redis(&[])];
+        assert_eq!(client(PLAIN, "kv", &servers).perform("write", "k", json!(1)).await, "ok 1");
+        assert_eq!(commands(&servers), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_circle_of_redirects_ends() {
+    let (first, second) = ([("SET", "-MOVED 7 n2:1")], [("SET", "-MOVED 7 n1:1")]);
+    let servers = [Server::redis(&first), Server::redis(&second)];
+    assert_eq!(
+        client(PLAIN, "kv", &servers).perform("write", "k", json!(1)).await,
+        "fail redirect"
+    );
+    assert_eq!(commands(&servers), ["SET k 1, SET k 1"; 2]);
+}
+
+#[tokio::test]
+async fn what_a_replica_has_seen_does_not_count() {
+    let replica = Server::redis(&[REPLICA_OF_N3, ("GET", "$1\r\n1"), ("EVAL", ":0")]);
+    let master = Server::redis(&[("GET", "$1\r\n2"), ("EVAL", ":1")]);
+    let servers = [replica, Server::redis(&[]), master];
+    let mut client = client(PLAIN, "kv", &servers);
+    assert_eq!(client.perform("read", "k", Value::Null).await, "ok 2");
+    assert_eq!(client.perform("cas", "k", json!([2, 3])).await, "ok [2,3]");
+    assert_eq!(client.client.node(), Some(NodeId(3)));
+}
+
+#[tokio::test]
+async fn an_operation_that_too_few_replicas_confirm_is_unknown() {
+    let keys = "variables.copies = 2\nclient = { protocol = 'redis', wait = '{copies}' }";
+    for (confirmed, outcomes) in [(":2", ["ok 1", "ok null"]), (":1", ["info not-replicated"; 2])] {
+        let servers = [Server::redis(&[("WAIT", confirmed), ("GET", "$-1")])];
+        let mut client = client(keys, "kv", &servers);
+        let written = client.perform("write", "k", json!(1)).await;
+        assert_eq!([written, client.perform("read", "k", Value::Null).await], outcomes);
+        assert_eq!(
+            commands(&servers),
+            ["SET k 1, WAIT 2 30000, GET k, SET {k}:wait 1, WAIT 2 30000"]
+        );
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_sent_after_a_refused_login() {
+    let keys = "client = { protocol = 'redis', user = 'me', password = 'a {b}', database = 3 }";
+    let servers = [Server::redis(&[("AUTH", "-WRONGPASS no")])];
+    assert_eq!(
+        client(keys, "kv", &servers).perform("write", "k", json!(1)).await,
+        "fail no-connection"
+    );
+    assert_eq!(commands(&servers), ["AUTH me a {b}, SELECT 3"]);
+    let set_up = load(keys, &[]).unwrap().profile().clients.set_up.clone().unwrap();
+    assert!(set_up([(NodeId(1), servers[0].address)].into()).await.unwrap_err().is_final);
+}
+
+#[tokio::test]
+async fn the_probe_takes_a_master_for_a_leader() {
+    let (system, spec) = (load(PLAIN, &[]).unwrap(), super::super::super::values::tests::spec(1));
+    for (rows, role) in [(&[REPLICA_OF_N3][..], Role::Follower), (&[], Role::Leader)] {
+        let server = Server::redis(rows);
+        let mut probe = system.probe(Some(&spec), server.address);
+        assert_eq!(probe.status(PATIENCE).await.unwrap().role, role);
+    }
+}

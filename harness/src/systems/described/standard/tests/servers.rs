@@ -1,0 +1,177 @@
+//! Servers that speak just enough of each protocol, and record the whole requests that they get.
+
+use crate::systems::etcd::api::{Codec, PutRequest, PutResponse};
+use parking_lot::Mutex;
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
+use tonic::codegen::{BoxFuture, Service};
+use tonic::server::{Grpc, UnaryService};
+use tonic::transport::server::TcpIncoming;
+
+type Stream = BufReader<TcpStream>;
+type Requests = Arc<Mutex<Vec<String>>>;
+
+/// A running server.
+pub(super) struct Server {
+    pub(super) address: SocketAddr,
+    requests: Requests,
+    task: tokio::task::AbortHandle,
+}
+
+impl Server {
+    /// Returns the requests since the last call.
+    pub(super) fn take_requests(&self) -> Vec<String> {
+        std::mem::take(&mut self.requests.lock())
+    }
+
+    fn spawn<F: Future<Output: Send> + Send + 'static>(
+        serve: impl FnOnce(TcpListener, Requests) -> F,
+    ) -> Self {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let (address, requests) = (listener.local_addr().unwrap(), Requests::default());
+        let task = serve(TcpListener::from_std(listener).unwrap(), Arc::clone(&requests));
+        Self { address, requests, task: tokio::spawn(task).abort_handle() }
+    }
+
+    fn start<F: Future<Output = io::Result<()>> + Send + 'static>(
+        serve: impl Fn(Stream, Requests) -> F + Send + 'static,
+    ) -> Self {
+        Self::spawn(|listener, requests| async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                stream.set_nodelay(true).unwrap();
+                tokio::spawn(serve(BufReader::new(stream), Arc::clone(&requests)));
+            }
+        })
+    }
+
+    /// Answers a command by the first row with which it begins. Without a row, it is a master that says `OK`.
+    pub(super) fn redis(rows: &[(&'static str, &'static str)]) -> Self {
+        let rows = [rows, &[("ROLE", "*3\r\n$6\r\nmaster\r\n:0\r\n*0"), ("", "+OK")]].concat();
+        Self::start(move |stream, requests| serve_redis(stream, requests, rows.clone()))
+    }
+
+    /// Gives all requests but `HEAD` this answer. Closes the connection after one without a `content-length`.
+    pub(super) fn http(answer: &str) -> Self {
+        let answer = answer.to_owned();
+        Self::start(move |stream, requests| serve_http(stream, requests, answer.clone()))
+    }
+
+    /// Confirms every statement, and returns no rows.
+    #[cfg(feature = "postgres")]
+    pub(super) fn postgres() -> Self {
+        Self::start(serve_postgres)
+    }
+
+    /// Takes every call for a `Put`.
+    pub(super) fn etcd() -> Self {
+        Self::spawn(|listener, requests| {
+            let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+            tonic::transport::Server::builder().serve_with_incoming(Puts(requests), incoming)
+        })
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn line(stream: &mut Stream) -> io::Result<String> {
+    let mut line = String::new();
+    stream.read_line(&mut line).await?;
+    line.strip_suffix("\r\n").map(str::to_owned).ok_or(io::ErrorKind::UnexpectedEof.into())
+}
+
+async fn text(stream: &mut Stream, length: usize) -> io::Result<String> {
+    let mut bytes = vec![0; length];
+    stream.read_exact(&mut bytes).await?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+async fn serve_redis(
+    mut stream: Stream,
+    requests: Requests,
+    rows: Vec<(&str, &str)>,
+) -> io::Result<()> {
+    loop {
+        let mut words = Vec::new();
+        for _ in 0..line(&mut stream).await?[1..].parse().unwrap() {
+            line(&mut stream).await?;
+            words.push(line(&mut stream).await?);
+        }
+        let command = words.join(" ");
+        let (_, answer) = rows.iter().find(|(start, _)| command.starts_with(start)).unwrap();
+        requests.lock().push(command);
+        stream.write_all(format!("{answer}\r\n").as_bytes()).await?;
+    }
+}
+
+async fn serve_http(mut stream: Stream, requests: Requests, answer: String) -> io::Result<()> {
+    loop {
+        let mut lines = vec![line(&mut stream).await?];
+        while lines.last().is_some_and(|line| !line.is_empty()) {
+            lines.push(line(&mut stream).await?);
+        }
+        let length = lines.iter().find_map(|line| line.strip_prefix("content-length: "));
+        lines.push(text(&mut stream, length.map_or(0, |length| length.parse().unwrap())).await?);
+        let answer = if lines[0].starts_with("HEAD") { "HTTP/1.1 501 No\r\n\r\n" } else { &answer };
+        requests.lock().push(lines.join("\n"));
+        stream.write_all(answer.as_bytes()).await?;
+        if !answer.contains("content-length") {
+            return Ok(());
+        }
+    }
+}
+
+#[cfg(feature = "postgres")]
+async fn serve_postgres(mut stream: Stream, requests: Requests) -> io::Result<()> {
+    let length = stream.read_u32().await? as usize;
+    text(&mut stream, length - 4).await?;
+    // AuthenticationOk and ReadyForQuery.
+    stream.write_all(b"R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I").await?;
+    while stream.read_u8().await? == b'Q' {
+        let length = stream.read_u32().await? as usize;
+        let statement = text(&mut stream, length - 4).await?;
+        requests.lock().push(statement);
+        // CommandComplete and ReadyForQuery.
+        stream.write_all(b"C\0\0\0\x07OK\0Z\0\0\0\x05I").await?;
+    }
+    Ok(())
+}
+
+#[derive(Clone)]
+struct Puts(Requests);
+
+impl UnaryService<PutRequest> for Puts {
+    type Response = PutResponse;
+    type Future = std::future::Ready<Result<tonic::Response<PutResponse>, tonic::Status>>;
+
+    fn call(&mut self, _: tonic::Request<PutRequest>) -> Self::Future {
+        self.0.lock().push("Put".to_owned());
+        std::future::ready(Ok(tonic::Response::new(PutResponse::default())))
+    }
+}
+
+impl Service<Request<Body>> for Puts {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Response<Body>, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let (puts, codec) = (self.clone(), Codec::<PutResponse, PutRequest>::default());
+        Box::pin(async move { Ok(Grpc::new(codec).unary(puts, request).await) })
+    }
+}

@@ -1,0 +1,80 @@
+//! Lends the client and the probe to a system file with `protocol = "postgres"`.
+//!
+//! The file's own programs may promote any server. So all transactions go to the primary, wherever that is.
+
+use super::client::PostgresClient;
+use super::connection::{Connection, Login, StatusProbe, USER, within};
+use super::tables::{self, SET_UP_LIMIT};
+use crate::systems::described::standard::{Protocol, ProtocolSettings};
+use crate::systems::{
+    ClientObservers, ClientProfile, ClientSettings, Isolation, Probe, Role, SetUpError,
+};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use workloads::{KvClient, Workload};
+
+pub(in crate::systems) fn create(
+    settings: &ProtocolSettings<'_>,
+) -> Result<Box<dyn Protocol>, String> {
+    settings.table.allow(&["protocol", "user", "password", "database"])?;
+    let user = settings.user.clone().unwrap_or_else(|| USER.to_owned());
+    let login = Login {
+        password: settings.password.clone().unwrap_or_default(),
+        database: settings.text("database")?.unwrap_or_else(|| user.clone()),
+        options: tables::session_options(user == USER),
+        user,
+    };
+    let isolation = settings.isolation.unwrap_or(Isolation::Serializable);
+    Ok(Box::new(PostgresProtocol { login, isolation }))
+}
+
+struct PostgresProtocol {
+    login: Login,
+    isolation: Isolation,
+}
+
+impl Protocol for PostgresProtocol {
+    fn clients(&self) -> ClientProfile {
+        let login = self.login.clone();
+        ClientProfile {
+            set_up: Some(Arc::new(move |nodes| Box::pin(set_up(login.clone(), nodes)))),
+            ..super::clients(self.isolation)
+        }
+    }
+
+    fn client(&self, settings: &ClientSettings, _: &ClientObservers) -> Box<dyn KvClient> {
+        Box::new(PostgresClient::new(settings, self.isolation, self.login.clone()).primary_only())
+    }
+
+    fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
+        Box::new(StatusProbe::new(address, self.login.clone()))
+    }
+
+    fn consistency(&self, workload: &dyn Workload) -> Option<&'static str> {
+        (workload.name() != "bank").then_some(super::primary_level(self.isolation))
+    }
+}
+
+/// Creates the tables on the first node that is a primary.
+async fn set_up(login: Login, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(), SetUpError> {
+    let mut last = SetUpError { why: "no node is the primary".to_owned(), is_final: false };
+    for (node, address) in nodes {
+        let step = async {
+            let sql = Connection::open(address, &login).await?;
+            let is_primary = sql.role().await? == Role::Leader;
+            if is_primary {
+                tables::create(&sql).await?;
+            }
+            Ok(is_primary)
+        };
+        let advice = "check `user`, `password` and `database` under `client`; there is no TLS";
+        match within(SET_UP_LIMIT, step).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => {}
+            Err(error) => last = tables::explain(node, &error, advice),
+        }
+    }
+    Err(last)
+}
