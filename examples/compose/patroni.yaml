@@ -4,18 +4,14 @@
 #   harness run --system examples/compose/patroni.yaml --rate 60 --clients 6 --time 30s                   # invalid
 #   SYNCHRONOUS=true harness run --system examples/compose/patroni.yaml --rate 60 --clients 6 --time 60s  # valid
 x-harness:
-  client: [python3, "{here}/../servers/patroni_client.py"]
-  probe: [python3, "{here}/../servers/patroni_client.py", "http://{address}:8008"]
-  setup:
-    in: haproxy
-    run: [psql, "host=haproxy port=5000 user=postgres", -c, "create table if not exists lists (name text primary key, elements bigint[])"]
+  client: { protocol: postgres }
   ports: { client: 5432 }
-  workloads: [append]
-  consistency: serializable
   failover: 5s
   kind:
     etcd:
-      probe: [python3, "{here}/../servers/patroni_client.py", "http://{address}:2379"]
+      probe: >-
+        curl -s "http://$$HARNESS_ADDRESS:2379/metrics" |
+        sed -n 's/^etcd_server_is_leader 1/{"role":"leader"}/p; s/^etcd_server_is_leader 0/{"role":"follower"}/p'
       ports: { peers: [2379] }
 
 x-etcd: &etcd

@@ -25,17 +25,11 @@ const EXAMPLES: &[(&str, &[File])] = &[
     ("mongodb", embedded!("servers": "mongodb.toml", "mongodb_client.py", "protocol.py")),
     ("nats", embedded!("servers": "nats.toml", "nats_client.py", "protocol.py")),
     ("nats-queue", embedded!("servers": "nats-queue.toml", "nats_queue_client.py", "protocol.py")),
-    ("patroni", embedded!("servers": "patroni.toml", "patroni_client.py", "protocol.py")),
+    ("patroni", embedded!("servers": "patroni.toml")),
     ("rabbitmq", embedded!("servers": "rabbitmq.toml", "rabbitmq_client.py", "protocol.py")),
-    (
-        "redis-cluster",
-        embedded!("servers": "redis-cluster.toml", "redis_cluster_client.py", "protocol.py"),
-    ),
+    ("redis-cluster", embedded!("servers": "redis-cluster.toml")),
     ("redis-lock", embedded!("servers": "redis-lock.toml", "redis_lock_client.py", "protocol.py")),
-    (
-        "redis-replicas",
-        embedded!("servers": "redis-replicas.toml", "redis_replicas_client.py", "protocol.py"),
-    ),
+    ("redis-replicas", embedded!("servers": "redis-replicas.toml")),
     ("zookeeper", embedded!("servers": "zookeeper.toml", "zookeeper_client.py", "protocol.py")),
 ];
 /// The system file to start from, and the server that it runs until the user names another.
@@ -53,7 +47,7 @@ pub(crate) struct Args {
     /// The folder to write to; it must be new or empty
     #[arg(value_name = "FOLDER")]
     folder: PathBuf,
-    /// The language of the client
+    /// The language of the client, or the protocol of a built-in one
     #[arg(long, value_name = "LANGUAGE", default_value = "python")]
     client: Language,
     /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper
@@ -70,15 +64,30 @@ enum Language {
     Go,
     Javascript,
     Rust,
+    Redis,
+    Postgres,
+    Etcd,
+    Http,
 }
 
-/// The client in one language.
+/// The client in one language, or a built-in one.
 struct Client {
+    /// The system file to start from, and the server that it runs if that is a stand-in.
+    template: &'static [File],
+    /// The program. Empty for a built-in client.
     files: Vec<File>,
-    /// The line of the system file that starts the client.
-    line: &'static str,
+    /// The lines of the system file that name the client.
+    line: String,
     /// The command that builds the client, if it has to be built.
     build: Option<&'static str>,
+}
+
+impl Client {
+    fn built_in(template: &'static [File]) -> Self {
+        let is_of_client = |line: &&str| line.trim_start_matches("# ").starts_with("client.");
+        let line = Vec::from_iter(template[0].1.lines().filter(is_of_client)).join("\n");
+        Self { template, files: Vec::new(), line, build: None }
+    }
 }
 
 impl Language {
@@ -98,30 +107,42 @@ impl Language {
                 r#"client = ["{here}/target/release/client"]"#,
                 Some("cargo build --release"),
             ),
+            Self::Redis => return Client::built_in(embedded!("init": "redis.toml")),
+            Self::Postgres => return Client::built_in(embedded!("init": "postgres.toml")),
+            Self::Etcd => return Client::built_in(embedded!("init": "etcd.toml")),
+            Self::Http => {
+                return Client::built_in(embedded!("init": "http.toml", "http_stand_in.py"));
+            }
         };
         let manifest = (self == Self::Rust).then_some(("Cargo.toml", MANIFEST));
-        Client { files: files.iter().copied().chain(manifest).collect(), line, build }
+        let files = files.iter().copied().chain(manifest).collect();
+        Client { template: TEMPLATE, files, line: line.to_owned(), build }
     }
 }
 
 /// Writes the files, and prints the commands that run them.
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let client = args.client.client();
-    let outline = args.from.as_deref().map(compose::outline).transpose()?;
+    let is_program = !client.files.is_empty();
+    let mut outline = args.from.as_deref().map(compose::outline).transpose()?;
+    // A protocol that the user names replaces the client of a system that the harness recognises.
+    outline.iter_mut().for_each(|found| found.built_in = found.built_in.filter(|_| is_program));
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
     let (mut files, page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) => (example(name)?.to_vec(), "servers"),
         (None, Some(_)) if needs_client => (client.files.clone(), "compose"),
         (None, Some(_)) => (Vec::new(), "compose"),
-        (None, None) => ([TEMPLATE, &client.files].concat(), "systems"),
+        (None, None) if is_program => ([client.template, &client.files].concat(), "systems"),
+        (None, None) => (client.template.to_vec(), "protocols"),
     };
     create_empty(&args.folder)?;
     let of_compose = args.from.as_ref().zip(outline.as_ref());
-    let of_compose = of_compose.map(|(file, found)| compose_file(found, file, &args.folder));
+    let of_compose =
+        of_compose.map(|(file, found)| compose_file(found, file, &args.folder, is_program));
     files.splice(..0, of_compose.as_deref().map(|text| ("system.toml", text)));
     for (name, text) in &files {
         let path = args.folder.join(name);
-        Confined::entry(&path).write(text.replace(PYTHON_CLIENT, client.line)).map_err(
+        Confined::entry(&path).write(text.replace(PYTHON_CLIENT, &client.line)).map_err(
             |error| Failure::environment(format!("cannot write {}: {error}", path.display())),
         )?;
     }
@@ -129,7 +150,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let folder = shell_path(&args.folder.to_string_lossy());
     let build = client.build.filter(|_| needs_client);
     let build = build.map(|build| format!("  {build}\n")).unwrap_or_default();
-    let step = match outline.is_some() && needs_client {
+    let step = match outline.is_some() && needs_client && is_program {
         true => {
             "Make the client speak your system's protocol, and check system.toml. Then run them"
         }
@@ -144,8 +165,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
 }
 
 /// Returns the system file in `folder` for the compose file at `file`. A line of the template that begins with `?` is
-/// only for a client program, and one with `!` only for a built-in client.
-fn compose_file(outline: &Outline, file: &str, folder: &Path) -> String {
+/// only for a file with a `client`, one with `%` only if that is a program, and one with `!` only for a file without it.
+fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) -> String {
     let quoted = |text: &str| serde_json::json!(text).to_string();
     let list = |names: &[String]| Vec::from_iter(names.iter().map(|name| quoted(name))).join(", ");
     let nodes = match outline.nodes.is_empty() {
@@ -158,6 +179,7 @@ fn compose_file(outline: &Outline, file: &str, folder: &Path) -> String {
     let port = outline.port.map_or("7001 }  # a guess".to_owned(), |port| format!("{port} }}"));
     let lines = COMPOSE_TEMPLATE.lines().filter_map(|line| match line.split_at_checked(1) {
         Some(("?", rest)) => outline.built_in.is_none().then_some(rest),
+        Some(("%", rest)) => (outline.built_in.is_none() && is_program).then_some(rest),
         Some(("!", rest)) => outline.built_in.is_some().then_some(rest),
         _ => Some(line),
     });
@@ -222,7 +244,7 @@ mod tests {
                 port: Some(7),
                 built_in,
             };
-            let text = compose_file(&found, file.to_str().unwrap(), &new);
+            let text = compose_file(&found, file.to_str().unwrap(), &new, true);
             let keys: serde_json::Value = toml::from_str(&text).unwrap();
             assert_eq!([&keys["compose"], &keys["nodes"][0]], ["../a \"b\".yaml", "db"]);
             assert_eq!(

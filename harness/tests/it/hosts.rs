@@ -118,6 +118,17 @@ files.conf = "{node} in {folder}"
 }
 
 #[test]
+fn a_built_in_client_reaches_a_host_whose_log_hides_its_password() {
+    let Some(place) = place() else { return };
+    assert_eq!(place.harness("init new --client http").code, 0);
+    let file = place.read("new/http.toml").replace("/kv/", "/{password}/");
+    place.file("new/http.toml", file + "client.password = 'open-sesame'\n");
+    valid(&place, "run --system new/http.toml --faults none --rate 100 --min-time 200ms --hosts a");
+    assert!(place.read("results/latest/nodes/n1/log").contains("/[masked password]/"));
+    await_clean_hosts(&place);
+}
+
+#[test]
 fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
     let Some(place) = place() else { return };
     let can_shift = Command::new("unshare")
