@@ -55,7 +55,7 @@ fn a_password_is_in_no_record_of_a_run() {
     place.valid("run --system new/http.toml --faults none --rate 100 --min-time 200ms");
     assert!(place.read("results/latest/nodes/n1/log").contains("/[masked password]/"));
     let mut search = std::process::Command::new("grep");
-    let found = search.args(["-rl", "open-sesame", "results"]).current_dir(&place.directory);
+    let found = search.args(["-rl", "open-sesame", "results"]).current_dir(place.directory.path());
     assert_eq!(String::from_utf8_lossy(&found.output().unwrap().stdout), "");
 }
 

@@ -58,7 +58,8 @@ impl ProtocolSettings<'_> {
     /// Returns the forms of the password that must not be recorded.
     pub(in super::super) fn secrets(&self) -> Vec<Secret> {
         let password = self.password.iter().filter(|text| text.len() >= SHORTEST_SECRET_BYTES);
-        let forms = password.cloned().chain(self.basic_credentials());
+        let forms = password.flat_map(|text| [text.clone(), BASE64_STANDARD.encode(text)]);
+        let forms = forms.chain(self.basic_credentials());
         forms.map(|value| Secret { name: "password".to_owned(), value }).collect()
     }
 
