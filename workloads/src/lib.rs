@@ -18,6 +18,7 @@
 //! | `evidence` | which answers must a history have, to test the whole promise? |
 //! | `client` | how does an operation reach the system? |
 //! | `decode`, `linearizable` | how is a history judged by a sequential specification? |
+//! | `external` | how does a program in any language serve as that specification? |
 //! | `promise`, `per_key`, `rule`, `isolation` | how is a history judged by invariants, or by isolation levels? |
 //! | `models` | how are registers judged if they promise less than linearizability? |
 //! | `builtin` | which workloads are there? |
@@ -28,6 +29,7 @@ mod builtin;
 mod client;
 mod decode;
 mod evidence;
+mod external;
 mod generator;
 mod isolation;
 mod linearizable;
@@ -65,6 +67,7 @@ pub use decode::DecodeError;
 pub use decode::datum::Datum;
 pub use decode::online::{OnlineError, OnlineJudge};
 pub use evidence::NeededAnswer;
+pub use external::ExternalModel;
 pub use generator::mix::Argument;
 pub use generator::settings::Settings;
 pub use generator::{Caller, Completion, Emphasis, Generator, Invocation};

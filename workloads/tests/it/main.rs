@@ -1,6 +1,7 @@
 //! The integration tests of the crate, in one binary.
 
 mod docs;
+mod external;
 mod oracle;
 mod own_workload;
 mod predicate;

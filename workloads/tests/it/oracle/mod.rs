@@ -12,7 +12,7 @@ mod eventual;
 mod messages;
 mod object;
 mod objects;
-mod random;
+pub(crate) mod random;
 mod record;
 mod search;
 

@@ -1,0 +1,297 @@
+//! Evaluates steps for one check: numbers states and results, asks each step once, and asks several at a time.
+//!
+//! A round trip to the program costs more than several steps. The search tries all operations that are open in a state,
+//! so a request also holds the steps of the neighbouring operations in that state, and of earlier ones that are
+//! still open.
+
+use super::program::{Outcomes, Program, clipped};
+use checker::{CheckResult, Halt, Verdict};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+/// How many operations before and after a missing step are asked with it.
+const NEIGHBOURS: usize = 3;
+/// In how many requests an operation is asked in advance after the search has needed it far from its position.
+const LINGERING_REQUESTS: u32 = 32;
+/// A request takes no further step once it has this many bytes.
+const REQUEST_BYTES: usize = 16 << 10;
+/// How many steps are asked again before a valid verdict.
+const REPEATED_STEPS: usize = 2_000;
+/// The approximate memory of an entry in a table, without its text.
+const ENTRY_BYTES: u64 = 120;
+/// How often the caller's `stop` is polled.
+const STOP_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The number of a state or a result.
+pub(super) type TextId = u32;
+/// The outcomes of a step, as sorted pairs of a result and a state.
+pub(super) type OutcomeIds = Arc<[(TextId, TextId)]>;
+/// A state, and the number of an [`Input`].
+type Step = (TextId, u32);
+
+/// A function with its argument.
+#[derive(Debug)]
+pub(super) struct Input {
+    pub(super) id: u32,
+    /// The fields of a step besides `state`, as JSON.
+    fields: String,
+    /// The description for reports.
+    pub(super) text: String,
+    pub(super) is_read: bool,
+}
+
+/// Evaluates the steps of a model. A method returns `None` if the program has failed or a limit is reached.
+pub(super) struct Evaluator {
+    program: Arc<Program>,
+    limit_bytes: u64,
+    is_stopped: AtomicBool,
+    /// The limit that kept a step from being asked.
+    halt: OnceLock<Halt>,
+    tables: Mutex<Tables>,
+}
+
+#[derive(Default)]
+struct Tables {
+    texts: Vec<Arc<str>>,
+    text_ids: HashMap<Arc<str>, TextId>,
+    inputs: Vec<Arc<Input>>,
+    input_ids: HashMap<String, u32>,
+    /// The input of each decoded operation. The operations of one key are decoded together and in order.
+    sequence: Vec<u32>,
+    /// The inputs of operations that have stayed open for long, and in how many more requests they are asked.
+    lingering: Vec<(u32, u32)>,
+    /// The position that the search has probably reached.
+    last_position: usize,
+    outcomes: HashMap<Step, OutcomeIds>,
+    /// The keys of `outcomes`, in the order in which they were asked.
+    asked: Vec<Step>,
+    /// Whether some step may leave several states with the same result.
+    is_ambiguous: bool,
+    bytes: u64,
+}
+
+impl Tables {
+    fn intern(&mut self, text: &str) -> TextId {
+        if let Some(id) = self.text_ids.get(text) {
+            return *id;
+        }
+        let (id, text) = (self.texts.len() as TextId, Arc::<str>::from(text));
+        self.bytes += ENTRY_BYTES + text.len() as u64;
+        self.texts.push(Arc::clone(&text));
+        self.text_ids.insert(text, id);
+        id
+    }
+
+    fn intern_outcomes(&mut self, outcomes: &Outcomes) -> OutcomeIds {
+        let mut ids = Vec::with_capacity(outcomes.len());
+        for (result, state) in outcomes {
+            ids.push((self.intern(result), self.intern(state)));
+        }
+        if ids.len() > 1 {
+            ids.sort_unstable();
+            ids.dedup();
+            self.is_ambiguous |= ids.windows(2).any(|pair| pair[0].0 == pair[1].0);
+        }
+        ids.into()
+    }
+
+    /// Returns a missing step, followed by those that the search will probably need in the same state.
+    fn batch(&mut self, state: TextId, input: u32, position: usize) -> Vec<Step> {
+        self.lingering.retain_mut(|(_, requests)| {
+            *requests -= 1;
+            *requests > 0
+        });
+        let is_second_miss = self.asked.last().is_some_and(|last| last.0 == state);
+        if is_second_miss && position + NEIGHBOURS < self.last_position {
+            self.lingering.push((input, LINGERING_REQUESTS));
+        } else {
+            self.last_position = position;
+        }
+        let end = self.sequence.len().min(position + NEIGHBOURS + 1);
+        let neighbours = &self.sequence[position.saturating_sub(NEIGHBOURS)..end];
+        let mut steps = vec![(state, input)];
+        for other in neighbours.iter().chain(self.lingering.iter().map(|(other, _)| other)) {
+            let step = (state, *other);
+            if !steps.contains(&step) && !self.outcomes.contains_key(&step) {
+                steps.push(step);
+            }
+        }
+        steps
+    }
+
+    /// Returns a request for the first of `steps`, and how many it holds.
+    fn request(&self, steps: &[Step]) -> (String, usize) {
+        let (mut request, mut count) = (String::with_capacity(1024), 0);
+        while count < steps.len() && request.len() < REQUEST_BYTES {
+            let (state, input) = steps[count];
+            request += if count == 0 { "[{\"state\":" } else { ",{\"state\":" };
+            request += &self.texts[state as usize];
+            request += &self.inputs[input as usize].fields;
+            count += 1;
+        }
+        (request + "]", count)
+    }
+
+    fn describe(&self, (state, input): Step) -> String {
+        let (state, input) = (&self.texts[state as usize], &self.inputs[input as usize]);
+        format!("{} in the state {}", input.text, clipped(state))
+    }
+
+    fn describe_outcomes(&self, outcomes: &OutcomeIds) -> String {
+        let text = |id: &TextId| &self.texts[*id as usize];
+        let pairs =
+            outcomes.iter().map(|(result, state)| format!("[{},{}]", text(result), text(state)));
+        clipped(&format!("[{}]", Vec::from_iter(pairs).join(",")))
+    }
+}
+
+impl Evaluator {
+    pub(super) fn new(program: &Arc<Program>, limit_bytes: u64) -> Arc<Self> {
+        Arc::new(Self {
+            program: Arc::clone(program),
+            limit_bytes,
+            is_stopped: AtomicBool::new(false),
+            halt: OnceLock::new(),
+            tables: Mutex::default(),
+        })
+    }
+
+    fn tables(&self) -> MutexGuard<'_, Tables> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `work`, and asks no further step once `stop` returns true. The search polls `stop` only after many steps,
+    /// which a slow program makes too rare.
+    pub(super) fn watching<T>(
+        &self,
+        stop: &(dyn Fn() -> bool + Sync),
+        work: impl FnOnce() -> T,
+    ) -> T {
+        std::thread::scope(|scope| {
+            let (_working, ended) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                while ended.recv_timeout(STOP_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    self.is_stopped.fetch_or(stop(), Ordering::Relaxed);
+                }
+            });
+            work()
+        })
+    }
+
+    /// Returns the number of a state or a result, given as compact JSON.
+    pub(super) fn intern(&self, text: &str) -> TextId {
+        self.tables().intern(text)
+    }
+
+    pub(super) fn text(&self, id: TextId) -> Arc<str> {
+        Arc::clone(&self.tables().texts[id as usize])
+    }
+
+    pub(super) fn is_ambiguous(&self) -> bool {
+        self.tables().is_ambiguous
+    }
+
+    /// Returns the input with these `fields`, and the position of its operation among the decoded ones. Only the inputs
+    /// of operations that `may_happen` are asked in advance.
+    pub(super) fn input(
+        &self,
+        fields: String,
+        may_happen: bool,
+        describe: impl FnOnce() -> (String, bool),
+    ) -> (Arc<Input>, usize) {
+        let Tables { inputs, input_ids, sequence, bytes, .. } = &mut *self.tables();
+        let id = *input_ids.entry(fields).or_insert_with_key(|fields| {
+            let (id, (text, is_read)) = (inputs.len() as u32, describe());
+            *bytes += 2 * (ENTRY_BYTES + fields.len() as u64) + text.len() as u64;
+            inputs.push(Arc::new(Input { id, fields: fields.clone(), text, is_read }));
+            id
+        });
+        let position = sequence.len();
+        sequence.extend(may_happen.then_some(id));
+        (Arc::clone(&inputs[id as usize]), position)
+    }
+
+    /// Returns the outcomes of `input` in `state`. `position` is that of [`Self::input`].
+    pub(super) fn outcomes(
+        &self,
+        state: TextId,
+        input: u32,
+        position: usize,
+    ) -> Option<OutcomeIds> {
+        let tables = &mut *self.tables();
+        if let Some(known) = tables.outcomes.get(&(state, input)) {
+            return Some(Arc::clone(known));
+        }
+        let is_full = tables.bytes > self.limit_bytes;
+        if is_full || self.is_stopped.load(Ordering::Relaxed) {
+            self.halt.get_or_init(|| if is_full { Halt::Bytes } else { Halt::Stopped });
+            return None;
+        }
+        let steps = tables.batch(state, input, position);
+        let (request, count) = tables.request(&steps);
+        for (step, outcomes) in steps.into_iter().zip(self.program.ask(&request, count)?) {
+            let outcomes = tables.intern_outcomes(&outcomes);
+            if tables.inputs[step.1 as usize].is_read && outcomes.iter().any(|one| one.1 != state) {
+                let (step, outcomes) = (tables.describe(step), tables.describe_outcomes(&outcomes));
+                self.program.fail(format!(
+                    "changes the state in one of its `reads`: {step} gave {outcomes}"
+                ));
+                return None;
+            }
+            tables.bytes += ENTRY_BYTES + size_of_val(&*outcomes) as u64;
+            tables.asked.push(step);
+            tables.outcomes.insert(step, outcomes);
+        }
+        tables.outcomes.get(&(state, input)).cloned()
+    }
+
+    /// Asks steps a second time and in reverse order, and fails the program if an answer differs. A violation rests on
+    /// every step that was asked. For a valid history, a sample is asked.
+    pub(super) fn ask_again(&self, ruling: Verdict) {
+        let tables = &mut *self.tables();
+        let stride = match ruling {
+            Verdict::Valid => tables.asked.len() / REPEATED_STEPS + 1,
+            Verdict::Invalid => 1,
+            Verdict::Unknown => return,
+        };
+        let steps = Vec::from_iter(tables.asked.iter().rev().step_by(stride).copied());
+        let mut rest = &steps[..];
+        while !rest.is_empty() {
+            // Larger requests could take a slow program longer than it is given for one.
+            let (request, count) = tables.request(&rest[..rest.len().min(8 * NEIGHBOURS)]);
+            let Some(answers) = self.program.ask(&request, count) else { return };
+            for (step, outcomes) in rest.iter().zip(answers) {
+                let (second, first) = (tables.intern_outcomes(&outcomes), &tables.outcomes[step]);
+                if second != *first {
+                    return self.program.fail(format!(
+                        "answers differently to the same step: {} gave {} and then {}",
+                        tables.describe(*step),
+                        tables.describe_outcomes(first),
+                        tables.describe_outcomes(&second)
+                    ));
+                }
+            }
+            rest = &rest[count..];
+        }
+    }
+
+    /// Gives the keys whose search was interrupted by a limit that limit as their reason.
+    pub(super) fn explain_interruption(&self, result: &mut CheckResult) {
+        let Some(halt) = self.halt.get().copied() else { return };
+        let reason = match halt {
+            Halt::Bytes => format!(
+                "the {} states and results of the model need more than {} MiB, so its states may grow without bound",
+                self.tables().texts.len(),
+                self.limit_bytes >> 20
+            ),
+            _ => "the check was stopped before this key was decided".to_owned(),
+        };
+        for key in result.unknown.iter_mut().filter(|key| key.halt.is_none()) {
+            (key.halt, key.reason) = (Some(halt), reason.clone());
+        }
+        result.include(Vec::new());
+    }
+}

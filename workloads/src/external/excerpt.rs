@@ -1,0 +1,151 @@
+//! Shortens counterexamples by starting them in a later state.
+//!
+//! The checker does not know what a model's operations depend on, so its counterexample keeps every earlier one that may
+//! change the state. An *excerpt* begins at a [`Cut`] instead, where every legal order has led to the same state. It also
+//! leaves out calls that change the state in no legal order, because no other call can depend on them. The checker then
+//! judges and explains the excerpt. If no excerpt is found within the budget, the long counterexample stays.
+
+use super::spec::{Decoder, Possible};
+use super::sweep::{Cut, Sweep, sweep};
+use crate::JudgeOptions;
+use crate::decode::label;
+use checker::{
+    Call, CheckResult, Coordinates, KeyCalls, Options, Part, Violation, linearizable_keys,
+};
+use history::{Operation, Order};
+use std::collections::HashMap;
+
+/// A counterexample of this size is easy to read as it is.
+const SHORT: usize = 3;
+/// The budget of one key, in steps of a sweep.
+const KEY_BUDGET: usize = 100_000;
+/// The additional budget for each call of a key.
+const CALL_BUDGET: usize = 50;
+/// How many keys get an excerpt. The report explains about as many.
+const MAX_KEYS: usize = 20;
+
+/// Replaces long counterexamples by excerpts.
+pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: &JudgeOptions<'_>) {
+    let long = result.violations.iter_mut().filter(|one| one.operations.len() > SHORT);
+    let long = Vec::from_iter(long.take(MAX_KEYS));
+    if long.is_empty() {
+        return;
+    }
+    let mut keys: HashMap<Option<&str>, Vec<&Operation>> = HashMap::new();
+    for operation in &decoder.history.operations {
+        keys.entry(operation.key.as_deref()).or_default().push(operation);
+    }
+    for violation in long.into_iter().take_while(|_| !(options.stop)()) {
+        let key = violation.key.clone();
+        let operations = keys.iter().find(|(one, _)| **one == key.as_deref());
+        let calls = decoder.calls(operations.map_or(&[], |(_, operations)| operations));
+        let shorter = excerpt(&decoder.start_of(key.as_deref()), &calls)
+            .and_then(|excerpt| explain(decoder, key, excerpt, options))
+            .filter(|shorter| shorter.operations.len() < violation.operations.len());
+        if let Some(shorter) = shorter {
+            *violation = shorter;
+        }
+    }
+    result.include(Vec::new());
+}
+
+/// Returns the latest excerpt of at least two calls, because a wrong answer is easier to understand together with the
+/// change that it contradicts. Returns a single call if there is no such excerpt.
+fn excerpt(start: &Possible, calls: &[Call<Possible>]) -> Option<KeyCalls<Possible>> {
+    let budget = &mut (KEY_BUDGET + CALL_BUDGET * calls.len());
+    let whole = sweep(start, calls, u64::MAX, budget)?;
+    let stuck = &calls[whole.stuck?];
+    let mut single: Option<KeyCalls<Possible>> = None;
+    for cut in whole.cuts.iter().rev() {
+        let initial = start.with_states(vec![cut.state]);
+        if single.as_ref().is_some_and(|single| single.initial == initial) {
+            continue;
+        }
+        let Some((window, earlier)) = window(calls, &whole, cut) else { continue };
+        let Some(calls) = without_bystanders(&initial, window, stuck, budget) else { continue };
+        let excerpt = KeyCalls { initial, earlier, calls };
+        if excerpt.calls.len() > 1 {
+            return Some(excerpt);
+        }
+        single = Some(excerpt);
+    }
+    single
+}
+
+/// Returns the calls between a cut and the end of the sweep, and how many earlier calls are left out. A call that may
+/// have been satisfied before the cut is left out too. Returns `None` if such a call may also have an effect.
+fn window(
+    calls: &[Call<Possible>],
+    whole: &Sweep,
+    cut: &Cut,
+) -> Option<(Vec<Call<Possible>>, u64)> {
+    if cut.open.iter().any(|(place, is_satisfied)| *is_satisfied && whole.has_effect[*place]) {
+        return None;
+    }
+    let open = cut.open.iter().filter(|(_, is_satisfied)| !is_satisfied);
+    let mut places = Vec::from_iter(open.map(|(place, _)| *place));
+    places.sort_unstable();
+    let earlier = (cut.started - places.len()) as u64;
+    places.extend(cut.started..whole.started);
+    Some((places.into_iter().map(|place| calls[place].clone()).collect(), earlier))
+}
+
+/// Leaves out the calls without an effect, as far as `stuck` remains the first call that no order contains. Returns
+/// `None` if it is not that call to begin with.
+fn without_bystanders(
+    start: &Possible,
+    mut calls: Vec<Call<Possible>>,
+    stuck: &Call<Possible>,
+    budget: &mut usize,
+) -> Option<Vec<Call<Possible>>> {
+    let mut refute = |calls: &[Call<Possible>]| {
+        let found = sweep(start, calls, u64::MAX, budget)?;
+        (calls[found.stuck?].index == stuck.index).then_some(found)
+    };
+    let effects = calls.iter().zip(refute(&calls)?.has_effect);
+    let bystanders = effects.filter(|(call, has_effect)| !has_effect && call.index != stuck.index);
+    let bystanders = Vec::from_iter(bystanders.map(|(call, _)| call.index));
+    let mut groups = vec![&bystanders[..]];
+    while let Some(group) = groups.pop() {
+        let rest = calls.iter().filter(|call| !group.contains(&call.index));
+        let rest = Vec::from_iter(rest.cloned());
+        if refute(&rest).is_some() {
+            calls = rest;
+        } else if group.len() > 1 {
+            let (first, second) = group.split_at(group.len() / 2);
+            groups.extend([second, first]);
+        }
+    }
+    Some(calls)
+}
+
+/// Lets the checker judge an excerpt, and returns its counterexample.
+fn explain(
+    decoder: &Decoder<'_>,
+    key: Option<String>,
+    mut excerpt: KeyCalls<Possible>,
+    options: &JudgeOptions<'_>,
+) -> Option<Violation> {
+    let history = decoder.history;
+    let options = Options {
+        limits: options.limits,
+        threads: 1,
+        coordinates: match history.order {
+            Order::Time => Coordinates::Nanoseconds,
+            Order::Position => Coordinates::Positions,
+        },
+        stop: options.stop,
+        label: &|index| label(history, index),
+        certify: false,
+    };
+    excerpt.earlier += history.header.earlier_operations;
+    let state = excerpt.initial.alternatives(&excerpt.initial.states);
+    let part = Part { key, size: excerpt.calls.len(), calls: excerpt };
+    let mut violation =
+        linearizable_keys(vec![part], &|_, calls| calls, &options).violations.pop()?;
+    // The file of the counterexample begins in this state, so it must not be clipped.
+    if let Some(earlier) = &mut violation.earlier {
+        earlier.state = state;
+    }
+    Some(violation)
+}

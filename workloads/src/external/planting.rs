@@ -1,0 +1,94 @@
+//! Finds the functions whose answers a model hardly constrains.
+//!
+//! Nothing is known about the meaning of answers, so a planted answer is one that the same function gave at another
+//! time. Only the first calls of the first keys are used. In a run these have no concurrency, which could explain a
+//! planted answer.
+
+use super::spec::{Decoder, Possible, Ret};
+use super::sweep::sweep;
+use checker::Call;
+use history::Operation;
+use std::collections::BTreeMap;
+
+/// How many keys are used.
+const KEYS: usize = 8;
+/// How many operations of each key are used.
+const OPERATIONS: usize = 40;
+/// How many answers are planted for each function.
+const MAX_PLANTED: usize = 20;
+/// Fewer planted answers say nothing.
+const LEAST_PLANTED: usize = 8;
+/// The budget for one planted answer, in steps of a sweep.
+const BUDGET: usize = 10_000;
+
+/// The first calls of a key.
+struct Prefix<'a> {
+    start: Possible,
+    calls: Vec<Call<Possible>>,
+    operations: Vec<&'a Operation>,
+    /// All calls that start up to this time are included.
+    until: u64,
+}
+
+impl Prefix<'_> {
+    /// Returns whether the calls are legal if the one at `place` returns `ret`, or `None` if that cannot be decided.
+    fn accepts(&self, place: usize, ret: &Ret) -> Option<bool> {
+        let mut calls = self.calls.clone();
+        calls[place].answer.as_mut()?.ret = ret.clone();
+        let mut budget = BUDGET;
+        Some(sweep(&self.start, &calls, self.until, &mut budget)?.stuck.is_none())
+    }
+}
+
+fn prefixes<'a>(decoder: &Decoder<'a>) -> Vec<Prefix<'a>> {
+    let mut keys: Vec<Vec<&Operation>> = Vec::new();
+    for operation in &decoder.history.operations {
+        match keys.iter().position(|known| known[0].key == operation.key) {
+            Some(key) if keys[key].len() <= OPERATIONS => keys[key].push(operation),
+            None if keys.len() < KEYS => keys.push(vec![operation]),
+            _ => {}
+        }
+    }
+    let prefix = |operations: Vec<&'a Operation>| Prefix {
+        start: decoder.start_of(operations[0].key.as_deref()),
+        calls: decoder.calls(&operations),
+        until: operations.get(OPERATIONS).map_or(u64::MAX, |last| last.start.saturating_sub(1)),
+        operations,
+    };
+    keys.into_iter().map(prefix).collect()
+}
+
+/// Returns a warning for each function for which the model accepts three quarters of the planted answers.
+pub(super) fn warnings(decoder: &Decoder<'_>) -> Vec<String> {
+    let prefixes = prefixes(decoder);
+    let mut functions: BTreeMap<&str, Vec<(&Prefix<'_>, usize, &Ret)>> = BTreeMap::new();
+    for prefix in &prefixes {
+        for (place, call) in prefix.calls.iter().enumerate() {
+            let answer = call.answer.as_ref().filter(|answer| answer.end <= prefix.until);
+            let operation = prefix.operations.iter().find(|one| one.index == call.index);
+            if let Some((answer, operation)) = answer.zip(operation) {
+                functions.entry(operation.f.as_str()).or_default().push((
+                    prefix,
+                    place,
+                    &answer.ret,
+                ));
+            }
+        }
+    }
+    let warning = |(f, answers): (&str, Vec<(&Prefix<'_>, usize, &Ret)>)| {
+        let plant = |(number, (prefix, place, ret)): (usize, &(&Prefix<'_>, usize, &Ret))| {
+            let mut others = answers[number..].iter().chain(&answers);
+            prefix.accepts(*place, others.find(|other| other.2 != *ret)?.2)
+        };
+        let results =
+            Vec::from_iter(answers.iter().enumerate().take(MAX_PLANTED).filter_map(plant));
+        let (planted, accepted) = (results.len(), results.iter().filter(|one| **one).count());
+        (planted >= LEAST_PLANTED && accepted * 4 >= planted * 3).then(|| {
+            format!(
+                "the model accepts {accepted} of {planted} wrong answers that were planted in `{f}`, \
+                 so it may miss bugs; check that it allows only the outcomes that the system promises"
+            )
+        })
+    };
+    functions.into_iter().filter_map(warning).collect()
+}

@@ -1,0 +1,207 @@
+//! Follows all legal orders of one key's calls at once, to find the moments at which they agree on the state.
+//!
+//! The checker's search follows one order at a time, so it cannot tell that. The sweep goes from return to return, and
+//! places calls as late as possible. A call that would leave the state as it is causes no branch: it is marked as
+//! *satisfied*, and may still be placed later with an effect. Calls with equal times count as concurrent.
+
+use super::evaluator::TextId;
+use super::spec::Possible;
+use checker::Call;
+use std::collections::{HashSet, VecDeque};
+
+/// A set of slots. Each open call has one.
+type Slots = u128;
+
+/// How many of the latest cuts are kept.
+const MAX_CUTS: usize = 256;
+
+/// The end of some legal orders.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Configuration {
+    state: Possible,
+    /// The open calls that are in the order.
+    placed: Slots,
+    /// The open calls that could be in the order without an effect, and are not `placed`.
+    satisfied: Slots,
+}
+
+/// A moment at which all legal orders have led to one state, with the same answered calls.
+pub(super) struct Cut {
+    pub(super) state: TextId,
+    /// How many calls had started.
+    pub(super) started: usize,
+    /// The open calls that may still be placed, and whether some order had satisfied them.
+    pub(super) open: Vec<(usize, bool)>,
+}
+
+/// The result of a sweep. Calls are identified by their positions.
+pub(super) struct Sweep {
+    /// The first call to return that no legal order contains.
+    pub(super) stuck: Option<usize>,
+    /// How many calls had started by then.
+    pub(super) started: usize,
+    /// For each call, whether it changes the state in some legal order.
+    pub(super) has_effect: Vec<bool>,
+    pub(super) cuts: VecDeque<Cut>,
+}
+
+/// Sweeps `calls`, which are sorted by start, up to the returns at the time `until`. Each step is taken from `budget`.
+/// Returns `None` if the budget is spent, too many calls are open, or a step cannot be evaluated.
+pub(super) fn sweep(
+    start: &Possible,
+    calls: &[Call<Possible>],
+    until: u64,
+    budget: &mut usize,
+) -> Option<Sweep> {
+    let end = |(place, call): (usize, &Call<Possible>)| Some((call.answer.as_ref()?.end, place));
+    let mut returns = Vec::from_iter(calls.iter().enumerate().filter_map(end));
+    returns.sort_unstable();
+    let has_effect = vec![false; calls.len()];
+    let mut sweeper = Sweeper {
+        calls,
+        budget,
+        slots: Vec::new(),
+        unknown: 0,
+        frontier: vec![Configuration { state: start.clone(), placed: 0, satisfied: 0 }],
+        found: Sweep { stuck: None, started: 0, has_effect, cuts: VecDeque::new() },
+    };
+    for (end, place) in returns.into_iter().take_while(|(end, _)| *end <= until) {
+        sweeper.note_cut();
+        sweeper.admit(end)?;
+        sweeper.complete(place)?;
+        if sweeper.frontier.is_empty() {
+            sweeper.found.stuck = Some(place);
+            break;
+        }
+    }
+    Some(sweeper.found)
+}
+
+struct Sweeper<'a> {
+    calls: &'a [Call<Possible>],
+    budget: &'a mut usize,
+    /// The open call in each slot.
+    slots: Vec<Option<usize>>,
+    /// The slots of the calls with unknown outcomes.
+    unknown: Slots,
+    frontier: Vec<Configuration>,
+    found: Sweep,
+}
+
+impl Sweeper<'_> {
+    fn open(&self) -> Vec<(Slots, usize)> {
+        let open = |(slot, call): (usize, &Option<usize>)| Some((1 << slot, (*call)?));
+        self.slots.iter().enumerate().filter_map(open).collect()
+    }
+
+    fn spend(&mut self, steps: usize) -> Option<()> {
+        let left = self.budget.checked_sub(steps);
+        *self.budget = left.unwrap_or(0);
+        left.map(drop)
+    }
+
+    /// Opens the calls that start up to `time`.
+    fn admit(&mut self, time: u64) -> Option<()> {
+        while let Some(call) = self.calls.get(self.found.started).filter(|call| call.start <= time)
+        {
+            if call.answer.is_some() || !call.op.input.is_read {
+                let slot = self.slots.iter().position(Option::is_none).unwrap_or(self.slots.len());
+                let bit = Slots::checked_shl(1, slot as u32)?;
+                self.slots.resize(self.slots.len().max(slot + 1), None);
+                self.slots[slot] = Some(self.found.started);
+                self.unknown |= if call.answer.is_none() { bit } else { 0 };
+            }
+            self.found.started += 1;
+        }
+        Some(())
+    }
+
+    /// Extends every order until it contains the call at `place`, and closes that call.
+    fn complete(&mut self, place: usize) -> Option<()> {
+        let slot = self.slots.iter().position(|call| *call == Some(place))?;
+        let (open, due) = (self.open(), 1 << slot);
+        let mut pending = Vec::from_iter(self.frontier.drain(..).map(|one| (one, false)));
+        let (mut seen, mut complete) = (HashSet::new(), Vec::new());
+        while let Some((mut one, is_redundant)) = pending.pop() {
+            if one.placed & due != 0 {
+                complete.push(one);
+                continue;
+            }
+            if !seen.insert((one.clone(), is_redundant)) {
+                continue;
+            }
+            let successors = self.successors(&mut one, &open)?;
+            // Orders that only extend a complete one can be formed later, unless they give the call an effect.
+            let is_satisfied = one.satisfied & due != 0;
+            if !is_satisfied || !self.calls[place].op.is_pure {
+                pending.extend(successors.into_iter().map(|next| (next, is_satisfied)));
+            }
+            complete.extend((is_satisfied && !is_redundant).then_some(one));
+        }
+        self.slots[slot] = None;
+        for mut one in complete {
+            (one.placed, one.satisfied) = (one.placed & !due, one.satisfied & !due);
+            self.add(one)?;
+        }
+        Some(())
+    }
+
+    /// Marks the calls that are satisfied in `from`, and returns the configurations after each call with an effect.
+    fn successors(
+        &mut self,
+        from: &mut Configuration,
+        open: &[(Slots, usize)],
+    ) -> Option<Vec<Configuration>> {
+        self.spend(open.len())?;
+        let mut moves = Vec::new();
+        for (bit, place) in open.iter().filter(|(bit, _)| from.placed & bit == 0) {
+            let call = &self.calls[*place];
+            let states = from.state.after(&call.op, call.answer.as_ref().map(|one| &one.ret))?;
+            if states == from.state.states {
+                from.satisfied |= bit & !self.unknown;
+            } else if !states.is_empty() {
+                self.found.has_effect[*place] = true;
+                moves.push((*bit, states));
+            }
+        }
+        let next = |(bit, states): (Slots, _)| Configuration {
+            state: from.state.with_states(states),
+            placed: from.placed | bit,
+            satisfied: from.satisfied & !bit,
+        };
+        Some(moves.into_iter().map(next).collect())
+    }
+
+    /// Adds a configuration to the frontier, which keeps none that another one makes superfluous.
+    fn add(&mut self, new: Configuration) -> Option<()> {
+        self.spend(self.frontier.len() / 8)?;
+        let unknown = self.unknown;
+        let covers = |one: &Configuration, other: &Configuration| {
+            (one.placed ^ other.placed) & !unknown == 0
+                && one.placed & !other.placed == 0
+                && other.satisfied & !one.satisfied == 0
+                && one.state == other.state
+        };
+        if !self.frontier.iter().any(|old| covers(old, &new)) {
+            self.frontier.retain(|old| !covers(&new, old));
+            self.frontier.push(new);
+        }
+        Some(())
+    }
+
+    fn note_cut(&mut self) {
+        let (first, all) = (&self.frontier[0], &self.frontier);
+        let agrees = |one: &Configuration| {
+            one.state == first.state && (one.placed ^ first.placed) & !self.unknown == 0
+        };
+        let ([state], true) = (&first.state.states[..], all.iter().all(agrees)) else { return };
+        let open =
+            self.open().into_iter().filter(|(bit, _)| all.iter().any(|one| one.placed & bit == 0));
+        let open = open.map(|(bit, place)| (place, all.iter().any(|one| one.satisfied & bit != 0)));
+        let cut = Cut { state: *state, started: self.found.started, open: open.collect() };
+        if self.found.cuts.len() == MAX_CUTS {
+            self.found.cuts.pop_front();
+        }
+        self.found.cuts.push_back(cut);
+    }
+}
