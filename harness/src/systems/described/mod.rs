@@ -44,7 +44,7 @@ pub(crate) use file::lifecycle::is_variable_name;
 pub(super) use file::parse;
 pub(crate) use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
 pub(super) use process::run as run_command;
-pub(crate) use process::{Background, CommandOutput};
+pub(crate) use process::{Background, CommandOutput, command_bound_to_thread};
 pub(crate) use request::Request;
 
 use super::compose::{Project, is_compose_file};

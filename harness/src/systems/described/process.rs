@@ -56,6 +56,11 @@ pub(super) fn command_with_subreaper(program: &Program) -> Command {
     command_reporting_to(program, None)
 }
 
+/// Prepares a program without arguments. It ends with all its descendants when the thread that spawns it ends.
+pub(crate) fn command_bound_to_thread(program: PathBuf) -> Command {
+    command_with_subreaper(&NodeCommand { program, args: Vec::new(), env: Vec::new() }.into())
+}
+
 fn command_reporting_to(program: &Program, success: Option<RawFd>) -> Command {
     let (command, host) = (&program.command, program.host.clone());
     let mut process = Command::new(&command.program);

@@ -91,6 +91,21 @@ impl Request for Invocation {
     }
 }
 
+/// An operation of a model. Only the model knows which results fit, whatever the function is called.
+pub(super) struct ModelRequest<'a>(pub(super) &'a Invocation);
+
+impl Request for ModelRequest<'_> {
+    type Output = Value;
+
+    fn fields(&self) -> Value {
+        self.0.fields()
+    }
+
+    fn ok(&self, value: Option<&Value>) -> Result<Value, String> {
+        Ok(value.cloned().unwrap_or_default())
+    }
+}
+
 /// Returns the steps of a transaction, with each read value replaced by null.
 fn without_reads(steps: &Value) -> Value {
     let blank = |step: &Value| match step.as_array().map(Vec::as_slice) {

@@ -24,7 +24,7 @@ mod readiness;
 
 use super::process::Program;
 use super::protocol::{self, LINE_LIMIT_BYTES, quoted};
-use super::request::Request;
+use super::request::{ModelRequest, Request};
 use crate::systems::{ClientNotes, ClientSettings, Finding, Route};
 use child::{Process, Reply, UnsolicitedOutput};
 use history::NodeId;
@@ -49,6 +49,8 @@ const NOT_READY: &str = "client-not-ready";
 pub(super) struct ChildClient {
     program: Program,
     init: String,
+    /// Whether the operations are those of a model.
+    has_model: bool,
     nodes: BTreeSet<NodeId>,
     pinned: Option<NodeId>,
     notes: Arc<dyn ClientNotes>,
@@ -115,8 +117,18 @@ impl ChildClient {
         };
         let init = protocol::init(pinned, &settings.addresses, settings.attempt, settings.workload);
         let nodes = settings.addresses.keys().copied().collect();
-        let mut client =
-            Self { program, init, nodes, pinned, notes, conversation: None, id: 0, answered: None };
+        let has_model = settings.workload == workloads::ExternalModel::NAME;
+        let mut client = Self {
+            program,
+            init,
+            has_model,
+            nodes,
+            pinned,
+            notes,
+            conversation: None,
+            id: 0,
+            answered: None,
+        };
         if tokio::runtime::Handle::try_current().is_ok() {
             client.conversation = client.start().ok();
         }
@@ -262,7 +274,13 @@ impl KvClient for ChildClient {
         invocation: &'a Invocation,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Value, ClientError>> {
-        Box::pin(self.perform(invocation, Instant::now() + deadline))
+        let deadline = Instant::now() + deadline;
+        if self.has_model {
+            return Box::pin(
+                async move { self.perform(&ModelRequest(invocation), deadline).await },
+            );
+        }
+        Box::pin(self.perform(invocation, deadline))
     }
 
     fn ready(&mut self) -> BoxFuture<'_, ()> {
