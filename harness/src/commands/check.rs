@@ -11,6 +11,7 @@ use crate::output::terminal::files::{self, FileResult};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::style::Style;
 use crate::output::terminal::{self, status, summary};
+use crate::plans::load_model;
 use crate::records::RunFolder;
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::judging::{
@@ -19,26 +20,33 @@ use crate::verdicts::judging::{
 };
 use crate::verdicts::{CheckName, Verdict, VerdictDocument};
 use std::path::{Path, PathBuf};
+use workloads::ExternalModel;
 
 /// Judges the histories and runs in `args` and prints the results.
 ///
 /// # Errors
 /// When the arguments contradict each other, or when the only path cannot be judged.
 pub fn execute(args: &CheckArgs) -> Result<Exit, Failure> {
+    execute_with(args, None)
+}
+
+/// Like [`execute`], by the `model` at this path if there is one.
+pub(super) fn execute_with(args: &CheckArgs, model: Option<&Path>) -> Result<Exit, Failure> {
+    let model = model.map(load_model).transpose()?;
     match (&args.paths[..], &args.certificate) {
-        ([path], _) => one(path, args),
+        ([path], _) => one(path, args, model),
         (paths, Some(_)) => Err(Failure::usage(format!(
             "`--certificate` is for one history, and {} were named",
             paths.len()
         ))
         .hint("check each history separately, with its own `--certificate`")),
-        (paths, None) => Ok(several(paths, args)),
+        (paths, None) => Ok(several(paths, args, model)),
     }
 }
 
-fn check_options(args: &CheckArgs) -> CheckOptions {
+fn check_options(args: &CheckArgs, has_model: bool) -> CheckOptions {
     CheckOptions {
-        workload: args.workload.clone(),
+        workload: args.workload.clone().or(has_model.then(|| ExternalModel::NAME.to_owned())),
         initial: args.initial.clone(),
         consistency: args.consistency.clone(),
         cas_fail_observes: args.cas_fail_observes,
@@ -52,11 +60,15 @@ fn check_options(args: &CheckArgs) -> CheckOptions {
     }
 }
 
-fn one(path: &Path, args: &CheckArgs) -> Result<Exit, Failure> {
+fn one(
+    path: &Path,
+    args: &CheckArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<Exit, Failure> {
     if let Some(path) = &args.certificate {
         certificate::check_writable(path)?;
     }
-    let (CheckOutput { recorded, mut document, orders }, context) = judge(path, args)?;
+    let (CheckOutput { recorded, mut document, orders }, context) = judge(path, args, model)?;
     let mut exit = Exit::from(document.verdict);
     let certified =
         args.certificate.as_ref().map(|path| certify(path, &recorded, &orders, &mut document));
@@ -77,13 +89,13 @@ fn one(path: &Path, args: &CheckArgs) -> Result<Exit, Failure> {
 }
 
 /// Judges several paths in order.
-fn several(paths: &[PathBuf], args: &CheckArgs) -> Exit {
+fn several(paths: &[PathBuf], args: &CheckArgs, model: Option<&'static ExternalModel>) -> Exit {
     let style = Style::stdout();
     let mut endings = Vec::new();
     let mut worst = Exit::Valid;
     for path in paths {
         let name = path.display().to_string();
-        let (ending, exit, text) = match judge(path, args) {
+        let (ending, exit, text) = match judge(path, args, model) {
             Ok((CheckOutput { document, .. }, context)) => {
                 let text = if args.output.json {
                     json_line(&document)
@@ -114,23 +126,29 @@ fn json_line(document: &VerdictDocument) -> String {
 }
 
 /// Judges one file or run folder, and shows the progress on stderr.
-fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context), Failure> {
-    let options = check_options(args);
+fn judge(
+    path: &Path,
+    args: &CheckArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<(CheckOutput, summary::Context), Failure> {
+    let options = check_options(args, model.is_some());
     let path = judging::locate(path)?;
     tracing::debug!(?options, "judging {}", path.display());
     let progress = Progress::start(args.output.quiet, busy("Reading", judging::input_name(&path)));
     let (judged, mut context) = if path.is_dir() {
-        judge_and_save(&resolve_link(&path), &options, &progress)?
+        judge_and_save(&resolve_link(&path), &options, model, &progress)?
     } else {
         (
-            judging::read_and_judge(&path, &options, &|recorded| show_size(recorded, &progress))?,
+            judging::read_and_judge(&path, &options, model, &|recorded| {
+                show_size(recorded, &progress)
+            })?,
             summary::Context::default(),
         )
     };
     let bug = judged.recorded.plan.as_ref().and_then(|plan| plan.bug.as_deref());
     context.workload = summary::subject(&judged.recorded.history.header.workload, bug);
-    context.report_arguments =
-        (path.is_file() || path.is_dir()).then(|| report_arguments(&path, args));
+    context.report_arguments = (path.is_file() || path.is_dir())
+        .then(|| report_arguments(&path, args) + &judging::model_flag(&judged.document));
     Ok((judged, context))
 }
 
@@ -195,6 +213,7 @@ fn resolve_link(path: &Path) -> PathBuf {
 fn judge_and_save(
     path: &Path,
     options: &CheckOptions,
+    model: Option<&'static ExternalModel>,
     progress: &Progress,
 ) -> Result<(CheckOutput, summary::Context), Failure> {
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
@@ -203,7 +222,7 @@ fn judge_and_save(
     if let Some(output) = judging::unread(path, CheckName::History, &limits) {
         return Ok((output, summary::Context::default()));
     }
-    let recorded = recorded?;
+    let recorded = recorded?.with_model(model);
     show_size(&recorded, progress);
     let mut judged = judging::judge_run(&folder, recorded, options, limits.started)?;
     let document = &mut judged.document;

@@ -64,7 +64,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
     match cli.command {
         Command::Run(args) => run::execute(&args),
         Command::Init(args) => init::execute(&args),
-        Command::Check(args) => check::execute(&args),
+        Command::Check(args) => check::execute_with(&args.base, args.model.as_deref()),
         Command::List(args) => list::execute(&args),
         Command::Shrink(args) => shrink::execute(&args),
         Command::Nightly(args) => nightly::execute(&args),
@@ -72,7 +72,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Hunt(args) => hunt::execute(&args),
         #[cfg(feature = "reference")]
         Command::Simulate(args) => simulate::execute_layered(&args),
-        Command::Report(args) => report::execute(&args),
+        Command::Report(args) => report::execute_with(&args.base, args.model.as_deref()),
         Command::Logs(args) => logs::execute(&args),
         Command::Serve(args) => serve::execute(&args),
         Command::Clean(args) => clean::execute(&args),

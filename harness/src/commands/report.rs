@@ -8,6 +8,7 @@ use crate::output::export::{ci, edn, trace};
 use crate::output::report::{self, Inputs};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::{self, style::Style};
+use crate::plans::load_model;
 use crate::records::RunFolder;
 use crate::values::exit::{Exit, Failure};
 use crate::values::text::printable;
@@ -17,12 +18,18 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use workloads::ExternalModel;
 
 /// Writes a file for each run or history in `args`. A failure does not stop the others.
 ///
 /// # Errors
 /// When the arguments contradict each other.
 pub fn execute(args: &ReportArgs) -> Result<Exit, Failure> {
+    execute_with(args, None)
+}
+
+/// Like [`execute`], but judges by the `model` at this path if there is one.
+pub(super) fn execute_with(args: &ReportArgs, model: Option<&Path>) -> Result<Exit, Failure> {
     if args.key.is_some() && args.kind != ReportKind::Edn {
         return Err(Failure::usage("`--key` only applies to `--as edn`"));
     }
@@ -30,12 +37,13 @@ pub fn execute(args: &ReportArgs) -> Result<Exit, Failure> {
         return Err(Failure::usage("`--output` names one file, but several inputs were given")
             .hint("without `--output`, each input gets a file of its own"));
     }
+    let model = model.map(load_model).transpose()?;
     // The glob `results/*` matches the newest run twice: by name and as `latest`.
     let mut seen = BTreeSet::new();
     let mut exit = Exit::Valid;
     for path in &args.paths {
         let is_new = seen.insert(fs::canonicalize(path).unwrap_or_else(|_| path.clone()));
-        if is_new && let Err(failure) = export(path, args) {
+        if is_new && let Err(failure) = export(path, args, model) {
             terminal::failure(&failure);
             exit = exit.worse(failure.exit);
         }
@@ -43,12 +51,16 @@ pub fn execute(args: &ReportArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-fn export(path: &Path, args: &ReportArgs) -> Result<(), Failure> {
+fn export(
+    path: &Path,
+    args: &ReportArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<(), Failure> {
     let path = judging::locate(path)?;
     let target = target(&path, args)?;
     let progress = Progress::start(false, busy("Reporting", path.display().to_string()));
     let mut warnings = Vec::new();
-    let text = render(&load(&path, args)?, args, &mut warnings)?;
+    let text = render(&load(&path, args, model)?, args, &mut warnings)?;
     drop(progress);
     if args.kind == ReportKind::Edn {
         warnings.extend(beyond_history(&path));
@@ -112,9 +124,13 @@ fn target(input: &Path, args: &ReportArgs) -> Result<Option<PathBuf>, Failure> {
     Ok(Some(beside.into()))
 }
 
-fn load(path: &Path, args: &ReportArgs) -> Result<Inputs, Failure> {
+fn load(
+    path: &Path,
+    args: &ReportArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<Inputs, Failure> {
     let options = CheckOptions {
-        workload: args.workload.clone(),
+        workload: args.workload.clone().or(model.map(|_| ExternalModel::NAME.to_owned())),
         initial: args.initial.clone(),
         consistency: args.consistency.clone(),
         cas_fail_observes: args.cas_fail_observes,
@@ -125,10 +141,10 @@ fn load(path: &Path, args: &ReportArgs) -> Result<Inputs, Failure> {
         ..CheckOptions::default()
     };
     if !path.is_dir() {
-        return Inputs::judge_file(path, &options);
+        return Inputs::judge_file(path, &options, model);
     }
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
-    let changes_promise = args.workload.is_some()
+    let changes_promise = options.workload.is_some()
         || args.initial.is_some()
         || args.consistency.is_some()
         || args.cas_fail_observes;
@@ -139,7 +155,7 @@ fn load(path: &Path, args: &ReportArgs) -> Result<Inputs, Failure> {
         Inputs::load(&folder)
     } else {
         tracing::debug!(?options, "judging {}", path.display());
-        Inputs::judge_run(&folder, &options)
+        Inputs::judge_run(&folder, &options, model)
     })
 }
 

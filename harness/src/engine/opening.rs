@@ -67,6 +67,7 @@ pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> 
         let message = format!("some shard had no leader within {} s", limit.as_secs());
         Failure::environment(message).details(stop::log_lines(run))
     })?;
+    super::load::solo::compare(run).await?;
     let programs = Programs::open(run, limit).await?;
     if system.profile().faults.is_set_up_durable {
         let written =

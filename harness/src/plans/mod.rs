@@ -28,6 +28,7 @@ mod workload;
 
 pub(crate) use pacing::Pacing;
 pub(crate) use programs::Programs;
+pub(crate) use programs::model::load_model;
 pub use request::Request;
 pub(crate) use request::consistency;
 pub(crate) use resolve::check_range;
@@ -230,7 +231,7 @@ impl Plan {
 
     /// Returns the workload, or `None` if this version of the harness does not know it.
     pub(crate) fn workload(&self) -> Option<&'static dyn Workload> {
-        let workload = self.subject.workload.or_else(|| workload::by_name(&self.workload))?;
+        let workload = self.subject.own_workload().or_else(|| workload::by_name(&self.workload))?;
         Some(workloads::under_model(workload, self.consistency.as_deref()))
     }
 

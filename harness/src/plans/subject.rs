@@ -7,7 +7,7 @@ use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use workloads::Workload;
+use workloads::{ExternalModel, Workload};
 
 /// The values behind the names of a plan.
 #[derive(Clone, Default)]
@@ -16,6 +16,8 @@ pub(crate) struct Subject {
     pub(crate) system: Option<SharedSystem>,
     /// The workload that a test brings along.
     pub(crate) workload: Option<&'static dyn Workload>,
+    /// The running model. Reading a plan never starts it: only resolving or checking the plan for a run does.
+    pub(crate) model: Option<&'static ExternalModel>,
     /// The system that was loaded for the plan's names. A later plan with the same names takes it over.
     pub(crate) loaded: Option<(Selection, ClientKind, SharedSystem)>,
     /// The system as it behaves with the plan's shards. Set once the plan is resolved or checked.
@@ -26,6 +28,11 @@ impl Subject {
     /// Returns whether the `workload` of this name stands for the user's programs.
     pub(super) fn is_programs(&self, workload: Option<&str>) -> bool {
         workload == Some(PROGRAMS) && self.workload.is_none()
+    }
+
+    /// Returns the workload, if it is not a built-in one.
+    pub(super) fn own_workload(&self) -> Option<&'static dyn Workload> {
+        self.workload.or(self.model.map(|model| model as &dyn Workload))
     }
 
     fn names(&self) -> (Option<&str>, Option<&str>) {

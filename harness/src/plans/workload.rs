@@ -1,16 +1,21 @@
 //! Chooses the workload of a run, its operations, and the consistency model to check.
 
+use super::Subject;
 use super::programs::{NoOperations, Programs};
 use super::request::Request;
 use crate::systems::{PROGRAMS, System};
 use crate::values::exit::Failure;
-use workloads::Workload;
+use workloads::{ExternalModel, Workload};
 
-/// Returns the workload that a request names, or else the system's default.
+/// Returns the workload that the subject brings or the request names, or else the system's default.
 pub(super) fn requested_workload(
     request: &Request,
     system: &dyn System,
+    subject: &Subject,
 ) -> Result<&'static dyn Workload, Failure> {
+    if let Some(own) = subject.own_workload() {
+        return Ok(own);
+    }
     let default = system.profile().clients.default_workload;
     find_workload(Programs::workload_name(request).unwrap_or(default), system)
 }
@@ -51,6 +56,9 @@ pub(super) fn find_workload(
         workloads::all().iter().filter(runs).map(|workload| workload.name()).collect();
     match by_name(name) {
         Some(workload) if name == PROGRAMS => Ok(workload),
+        None if name == ExternalModel::NAME => {
+            Err(Failure::usage("a model is a program of yours").hint("name it with `--model PATH`"))
+        }
         None => Err(Failure::unknown_name("workload", name, "--workload", &known)),
         Some(workload) if !workload.runs() => Err(Failure::usage(format!(
             "histories of workload `{}` can be judged, but the workload cannot be run; choose one of: {}",
@@ -78,7 +86,13 @@ pub(super) fn find_operations(
     system: &dyn System,
     consistency: Option<&str>,
 ) -> Vec<String> {
-    let supported = system.profile().clients.operations.as_ref();
+    // A system lists only functions of built-in workloads.
+    let supported = system
+        .profile()
+        .clients
+        .operations
+        .as_ref()
+        .filter(|_| workload.name() != ExternalModel::NAME);
     // Without real time, a read of a missing key could have seen almost any delete, which would hide violations.
     let omits_deletes = workloads::weaker_register_promise(workload, consistency).is_some()
         && workloads::register_model(workload, consistency)

@@ -63,6 +63,7 @@ impl CheckInput {
             revisions: self.revisions.clone(),
             statements: Vec::new(),
             waits: None,
+            model: None,
             notes: self.notes.clone(),
         }
     }

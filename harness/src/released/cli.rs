@@ -121,6 +121,18 @@ impl From<cli::LayeredSimulateArgs> for SimulateArgs {
     }
 }
 
+impl From<cli::WithModel<Self>> for CheckArgs {
+    fn from(new: cli::WithModel<Self>) -> Self {
+        new.base
+    }
+}
+
+impl From<cli::WithModel<Self>> for ReportArgs {
+    fn from(new: cli::WithModel<Self>) -> Self {
+        new.base
+    }
+}
+
 verb! {
     Check(CheckArgs),
     List(ListArgs),

@@ -56,7 +56,7 @@ pub(crate) enum Command {
     /// Write a system file and a client to start from, or those of a real server
     Init(super::init::Args),
     /// Check recorded histories, or a run again
-    Check(CheckArgs),
+    Check(WithModel<CheckArgs>),
     /// List workloads, faults, systems, bugs or runs
     List(ListArgs),
     /// Reduce a failed run to a few faults that fail again and again
@@ -71,7 +71,7 @@ pub(crate) enum Command {
     #[cfg(feature = "reference")]
     Simulate(LayeredSimulateArgs),
     /// Write the page of a run or history, or export it
-    Report(ReportArgs),
+    Report(WithModel<ReportArgs>),
     /// Print the logs of a run, merged with its faults, roles and operations
     Logs(super::logs::Args),
     /// List the runs of a folder in a browser
@@ -178,7 +178,7 @@ impl RunArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 27] = [
+const FIXED_BY_PLAN: [&str; 28] = [
     "schedule",
     "system",
     "bin",
@@ -188,6 +188,7 @@ const FIXED_BY_PLAN: [&str; 27] = [
     "election",
     "pre_vote",
     "workload",
+    "model",
     "isolation",
     "consistency",
     "faults",
@@ -207,6 +208,17 @@ const FIXED_BY_PLAN: [&str; 27] = [
     "snapshot_every",
     "lease_drift",
 ];
+
+/// The flags of a command that judges histories. The released types of the other flags cannot grow.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct WithModel<A: Args> {
+    /// The other flags.
+    #[command(flatten)]
+    pub(crate) base: A,
+    /// Check by your own model, a program; `harness help own-model`
+    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
+    pub(crate) model: Option<PathBuf>,
+}
 
 /// `harness check`.
 #[derive(Clone, Debug, Args)]

@@ -56,11 +56,13 @@ impl Candidate {
             || (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
         let (programs, shown) =
             (plan.anchored_programs(), |path: PathBuf| path.display().to_string());
+        let workload = programs.workload.map_or(plan.workload.clone(), shown);
         let flags = [
             ("system", Some(selection.name)),
             ("bin", selection.program.map(shown)),
             ("upgrade-to", plan.upgrade_flag()),
-            ("workload", Some(programs.workload.map_or(plan.workload.clone(), shown))),
+            ("workload", Some(workload).filter(|_| programs.model.is_none())),
+            ("model", programs.model.map(shown)),
             ("check", programs.check.map(shown)),
             ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
             ("consistency", plan.consistency.clone()),

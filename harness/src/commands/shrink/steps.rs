@@ -94,9 +94,8 @@ fn clients(candidate: &Candidate, plan: &Plan) -> String {
             candidate.fixed.value("workload").unwrap_or_default()
         );
     }
-    let functions = workloads::by_name(&plan.workload)
-        .map(|workload| plan.functions(workload).join(", "))
-        .unwrap_or_default();
+    let functions =
+        plan.workload().map(|workload| plan.functions(workload).join(", ")).unwrap_or_default();
     let workload = &plan.workload;
     let counts = ClientCounts::divide(candidate.clients, candidate.nodes);
     format!(

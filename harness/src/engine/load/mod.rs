@@ -2,11 +2,13 @@
 //!
 //! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle` and `final_reads` are the last
 //! operations of the clients, and `extension` decides when their work ends. `crash_states` tries second servers meanwhile.
+//! `solo` compares a model with the system before the work.
 
 pub(super) mod crash_states;
 pub(super) mod extension;
 pub(super) mod final_reads;
 pub(super) mod settle;
+pub(super) mod solo;
 
 use super::context::RunContext;
 use super::opening;

@@ -5,7 +5,7 @@
 
 use super::clock::Clock;
 use crate::deployment::DeploymentRecord;
-use crate::plans::Plan;
+use crate::plans::{Plan, Subject};
 use crate::records::{Observation, ObservationHeader, RunFolder, read_lines};
 use crate::values::exit::Failure;
 use crate::verdicts::explanation::{Recording, Scene, explain, scene};
@@ -17,6 +17,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::Path;
+use workloads::ExternalModel;
 
 /// The contents of a run folder.
 #[derive(Debug, Default)]
@@ -56,11 +57,16 @@ impl Inputs {
     }
 
     /// Loads a run and judges it. Without a readable plan, only the history is judged, and the verdict cannot be valid.
-    pub(crate) fn judge_run(folder: &RunFolder, options: &CheckOptions) -> Self {
-        let judged = judging::judge_folder(folder, options)
-            .map(|output| (output.recorded.history, output.document));
+    pub(crate) fn judge_run(
+        folder: &RunFolder,
+        options: &CheckOptions,
+        model: Option<&'static ExternalModel>,
+    ) -> Self {
+        let judged =
+            judging::judge_folder_of(folder, Subject { model, ..Subject::default() }, options)
+                .map(|output| (output.recorded.history, output.document));
         let judged = judged.or_else(|failure| {
-            let (history, mut verdict) = judge_history(&folder.history(), options)?;
+            let (history, mut verdict) = judge_history(&folder.history(), options, model)?;
             verdict.checks.push(Check::of(CheckName::Run, Verdict::Unknown, failure.message));
             verdict.verdict = VerdictDocument::worst(&verdict.checks);
             Ok::<_, Failure>((history, verdict))
@@ -80,8 +86,12 @@ impl Inputs {
     }
 
     /// Loads a history from a file and judges it.
-    pub(crate) fn judge_file(path: &Path, options: &CheckOptions) -> Result<Self, Failure> {
-        let (history, verdict) = judge_history(path, options)?;
+    pub(crate) fn judge_file(
+        path: &Path,
+        options: &CheckOptions,
+        model: Option<&'static ExternalModel>,
+    ) -> Result<Self, Failure> {
+        let (history, verdict) = judge_history(path, options, model)?;
         let inputs =
             Self { run: verdict.run.clone(), clock: Clock::of_file(&history), ..Self::default() };
         Ok(inputs.with_verdict(history, verdict))
@@ -164,8 +174,9 @@ impl Inputs {
 fn judge_history(
     path: &Path,
     options: &CheckOptions,
+    model: Option<&'static ExternalModel>,
 ) -> Result<(History, VerdictDocument), Failure> {
-    let recorded = CheckInput::from_file(path, options)?;
+    let recorded = CheckInput::from_file(path, options)?.with_model(model);
     let (verdict, _) = judging::judge(&recorded, options)?;
     Ok((recorded.history, verdict))
 }

@@ -11,6 +11,7 @@ use crate::values::exit::Failure;
 use crate::values::text::shell_path;
 use crate::values::text::{label, printable};
 use crate::verdicts::explanation::ShownChecks;
+use crate::verdicts::judging::model_flag;
 use crate::verdicts::{Check, CheckName, UnknownKey, Verdict, VerdictDocument, explanation};
 use std::time::Duration;
 
@@ -250,7 +251,7 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     let checks = document.checks.iter().filter(|c| undecided && c.verdict != Verdict::Valid);
     let strongest = document.checks.iter().find_map(levels::strongest);
     for hint in checks.flat_map(|check| &check.hints).chain(&strongest) {
-        lines.push(style.labelled("hint:", &style.path(&completed(hint, context))));
+        lines.push(style.labelled("hint:", &style.path(&completed(hint, document, context))));
     }
     let unreached = document.checks.iter().flat_map(Check::unreached);
     lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(text))));
@@ -266,7 +267,10 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     if document.violations().next().is_some()
         && let Some(path) = &context.counterexample
     {
-        lines.push(style.command("Recheck", &format!("harness check {}", shell_path(path))));
+        lines.push(style.command(
+            "Recheck",
+            &format!("harness check {}{}", shell_path(path), model_flag(document)),
+        ));
     }
     if has_failed && let Some(path) = &context.replay {
         lines.push(style.command("Replay", &format!("harness run --replay {}", shell_path(path))));
@@ -279,8 +283,8 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
 }
 
 /// Replaces the placeholder in a hint's `harness check` with what was checked, so that the command can be pasted.
-fn completed(hint: &str, context: &Context) -> String {
-    let run = || context.replay.as_deref().map(shell_path);
+fn completed(hint: &str, document: &VerdictDocument, context: &Context) -> String {
+    let run = || context.replay.as_deref().map(|run| shell_path(run) + &model_flag(document));
     let Some(arguments) = context.report_arguments.clone().or_else(run) else {
         return hint.to_owned();
     };

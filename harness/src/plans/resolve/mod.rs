@@ -12,7 +12,7 @@ use super::hosts::Machines;
 use super::programs::Programs;
 use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
 use super::schedule_file::WrittenSchedule;
-use super::workload::{find_operations, find_promise, find_workload, requested_workload};
+use super::workload::{find_operations, find_promise, requested_workload};
 use super::{
     ClientCounts, Omitted, Plan, Subject, budget, choice, kinds, restores, rounds, scaling,
     schedule_file,
@@ -70,10 +70,11 @@ impl Plan {
         system: &dyn System,
         request: &Request,
         seed: Seed,
-        subject: Subject,
+        mut subject: Subject,
     ) -> Result<Self, Failure> {
         let (selection, profile) = (request.selection(), system.profile());
-        let workload = subject.workload.map_or_else(|| requested_workload(request, system), Ok)?;
+        subject.start_model(request.model.as_deref(), system)?;
+        let workload = requested_workload(request, system, &subject)?;
         let nodes = find_nodes(request, system, seed);
         check_sizes(request, system, nodes)?;
         let machines = Machines::of(request, system, nodes)?;
@@ -245,8 +246,7 @@ impl Plan {
         self.kinds.clone_from(&system.profile().nodes.kinds);
         self.check_upgrade(system)?;
         self.shared_network = shared_network;
-        let workload =
-            under_model(find_workload(&self.workload, system)?, self.consistency.as_deref());
+        let workload = under_model(self.load_workload(system)?, self.consistency.as_deref());
         // The file that describes the system may have changed since the plan was written.
         let asked = self.functions(workload);
         let there = find_operations(workload, system, None);

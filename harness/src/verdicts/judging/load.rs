@@ -41,6 +41,8 @@ pub struct CheckInput {
     pub(crate) statements: Vec<Statement>,
     /// The lines of `waits.jsonl`, if it exists and can be read.
     pub(crate) waits: Option<Vec<WaitRecord>>,
+    /// The model that the command line names. It replaces the recorded workload.
+    pub(crate) model: Option<&'static workloads::ExternalModel>,
     /// Warnings about the files.
     pub notes: Vec<String>,
 }
@@ -75,6 +77,7 @@ impl CheckInput {
             revisions: None,
             statements: Vec::new(),
             waits: None,
+            model: None,
         }
     }
 
@@ -140,6 +143,7 @@ impl CheckInput {
             observations: until_check(lines::<ObservationHeader, _>(&folder.cluster(), &mut notes)),
             statements: statements(folder),
             waits: waits(folder, &mut notes),
+            model: None,
             plan: Some(plan),
             notes,
         })

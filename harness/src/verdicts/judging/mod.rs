@@ -17,6 +17,7 @@ mod limited;
 mod load;
 mod marks;
 mod memory;
+mod model;
 mod moments;
 mod open;
 pub(crate) mod shortfall;
@@ -30,6 +31,7 @@ pub(crate) use limited::ReadLimits;
 pub use load::{CheckInput, original_directory, read_plan};
 pub(crate) use load::{locate, read_cluster_events};
 pub(crate) use memory::resident as resident_bytes;
+pub(crate) use model::{model_flag, try_model};
 
 use super::causes::{advice, limits};
 use super::coverage::{Conditions, coverage_of, note_stalled_rounds, outages, unreached};
@@ -56,7 +58,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
-use workloads::{DecodeError, JudgeOptions, Workload};
+use workloads::{DecodeError, ExternalModel, JudgeOptions, Workload};
 
 /// Above this many operations, a separate thread counts them while the history is judged. For a smaller history,
 /// starting the thread would take longer than counting.
@@ -130,24 +132,25 @@ pub struct CheckOutput {
 /// # Errors
 /// When the file cannot be read, or is not a history of a known workload.
 pub fn judge_file(path: &Path, options: &CheckOptions) -> Result<CheckOutput, Failure> {
-    read_and_judge(path, options, &|_| ())
+    read_and_judge(path, options, None, &|_| ())
 }
 
 /// Judges a file. If the general reader is needed, calls `on_read` between reading and judging.
 pub(crate) fn read_and_judge(
     path: &Path,
     options: &CheckOptions,
+    model: Option<&'static ExternalModel>,
     on_read: &dyn Fn(&CheckInput),
 ) -> Result<CheckOutput, Failure> {
     let limits = ReadLimits::new(options);
-    if let Some(output) = streamed::judge(path, &limits) {
+    if let Some(output) = model.is_none().then(|| streamed::judge(path, &limits)).flatten() {
         return Ok(output);
     }
     let history = input::read(path, &limits);
     if let Some(output) = unread(path, CheckName::History, &limits) {
         return Ok(output);
     }
-    let recorded = CheckInput::of_history(input::name(path), history?);
+    let recorded = CheckInput::of_history(input::name(path), history?).with_model(model);
     on_read(&recorded);
     let (document, orders) = judge_since(&recorded, None, options, limits.started)?;
     Ok(CheckOutput { recorded, document, orders })
@@ -195,7 +198,7 @@ pub(crate) fn judge_folder_of(
     subject: Subject,
     options: &CheckOptions,
 ) -> Result<CheckOutput, Failure> {
-    let mut recorded = CheckInput::from_folder(folder)?;
+    let mut recorded = CheckInput::from_folder(folder)?.with_model(subject.model);
     if let Some(plan) = &mut recorded.plan {
         plan.subject = subject;
     }
@@ -334,6 +337,7 @@ fn judge_since(
         })
     };
     let (mut own, orders) = judged.transpose()?.unzip();
+    own.iter_mut().for_each(|check| model::review(check, recorded, options));
     let is_valid = own.as_ref().is_some_and(|check| check.verdict == Verdict::Valid);
     let planted = (options.prove && is_valid).then(|| {
         let stop = stop(options, Instant::now());
@@ -453,6 +457,9 @@ fn find_workload(
     recorded: &CheckInput,
     options: &CheckOptions,
 ) -> Result<&'static dyn Workload, Failure> {
+    if let Some(model) = recorded.model {
+        return Ok(model);
+    }
     if let Some(workload) = own_workload(recorded) {
         return Ok(workload);
     }
@@ -460,6 +467,9 @@ fn find_workload(
         Some(name) => (name.as_str(), "--workload"),
         None => (recorded.history.header.workload.as_str(), "the history's header"),
     };
+    if name == ExternalModel::NAME {
+        return Err(model::missing(recorded));
+    }
     let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
     workloads::by_name(name).ok_or_else(|| Failure::unknown_name("workload", name, place, &known))
 }
@@ -482,10 +492,10 @@ fn check_workload(
         DecodeError::Operation { operation, .. } => {
             let line = input::line_of_event(Path::new(name), &ReadLimits::new(options), *operation);
             let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
-            Failure::usage(format!("{name}: {error}{line}")).hint(format!(
-                "it was read as workload `{}`; name another with `--workload`",
-                workload.name()
-            ))
+            Failure::usage(format!("{name}: {error}{line}")).hint(match workload.name() {
+                ExternalModel::NAME => "the model must list it under `operations`".to_owned(),
+                name => format!("it was read as workload `{name}`; name another with `--workload`"),
+            })
         }
         DecodeError::Initial { .. } => Failure::usage(format!("{name}: {error}")),
     })

@@ -164,6 +164,7 @@ fn verdict(history: History) -> Verdict {
         observations: Vec::new(),
         revisions: None,
         waits: None,
+        model: None,
         statements: Vec::new(),
         notes: Vec::new(),
     };

@@ -1,4 +1,8 @@
-//! The user's own programs in a plan: a workload that is a program or a test template, and a check after the last heal.
+//! The user's own programs in a plan: a workload that is a program or a test template, a check after the last heal,
+//! and a model.
+
+pub(super) mod model;
+mod model_process;
 
 use super::{ClientCounts, Plan, Request};
 use crate::systems::PROGRAMS;
@@ -22,13 +26,19 @@ pub(crate) struct Programs {
     pub(crate) workload: Option<PathBuf>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) check: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) model: Option<PathBuf>,
 }
 
 impl Programs {
     /// Returns the programs of a request. No built-in workload has a `/` or a `.` in its name.
     pub(super) fn of(request: &Request) -> Self {
         let workload = request.workload.as_deref().filter(|name| name.contains(['/', '.']));
-        Self { workload: workload.map(PathBuf::from), check: request.check.clone() }
+        Self {
+            workload: workload.map(PathBuf::from),
+            check: request.check.clone(),
+            model: request.model.clone(),
+        }
     }
 
     /// Returns the name of the workload that a request asks for. A path stands for [`PROGRAMS`].
@@ -54,12 +64,13 @@ impl Plan {
         Programs {
             workload: anchored(&self.programs.workload),
             check: anchored(&self.programs.check),
+            model: anchored(&self.programs.model),
         }
     }
 
     /// Checks that the programs can be run, and limits how many run at a time.
     pub(super) fn admit_programs(&mut self) -> Result<(), Failure> {
-        let Programs { workload, check } = self.anchored_programs();
+        let Programs { workload, check, .. } = self.anchored_programs();
         workload
             .filter(|path| !path.is_dir())
             .map_or(Ok(()), |path| runnable("--workload", &path))?;

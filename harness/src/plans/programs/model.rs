@@ -1,0 +1,74 @@
+//! Starts the model that a command line or the plan of a replay names.
+
+use super::model_process::ModelProcess;
+use super::runnable;
+use crate::plans::workload::find_workload;
+use crate::plans::{Plan, Subject};
+use crate::systems::System;
+use crate::values::exit::Failure;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use workloads::{ExternalModel, Workload};
+
+const HINT: &str = "`harness help own-model` shows how a model is written";
+
+/// Returns the model at `path`. A workload lives as long as this process, so each model is started only once.
+///
+/// # Errors
+/// When the program cannot be started, or does not describe a model.
+pub(crate) fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure> {
+    static MODELS: Mutex<BTreeMap<PathBuf, &'static ExternalModel>> = Mutex::new(BTreeMap::new());
+    let mut models = MODELS.lock();
+    if let Some(model) = models.get(path) {
+        return Ok(model);
+    }
+    runnable("--model", path)?;
+    let source = path.display().to_string();
+    // Without a folder, the name would be looked up on the PATH.
+    let model = ModelProcess::start(Path::new(".").join(path))
+        .and_then(|(mut process, first_line)| {
+            ExternalModel::new(&source, &first_line, move |request| process.ask(request))
+        })
+        .map_err(|why| Failure::usage(format!("the model {source} {why}")).hint(HINT))?;
+    let model = Box::leak(Box::new(model));
+    models.insert(path.to_owned(), model);
+    Ok(model)
+}
+
+impl Subject {
+    /// Starts the model of a run, if it has one.
+    pub(in crate::plans) fn start_model(
+        &mut self,
+        path: Option<&Path>,
+        system: &dyn System,
+    ) -> Result<(), Failure> {
+        if path.is_some() && !system.profile().clients.is_program {
+            let name = system.name();
+            let message =
+                format!("`--model`: system `{name}` has no client program for its operations");
+            return Err(Failure::usage(message).hint(HINT));
+        }
+        self.model = path.map(load_model).transpose()?;
+        match self.model.filter(|model| !model.runs()) {
+            Some(model) => {
+                let message = format!("the model {} lists no `operations` to run", model.source());
+                Err(Failure::usage(message).hint(HINT))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+impl Plan {
+    /// Returns the workload of a plan from a file, which is about to be run again.
+    pub(in crate::plans) fn load_workload(
+        &mut self,
+        system: &dyn System,
+    ) -> Result<&'static dyn Workload, Failure> {
+        let folder = self.base_directory.clone().unwrap_or_default();
+        let path = self.programs.model.as_ref().map(|path| folder.join(path));
+        self.subject.start_model(path.as_deref(), system)?;
+        self.subject.model.map_or_else(|| find_workload(&self.workload, system), |model| Ok(model))
+    }
+}
