@@ -6,6 +6,9 @@ use crate::values::exit::{Exit, Failure};
 use crate::values::text::shell_path;
 use clap::ValueEnum;
 use faults::disk::Confined;
+use std::fs::Permissions;
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// A file's name and content.
@@ -18,10 +21,11 @@ macro_rules! embedded {
     };
 }
 
-/// The real servers, each with its files. The system file comes first.
+/// The real servers and the example of a model, each with its files. The system file comes first.
 const EXAMPLES: &[(&str, &[File])] = &[
     ("galera", embedded!("servers": "galera.toml", "galera_client.py", "protocol.py")),
     ("mariadb", embedded!("servers": "mariadb.toml", "mariadb_client.py", "protocol.py")),
+    ("model", embedded!("booking": "system.toml", "model.py", "client.py", "service.py")),
     ("mongodb", embedded!("servers": "mongodb.toml", "mongodb_client.py", "protocol.py")),
     ("nats", embedded!("servers": "nats.toml", "nats_client.py", "protocol.py")),
     ("nats-queue", embedded!("servers": "nats-queue.toml", "nats_queue_client.py", "protocol.py")),
@@ -50,7 +54,7 @@ pub(crate) struct Args {
     /// The language of the client, or the protocol of a built-in one
     #[arg(long, value_name = "LANGUAGE", default_value = "python")]
     client: Language,
-    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper
+    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; or `model` for a service with operations of its own
     #[arg(long, value_name = "NAME", conflicts_with = "client")]
     example: Option<String>,
     /// Write the system file for the containers of this compose file
@@ -129,6 +133,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     outline.iter_mut().for_each(|found| found.built_in = found.built_in.filter(|_| is_program));
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
     let (mut files, page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
+        (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
         (Some(name), _) => (example(name)?.to_vec(), "servers"),
         (None, Some(_)) if needs_client => (client.files.clone(), "compose"),
         (None, Some(_)) => (Vec::new(), "compose"),
@@ -142,9 +147,9 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     files.splice(..0, of_compose.as_deref().map(|text| ("system.toml", text)));
     for (name, text) in &files {
         let path = args.folder.join(name);
-        Confined::entry(&path).write(text.replace(PYTHON_CLIENT, &client.line)).map_err(
-            |error| Failure::environment(format!("cannot write {}: {error}", path.display())),
-        )?;
+        write(&path, &text.replace(PYTHON_CLIENT, &client.line)).map_err(|error| {
+            Failure::environment(format!("cannot write {}: {error}", path.display()))
+        })?;
     }
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     let folder = shell_path(&args.folder.to_string_lossy());
@@ -156,12 +161,22 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         }
         false => "To run them",
     };
+    let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
     let (written, system) = (names.join(", "), names[0]);
     terminal::to_stdout(&format!(
-        "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  harness run --system {system} --rate 100\n\n\
+        "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  harness run --system {system}{model} --rate 100\n\n\
          `harness help {page}` explains the files.\n"
     ))?;
     Ok(Exit::Valid)
+}
+
+/// Writes a file, and makes it executable if it is a script.
+fn write(path: &Path, text: &str) -> std::io::Result<()> {
+    let mut file = Confined::entry(path).create()?;
+    if text.starts_with("#!") {
+        file.set_permissions(Permissions::from_mode(0o755))?;
+    }
+    file.write_all(text.as_bytes())
 }
 
 /// Returns the system file in `folder` for the compose file at `file`. A line of the template that begins with `?` is

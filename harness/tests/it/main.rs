@@ -33,6 +33,7 @@ mod nightly;
 mod node_errors;
 mod operations;
 mod own_faults;
+mod own_model;
 mod packets;
 mod plan;
 mod postgres;
