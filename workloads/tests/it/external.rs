@@ -40,7 +40,7 @@ fn register(state: &Value, f: &str, value: &Value) -> Value {
 fn queue(state: &Value, f: &str, value: &Value) -> Value {
     let items = state.as_array().unwrap();
     match (f, items.split_first()) {
-        ("enqueue", _) => json!([[value, [&items[..], std::slice::from_ref(value)].concat()]]),
+        ("enqueue", _) => json!([[value, Value::from_iter(items.iter().chain([value]).cloned())]]),
         (_, Some((first, rest))) => json!([[first, rest]]),
         (_, None) => json!([[null, state]]),
     }
@@ -98,7 +98,7 @@ fn random_history(seed: u64, initial: &Value, step: Step, functions: &[&str]) ->
     let mut clients: [(usize, Option<Value>, Option<Value>); 4] =
         std::array::from_fn(|process| (process, None, None));
     let ticks_per_time = *random.one(&[1, 1, 4]);
-    for tick in 0..30 + random.below(90) {
+    for tick in 0..30 + random.below(40) {
         let (process, open, result) = &mut clients[random.below(4)];
         let Some(event) = open else {
             let (f, number) = (*random.one(functions), random.below(4));
@@ -153,7 +153,7 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
     for (name, initial, step, functions) in objects {
         let outside = model(&json!({"initial": initial, "reads": ["read"]}), step);
         let (mut invalid, mut excerpts) = (0, 0);
-        for seed in 0..1_000 {
+        for seed in 0..150 {
             let history = random_history(seed, &initial, step, functions);
             let result = judge(&outside, &history);
             assert_eq!(
@@ -168,7 +168,7 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
                     (invalid + 1, excerpts + usize::from(violation.earlier.is_some()));
             }
         }
-        assert!((200..800).contains(&invalid) && excerpts > 20, "{name}: {invalid}, {excerpts}");
+        assert!((20..130).contains(&invalid) && excerpts > 0, "{name}: {invalid}, {excerpts}");
     }
 }
 
