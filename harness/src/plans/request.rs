@@ -32,7 +32,7 @@ pub struct Request {
     #[arg(long, value_name = "NAME|PATH")]
     pub workload: Option<String>,
     /// Your own operations and their rules, as a program; `harness help own-model`
-    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
+    #[arg(long, hide_short_help = true, value_name = "PATH", conflicts_with = "workload")]
     pub(crate) model: Option<PathBuf>,
     /// A program of yours that must succeed after the last heal; `harness help promises`
     #[arg(long, hide_short_help = true, value_name = "PATH")]
