@@ -188,13 +188,15 @@ fn a_read_decides_between_possible_states() {
         "toss" => json!([[null, "heads"], [null, "tails"]]),
         _ => json!([[state, state]]),
     });
-    let ruling = |sides: [&str; 2]| {
-        let reads = sides.map(|side| ("read", Value::Null, json!(side)));
-        let operations = [("toss", Value::Null, Value::Null)].into_iter().chain(reads);
-        judge(&coin, &history(&header(), in_turn("k", operations))).ruling
+    let ruling = |events: &[&str]| {
+        let operation = |event: &&str| match *event {
+            "toss" => ("toss", Value::Null, Value::Null),
+            side => ("read", Value::Null, json!(side)),
+        };
+        judge(&coin, &history(&header(), in_turn("k", events.iter().map(operation)))).ruling
     };
-    assert_eq!([ruling(["heads"; 2]), ruling(["tails"; 2])], [Verdict::Valid; 2]);
-    assert_eq!(ruling(["heads", "tails"]), Verdict::Invalid);
+    assert_eq!(ruling(&["toss", "heads", "heads", "toss", "tails"]), Verdict::Valid);
+    assert_eq!(ruling(&["toss", "heads", "tails"]), Verdict::Invalid);
 }
 
 #[test]
