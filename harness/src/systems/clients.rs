@@ -73,6 +73,8 @@ pub struct ClientProfile {
     pub has_leases: bool,
     /// Whether a client is a program of its own, which can run inside the test's network.
     pub(crate) is_program: bool,
+    /// The functions for which a file describes a request, if its built-in client takes descriptions.
+    pub(crate) described: Option<Vec<&'static str>>,
     /// Set if the system has a primary that promises more than its replicas.
     pub(crate) primary: Option<FindPrimary>,
     /// What must succeed once before the first operation, if the nodes do not do it themselves.
@@ -90,6 +92,7 @@ impl Default for ClientProfile {
             has_revisions: false,
             has_leases: false,
             is_program: false,
+            described: None,
             primary: None,
             set_up: None,
         }

@@ -1,6 +1,6 @@
 //! Tests `--model` with real programs.
 
-use crate::command::{Background, Left, Place};
+use crate::command::{Background, Left, Place, code_blocks};
 use crate::described::place_to_run;
 use crate::known::histories;
 use crate::wait::comes_true;
@@ -135,4 +135,38 @@ fn a_register_in_python_gives_the_known_verdicts() {
             place.harness(&format!("check --model register.py known/etcd-2.0-register/{name}"));
         assert_eq!(left.code, i32::from(is_legal != "true"), "{name}: {left:?}");
     }
+}
+
+/// Replaces the sockets of the example's service.
+const HTTP_SERVER: &str = r#"
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+class Handler(BaseHTTPRequestHandler):
+    def answer(self):
+        path, _, guest = self.path.partition("?guest=")
+        f = {"GET": "list", "PUT": "reserve", "DELETE": "cancel"}[self.command]
+        result = perform(f, path.split("/")[2], [path[-1], guest])
+        body = json.dumps(result if f == "list" else {"done": result}).encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+    do_GET = do_PUT = do_DELETE = answer
+ThreadingHTTPServer.request_queue_size = 128
+ThreadingHTTPServer(("0.0.0.0", 7001), Handler).serve_forever()
+"#;
+
+#[test]
+fn the_requests_on_the_page_perform_the_operations_of_the_model() {
+    let Some(place) = booking() else { return };
+    let service = place.read("new/service.py");
+    place.file("new/service.py", [service.split("class ").next().unwrap(), HTTP_SERVER].concat());
+    let system = place.read("new/system.toml").replace("\nclient = ", "\n# ");
+    let requests = code_blocks(include_str!("../../../docs/test/own-model.md"), "toml")[0];
+    place.file("new/system.toml", format!("{system}{requests}"));
+    place.valid(&format!("{RUN} --rate 200 --min-time 500ms"));
+    let left = place.harness(&format!("{RUN} --rate 1000 --time 2m --fail-fast -- race=true"));
+    assert_ends(&left, 1, "reserve");
+
+    place.file("new/system.toml", format!("{system}{}", requests.replace("cancel = ", "# ")));
+    assert_ends(&place.harness(RUN), 254, "describes no request for `cancel`");
 }

@@ -43,20 +43,24 @@ impl Subject {
         path: Option<&Path>,
         system: &dyn System,
     ) -> Result<(), Failure> {
-        if path.is_some() && !system.profile().clients.is_program {
-            let name = system.name();
-            let message =
-                format!("`--model`: system `{name}` has no client program for its operations");
-            return Err(Failure::usage(message).hint(HINT));
+        let Some(path) = path else { return Ok(()) };
+        let (name, clients) = (system.name(), &system.profile().clients);
+        let refuse = |message: String| Err(Failure::usage(message).hint(HINT));
+        if !clients.is_program && clients.described.is_none() {
+            return refuse(format!(
+                "`--model`: system `{name}` has no client program or HTTP client for its operations"
+            ));
         }
-        self.model = path.map(load_model).transpose()?;
-        match self.model.filter(|model| !model.runs()) {
-            Some(model) => {
-                let message = format!("the model {} lists no `operations` to run", model.source());
-                Err(Failure::usage(message).hint(HINT))
-            }
-            None => Ok(()),
+        let model = load_model(path)?;
+        if !model.runs() {
+            return refuse(format!("the model {} lists no `operations` to run", model.source()));
         }
+        let is_missing = |f: &&&str| clients.described.as_ref().is_some_and(|all| !all.contains(f));
+        if let Some(f) = model.functions().iter().find(is_missing) {
+            return refuse(format!("`{name}` describes no request for `{f}` under `client`"));
+        }
+        self.model = Some(model);
+        Ok(())
     }
 }
 

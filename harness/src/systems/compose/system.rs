@@ -205,6 +205,7 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
     profile.clients = ClientProfile {
         workloads: theirs.clients.workloads.clone(),
         operations: theirs.clients.operations.clone(),
+        described: theirs.clients.described.clone(),
         set_up: theirs.clients.set_up.clone(),
         // Only verdicts need it, and they ask the built-in system.
         primary: None,

@@ -7,7 +7,7 @@
 //! - An error is definite only if the request was not sent, or if the node said so.
 //! - A connection is used again only after a whole answer, so a late answer is never taken for that of a later request.
 
-use super::super::request::Request;
+use super::super::request::{ModelRequest, Request};
 use super::HostNames;
 use crate::systems::{ClientNotes, ClientObservers, ClientSettings, Route};
 use history::NodeId;
@@ -19,7 +19,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use workloads::{
-    BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation, MISMATCH,
+    BoxFuture, ClientError, ErrorClass, ExternalModel, Invocation, KvAnswer, KvClient, KvOperation,
+    MISMATCH,
 };
 
 /// The size of the largest answer.
@@ -269,6 +270,11 @@ impl<T: Transport> KvClient for RoutingClient<T> {
         invocation: &'a Invocation,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        if self.settings.workload == ExternalModel::NAME {
+            return Box::pin(
+                async move { self.perform(&ModelRequest(invocation), deadline).await },
+            );
+        }
         Box::pin(self.perform(invocation, deadline))
     }
 

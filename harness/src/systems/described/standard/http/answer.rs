@@ -178,6 +178,7 @@ impl AnswerRules {
 
     /// Interprets the answer to the function `f`.
     pub(super) fn reply(&self, f: &str, answer: &Answer) -> Reply {
+        let is_write = CREATING.contains(&f) || WITHOUT_VALUE.contains(&f);
         match self.meaning(answer) {
             None => Reply::Error(unknown(answer.code(), answer.quoted())),
             Some(Meaning::Refused) => {
@@ -189,9 +190,7 @@ impl AnswerRules {
             Some(Meaning::Mismatch) => Reply::Mismatch,
             Some(Meaning::Missing) if f == "cas" => Reply::Mismatch,
             Some(Meaning::Missing) => Reply::Done(Value::Null),
-            Some(Meaning::Ok) if CREATING.contains(&f) || WITHOUT_VALUE.contains(&f) => {
-                Reply::Done(Value::Null)
-            }
+            Some(Meaning::Ok) if is_write && self.value.is_none() => Reply::Done(Value::Null),
             Some(Meaning::Ok) => match self.value(f, answer) {
                 Some(value) => Reply::Done(value),
                 None => Reply::Error(unknown("no-value", answer.quoted())),

@@ -80,7 +80,8 @@ struct Http {
 impl Protocol for Http {
     fn clients(&self) -> ClientProfile {
         let operations = Some(self.operations.0.keys().copied().collect());
-        ClientProfile { workloads: self.workloads.clone(), operations, ..ClientProfile::default() }
+        let (workloads, described) = (self.workloads.clone(), operations.clone());
+        ClientProfile { workloads, operations, described, ..ClientProfile::default() }
     }
 
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {

@@ -58,6 +58,15 @@ async fn only_a_listed_answer_is_definite() {
 }
 
 #[tokio::test]
+async fn a_model_gets_the_result_of_a_function_that_has_a_built_in_name() {
+    let server = Server::http(&answer(200, "false"));
+    let keys = "[client]\nprotocol = 'http'\nadd = { method = 'PUT', path = '/{key}', value = '' }";
+    let mut client = TestClient::new(&load(keys, &[]).unwrap(), "model", &[server.address]);
+    let add = Invocation::on_key("add", "k", json!(1));
+    assert_eq!(client.client.request(&add, PATIENCE).await.unwrap(), json!(false));
+}
+
+#[tokio::test]
 async fn only_a_listed_redirect_is_followed() {
     for (status, outcome, counts) in [(307, "ok 1", [1, 0, 1]), (308, "info status-308", [1, 0, 0])]
     {
