@@ -62,6 +62,7 @@ impl Plan {
         let request = &Request { time, min_time, ..scaling::complete(request, &*system)? };
         let system = scaling::with_layers(system, request.layers())?;
         subject.under_test = Some(system.clone());
+        subject.start_model(request.model.as_deref(), &*system)?;
         let resolve = || Self::resolve_on(&*system, request, seed, subject);
         Ok(Self { drawn_arguments, ..system.own_classes().sync_scope(resolve)? })
     }
@@ -70,10 +71,9 @@ impl Plan {
         system: &dyn System,
         request: &Request,
         seed: Seed,
-        mut subject: Subject,
+        subject: Subject,
     ) -> Result<Self, Failure> {
         let (selection, profile) = (request.selection(), system.profile());
-        subject.start_model(request.model.as_deref(), system)?;
         let workload = requested_workload(request, system, &subject)?;
         let nodes = find_nodes(request, system, seed);
         check_sizes(request, system, nodes)?;
