@@ -438,11 +438,16 @@ fn a_system_without_compare_and_set_is_not_weak() {
 
 #[test]
 fn an_answer_without_a_meaning_never_passes() {
-    for (code, expected) in [("timeout", Verdict::Valid), ("protocol", Verdict::Unknown)] {
+    for (code, own_clients, expected) in [
+        ("timeout", true, Verdict::Valid),
+        ("protocol", true, Verdict::Unknown),
+        ("protocol: a text", false, Verdict::Unknown),
+    ] {
         let mut history = history(&SERVED);
         let last = history.operations.last_mut().unwrap();
         last.outcome = Outcome::Info { index: None, time: None, error: Some(code.into()) };
-        assert_eq!(power(&facts(&history, &[], &[], &[]), 0).verdict, expected, "{code}");
+        let facts = Facts { own_clients, ..facts(&history, &[], &[], &[]) };
+        assert_eq!(power(&facts, 0).verdict, expected, "{code}");
     }
 }
 

@@ -244,8 +244,13 @@ pub(super) fn note_unseen_answers(
 /// so the run must not be valid. If the answer certainly comes from the system, it is a violation in the workload's own
 /// check instead.
 fn meaningless_answers(facts: &Facts<'_>) -> usize {
+    // A built-in client of a system file describes the answer, but the mistake may be in the file.
+    let is_of_file = facts.nodes > 0 && !facts.own_clients;
     let protocol = |outcome: &Outcome| match outcome {
-        Outcome::Info { error, .. } => error.as_deref() == Some(workloads::WRONG_ANSWER),
+        Outcome::Info { error, .. } => error.as_deref().is_some_and(|error| {
+            error == workloads::WRONG_ANSWER
+                || is_of_file && workloads::wrong_answer(error).is_some()
+        }),
         _ => false,
     };
     facts.history.operations.iter().filter(|operation| protocol(&operation.outcome)).count()

@@ -193,6 +193,9 @@ impl AnswerRules {
             Some(Meaning::Ok) if is_write && self.value.is_none() => Reply::Done(Value::Null),
             Some(Meaning::Ok) => match self.value(f, answer) {
                 Some(value) => Reply::Done(value),
+                None if answer.has_length => {
+                    Reply::Error(ClientError::wrong_answer(answer.quoted()))
+                }
                 None => Reply::Error(unknown("no-value", answer.quoted())),
             },
         }

@@ -46,7 +46,12 @@ async fn only_a_listed_answer_is_definite() {
         (RAW_READ, "read", answer(200, ""), "info protocol: the value \"\""),
         (RAW_READ, "read", "HTTP/1.0 200 X\r\n\r\n12".to_owned(), "info no-value"),
         (JSON_READ, "read", answer(200, r#"{"kvs": ["MTI="]}"#), "ok 12"),
-        (JSON_READ, "read", answer(200, r#"{"kvs": []}"#), "info no-value"),
+        (
+            JSON_READ,
+            "read",
+            answer(200, r#"{"kvs": []}"#),
+            r#"info protocol: the body is "{\"kvs\": []}""#,
+        ),
         (JSON_READ, "read", answer(200, "{}"), "ok null"),
         (JSON_READ, "read", answer(200, "<html>"), "info status-200"),
     ] {
