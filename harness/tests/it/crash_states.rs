@@ -3,6 +3,7 @@
 use crate::command::{Place, side_by_side};
 use crate::moments::place;
 use serde_json::Value;
+use std::io::Write;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 const RUN: &str = "run --system store.toml --faults power-loss --clients 2 --rate 100 --time 2m";
@@ -47,6 +48,17 @@ fn a_state_that_fails_ends_the_run_and_is_kept() {
         );
         assert!(place.harness("shrink results/latest").stderr.contains("crash-state"));
     });
+}
+
+#[test]
+fn a_built_in_client_judges_states() {
+    let Some(place) = place() else { return };
+    if let Err(why) = std::process::Command::new("redis-server").arg("--version").output() {
+        return writeln!(std::io::stderr().lock(), "skipped: no redis-server: {why}").unwrap();
+    }
+    place.file("store.toml", include_str!("../../../examples/init/redis.toml"));
+    let states = || place.read_so_far("results/latest/states.jsonl");
+    place.harness_until(RUN, || states().contains(r#""result":"valid""#));
 }
 
 #[test]

@@ -146,7 +146,10 @@ impl<'a> Trial<'a> {
             }
         }
         let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };
-        if plan.has_client_program() && !self.server.has_traffic() {
+        // A built-in client always uses the network, through a proxy whose packets are not counted.
+        let is_program = self.sandbox.live.tested_system().profile().clients.is_program;
+        let is_built_in = !is_program && self.settings.new_client.is_none();
+        if plan.has_client_program() && !is_built_in && !self.server.has_traffic() {
             return Err(unknown("the client did not use the network to reach the server"));
         }
         let from = self.settings.recorder.now();
