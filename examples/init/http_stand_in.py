@@ -36,7 +36,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(text)
 
-    do_GET = do_PUT = do_DELETE = answer  # noqa: N815 - The base class looks for these names.
+    do_GET = do_PUT = do_DELETE = answer
 
 
 ThreadingHTTPServer.request_queue_size = 128
