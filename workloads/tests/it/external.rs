@@ -316,3 +316,27 @@ fn operations_are_drawn_from_the_first_line() {
         assert!(ExternalModel::new("m", line, |_| Ok(String::new())).is_err(), "{line}");
     }
 }
+
+/// With equal times on two keys, the checker may have to search both keys together.
+#[test]
+fn a_coarse_clock_accuses_no_system_with_several_keys() {
+    let outside = of_registers(register);
+    for seed in 0..300 {
+        let mut random = Random::new(seed);
+        let (mut values, mut events) = ([Value::Null, Value::Null], Vec::new());
+        for _ in 0..10 {
+            let (process, key, is_write) = (random.below(3), random.below(2), random.percent(50));
+            let input = if is_write { json!(random.below(2)) } else { Value::Null };
+            if is_write {
+                values[key] = input.clone();
+            }
+            let f = if is_write { "write" } else { "read" };
+            for mut event in in_turn(&format!("k{key}"), [(f, input, values[key].clone())]) {
+                (event["process"], event["time"]) = (json!(process), json!(1));
+                events.push(event);
+            }
+        }
+        events.sort_by_key(|event| event["process"].as_u64());
+        assert_eq!(judge(&outside, &history(&header(), events)).ruling, Verdict::Valid, "{seed}");
+    }
+}

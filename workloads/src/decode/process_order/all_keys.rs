@@ -92,7 +92,7 @@ impl<S: Spec + 'static> KeyOperation for TypedOperation<S> {
         let mut states = self.key.lock();
         let mut next = states.all[state as usize].clone();
         match &self.ret {
-            Some(ret) if next.invoke(&self.op) == *ret => vec![states.number(next)],
+            Some(ret) if next.is_valid_step(&self.op, ret) => vec![states.number(next)],
             Some(_) => Vec::new(),
             None => next.successors(&self.op).into_iter().map(|next| states.number(next)).collect(),
         }
