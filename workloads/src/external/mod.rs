@@ -131,6 +131,8 @@ impl Workload for ExternalModel {
         let observer = reads.first().or(self.functions().first()).unwrap_or(&"read");
         Properties {
             shows_written_values: false,
+            // Without reads, a run has no final reads.
+            shows_lost_writes: !reads.is_empty(),
             blind_writes: &[],
             without_result: &[],
             reads,

@@ -340,3 +340,9 @@ fn a_coarse_clock_accuses_no_system_with_several_keys() {
         assert_eq!(judge(&outside, &history(&header(), events)).ruling, Verdict::Valid, "{seed}");
     }
 }
+
+#[test]
+fn only_a_model_with_reads_can_test_durability() {
+    assert!(of_registers(register).properties().shows_lost_writes);
+    assert!(!model(&json!({"initial": null}), register).properties().shows_lost_writes);
+}
