@@ -1,7 +1,7 @@
 //! The operations that a client process is asked to perform, and the values with which it may answer.
 
 use serde_json::{Value, json};
-use workloads::{Invocation, KvAnswer, KvOperation};
+use workloads::{Invocation, KvAnswer, KvOperation, MISMATCH};
 
 /// Returns whether the `ok` of a function needs no value.
 fn has_no_result(f: &str) -> bool {
@@ -103,6 +103,10 @@ impl Request for ModelRequest<'_> {
 
     fn ok(&self, value: Option<&Value>) -> Result<Value, String> {
         Ok(value.cloned().unwrap_or_default())
+    }
+
+    fn mismatch(&self) -> Option<Value> {
+        Some(MISMATCH.into())
     }
 }
 

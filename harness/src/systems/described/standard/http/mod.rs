@@ -38,9 +38,17 @@ pub(in crate::systems) fn create(
 ) -> Result<Box<dyn Protocol>, String> {
     let (table, mut operations) = (settings.table, BTreeMap::new());
     let known = [&GENERAL_KEYS[..], &KV_OPERATIONS].concat();
+    let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
     for key in table.children.iter().filter(|key| !GENERAL_KEYS.contains(&key.name.as_str())) {
-        let is_misspelt = nearest(&key.name, &known).is_some_and(|near| table.get(near).is_none());
-        if is_misspelt || !key.value.is_object() && !known.contains(&key.name.as_str()) {
+        // The functions of a model may resemble any key, as `refund` resembles `refused`.
+        let is_misspelt = match key.get("method") {
+            Some(_) if own_keys > 1 => false,
+            Some(_) => {
+                nearest(&key.name, &["read", "write"]).is_some_and(|f| table.get(f).is_none())
+            }
+            None => !known.contains(&key.name.as_str()) && key.get("path").is_none(),
+        };
+        if is_misspelt {
             return Err(key.unknown(&known));
         }
         key.allow(&[request::KEYS, answer::KEYS].concat())?;

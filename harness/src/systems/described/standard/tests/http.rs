@@ -63,12 +63,15 @@ async fn only_a_listed_answer_is_definite() {
 }
 
 #[tokio::test]
-async fn a_model_gets_the_result_of_a_function_that_has_a_built_in_name() {
-    let server = Server::http(&answer(200, "false"));
-    let keys = "[client]\nprotocol = 'http'\nadd = { method = 'PUT', path = '/{key}', value = '' }";
-    let mut client = TestClient::new(&load(keys, &[]).unwrap(), "model", &[server.address]);
-    let add = Invocation::on_key("add", "k", json!(1));
-    assert_eq!(client.client.request(&add, PATIENCE).await.unwrap(), json!(false));
+async fn a_model_gets_its_results_whatever_its_functions_are_called() {
+    for (f, status, result) in [("add", 200, json!(false)), ("refund", 409, json!("mismatch"))] {
+        let server = Server::http(&answer(status, "false"));
+        let request = "{ method = 'PUT', path = '/{key}', value = '', mismatch = 409 }";
+        let system = load(&format!("[client]\nprotocol = 'http'\n{f} = {request}"), &[]).unwrap();
+        let mut client = TestClient::new(&system, "model", &[server.address]).client;
+        let invocation = Invocation::on_key(f, "k", json!(1));
+        assert_eq!(client.request(&invocation, PATIENCE).await.unwrap(), result);
+    }
 }
 
 #[tokio::test]
