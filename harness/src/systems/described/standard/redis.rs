@@ -99,10 +99,22 @@ async fn try_login(
     commands: Arc<Commands>,
     nodes: BTreeMap<NodeId, SocketAddr>,
 ) -> Result<(), SetUpError> {
+    let may_have_replicas = nodes.len() > 1;
     for (node, address) in nodes {
-        let greeted = timeout(LOGIN_LIMIT, commands.greet(address)).await;
+        let greet = async {
+            let (mut connection, error) = commands.greet(address).await?;
+            let role = connection.ask(&[command(&["ROLE"])]).await?;
+            Ok((role.iter().filter_map(error_of).any(|it| it.starts_with("NOPERM")), error))
+        };
+        let greeted = timeout(LOGIN_LIMIT, greet).await;
         let greeted = greeted.unwrap_or_else(|_| Err("no answer in time".to_owned()));
         let (why, is_final) = match greeted {
+            Ok((true, None)) if may_have_replicas => {
+                let why = format!(
+                    "{node}: the user may not call `ROLE`, which tells a replica from a master; allow it with `+role`"
+                );
+                return Err(SetUpError { why, is_final: true });
+            }
             Ok((_, None)) => continue,
             Ok((_, Some(error))) => {
                 let is_final =

@@ -125,3 +125,12 @@ async fn the_probe_takes_a_master_for_a_leader() {
         assert_eq!(probe.status(PATIENCE).await.unwrap().role, role);
     }
 }
+
+#[tokio::test]
+async fn a_user_who_cannot_tell_a_replica_is_refused_in_a_cluster() {
+    let set_up = load(PLAIN, &[]).unwrap().profile().clients.set_up.clone().unwrap();
+    let server = Server::redis(&[("ROLE", "-NOPERM no")]);
+    let nodes = |count| (1..=count).map(|node| (NodeId(node), server.address)).collect();
+    assert!(set_up(nodes(1)).await.is_ok());
+    assert!(set_up(nodes(2)).await.unwrap_err().is_final);
+}
