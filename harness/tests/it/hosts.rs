@@ -122,8 +122,13 @@ fn a_built_in_client_reaches_a_host_whose_log_hides_its_password() {
     let Some(place) = place() else { return };
     assert_eq!(place.harness("init new --client http").code, 0);
     let file = place.read("new/http.toml").replace("/kv/", "/{password}/");
-    place.file("new/http.toml", file + "client.password = 'open-sesame'\n");
-    valid(&place, "run --system new/http.toml --faults none --rate 100 --min-time 200ms --hosts a");
+    place.file("new/http.toml", file + "client.password.env = 'SECRET'\n");
+    let mut run = command(
+        &place,
+        "run --system new/http.toml --faults none --rate 100 --min-time 200ms --hosts a",
+    );
+    place.script(".bin/ssh", &SSH.replacen('\n', "\nunset SECRET\n", 1));
+    place.valid_by("results", || Left::of(run.env("SECRET", "open-sesame").output().unwrap()));
     assert!(place.read("results/latest/nodes/n1/log").contains("/[masked password]/"));
     await_clean_hosts(&place);
 }

@@ -8,6 +8,7 @@ use crate::deployment::launcher::{ExitStatus, FileKind, NodeSignal, Step};
 use crate::deployment::leak::Leak;
 use crate::records::stall::Stalls;
 use crate::systems::{FixedAddresses, Isolation, NodeSettings, NodeSpec};
+use crate::values::secrets::Secret;
 use faults::CpuShare;
 use faults::clock::Skew;
 use faults::disk::{DiskCommand, WatchCommand};
@@ -195,6 +196,8 @@ pub(super) struct Orders {
     pub(super) layout: Layout,
     pub(super) part: u16,
     pub(super) has_disks: bool,
+    /// The host's environment lacks those that come from variables.
+    pub(super) secrets: Vec<Secret>,
 }
 
 /// How many sockets the nodes hold, or else their leaks.

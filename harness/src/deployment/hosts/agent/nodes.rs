@@ -17,6 +17,7 @@ use crate::deployment::traffic::{Forwarders, is_listening_in};
 use crate::deployment::{DeployError, NodePaths, NodeProcess};
 use crate::records::RunFolder;
 use crate::systems::{NodeSpec, System};
+use crate::values::secrets::Secrets;
 use faults::packets::PacketNetwork;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -52,7 +53,7 @@ impl Nodes {
         folder: &RunFolder,
         outbox: &Arc<Outbox>,
     ) -> Result<Self, Box<dyn Error>> {
-        let Orders { layout, part, has_disks } = orders;
+        let Orders { layout, part, has_disks, secrets } = orders;
         let network = PacketNetwork::start_part(&layout, part, socket)?;
         let mut paths = BTreeMap::new();
         for node in network.namespaces().nodes() {
@@ -65,7 +66,7 @@ impl Nodes {
             .map(|(&node, paths)| (node, paths.log.clone(), assertion_file(system, &paths.data)));
         let tails = Tails::start(files, Arc::clone(outbox))?;
         let supervisor = Supervisor::start_own(false, has_disks.then_some(Mounts::Private))?;
-        supervisor.mask(&system.secrets())?;
+        supervisor.mask(&Secrets::new(secrets))?;
         let launcher = LocalLauncher::new(supervisor, system, &paths)?;
         launcher.attach_disks(network.namespaces())?;
         let (followed, harness) = (Arc::clone(&tails), Arc::clone(outbox));
