@@ -52,9 +52,9 @@ impl ClientKey {
         let (table, values) = (DeTable::parse(text).ok()?, toml::from_str::<Value>(text).ok()?);
         let (key, written) = table.get_ref().get_key_value("client")?;
         let value = &values["client"];
-        let is_command = !value.is_object() || !(value["in"].is_null() && value["run"].is_null());
+        let is_protocol = value.is_object() && value["in"].is_null() && value["run"].is_null();
         let place = ("client".to_owned(), key.span().start);
-        (!is_command).then(|| Self::new(text, place, "client", written.get_ref(), value))
+        is_protocol.then(|| Self::new(text, place, "client", written.get_ref(), value))
     }
 
     fn new(
