@@ -70,6 +70,10 @@ pub(super) fn find_workload(
             let supported =
                 workloads::all().iter().filter(|one| system.profile().clients.supports(**one));
             let mut supported: Vec<&str> = supported.map(|one| one.name()).collect();
+            if supported.is_empty() && system.profile().clients.can_perform_model() {
+                let message = format!("system `{}` has only operations of its own", system.name());
+                return Err(Failure::usage(message).hint("name their model with `--model PATH`"));
+            }
             supported.extend(supported.is_empty().then_some(PROGRAMS));
             Err(Failure::usage(format!(
                 "system `{}` does not support workload `{name}`; it supports: {}",

@@ -104,6 +104,11 @@ impl ClientProfile {
     pub(crate) fn supports(&self, workload: &dyn Workload) -> bool {
         self.workloads.contains(&workload.name()) || self.is_store && workload.on_store().is_some()
     }
+
+    /// Returns whether the clients can be given the operations of a model.
+    pub(crate) fn can_perform_model(&self) -> bool {
+        self.is_program || self.described.is_some()
+    }
 }
 
 /// What a primary promises beyond its replicas.

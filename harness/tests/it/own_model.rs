@@ -170,3 +170,17 @@ fn the_requests_on_the_page_perform_the_operations_of_the_model() {
     place.file("new/system.toml", format!("{system}{}", requests.replace("cancel = ", "# ")));
     assert_ends(&place.harness(RUN), 254, "describes no request for `cancel`");
 }
+
+#[test]
+fn a_forgotten_model_and_a_script_that_cannot_start_are_named() {
+    let Some(place) = booking() else { return };
+    assert_ends(&place.harness("run --system new/system.toml"), 254, "`--model PATH`");
+    for (script, cause) in [
+        (REGISTER.replace('\n', "\r\n"), "CRLF"),
+        (format!("\u{feff}{REGISTER}"), "byte order mark"),
+        ("import json\n".to_owned(), "`#!`"),
+    ] {
+        place.script("new/model.py", &script);
+        assert_ends(&place.harness(RUN), 254, cause);
+    }
+}

@@ -8,6 +8,8 @@ use crate::systems::System;
 use crate::values::exit::Failure;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use workloads::{ExternalModel, Workload};
 
@@ -25,6 +27,9 @@ pub(crate) fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure>
     }
     runnable("--model", path)?;
     let source = path.display().to_string();
+    if let Some(why) = why_no_interpreter(path) {
+        return Err(Failure::usage(format!("the model {source} {why}")).hint(HINT));
+    }
     // Without a folder, the name would be looked up on the PATH.
     let model = ModelProcess::start(Path::new(".").join(path))
         .and_then(|(mut process, first_line)| {
@@ -34,6 +39,20 @@ pub(crate) fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure>
     let model = Box::leak(Box::new(model));
     models.insert(path.to_owned(), model);
     Ok(model)
+}
+
+/// Says why the kernel would not find the interpreter of a script. A shell would then report something else.
+fn why_no_interpreter(path: &Path) -> Option<&'static str> {
+    let mut start = Vec::new();
+    File::open(path).ok()?.take(256).read_to_end(&mut start).ok()?;
+    match start.split(|byte| *byte == b'\n').next()? {
+        [b'#', b'!', .., b'\r'] => Some("has the line ends of Windows (CRLF); save it with LF"),
+        [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', ..] => None,
+        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            Some("begins with a byte order mark; save it as UTF-8 without one")
+        }
+        _ => Some("does not begin with `#!`; name its interpreter there, or compile it"),
+    }
 }
 
 impl Subject {
@@ -46,7 +65,7 @@ impl Subject {
         let Some(path) = path else { return Ok(()) };
         let (name, clients) = (system.name(), &system.profile().clients);
         let refuse = |message: String| Err(Failure::usage(message).hint(HINT));
-        if !clients.is_program && clients.described.is_none() {
+        if !clients.can_perform_model() {
             return refuse(format!(
                 "`--model`: system `{name}` has no client program or HTTP client for its operations"
             ));
