@@ -109,6 +109,12 @@ impl RunNotes {
         Some(failure.hint("`harness help clients` says what a client reads and writes"))
     }
 
+    /// Returns the log, if a client has written to it.
+    pub(super) fn written_log(&self) -> Option<PathBuf> {
+        let log = self.log.lock();
+        log.file.as_ref().map(|_| log.path.clone())
+    }
+
     /// Returns whether the findings prove that the program is not a client, provided that it has never answered.
     fn are_conclusive(&self) -> bool {
         let (wrong, late) =

@@ -247,7 +247,8 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
     let refusals = Mutex::new(Refusals::default());
     let so_far = || {
         let refusals = refusals.lock();
-        (refusals.function, refusals.most_frequent())
+        let log = run.notes.written_log().map(|log| format!("; see {}", log.display()));
+        (refusals.function, refusals.most_frequent() + &log.unwrap_or_default())
     };
     let what = || {
         let (function, error) = so_far();
