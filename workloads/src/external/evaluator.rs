@@ -278,7 +278,7 @@ impl Evaluator {
         }
     }
 
-    /// Gives the keys whose search was interrupted by a limit that limit as their reason.
+    /// If a limit has interrupted the search, names it as the reason for each undecided key.
     pub(super) fn explain_interruption(&self, result: &mut CheckResult) {
         let Some(halt) = self.halt.get().copied() else { return };
         let reason = match halt {
