@@ -38,3 +38,12 @@ jobs:
       - if: failure()
         uses: ./.github/upload-kept
         with: { name: ci }
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install the commands that only read
+        run: cargo install --locked --path harness --root "$RUNNER_TEMP"
+      - name: Check and report stored runs
+        run: .ci/reader "$RUNNER_TEMP/bin/harness"

@@ -23,6 +23,9 @@
 //! | `environment` | the interface to the system under test |
 //! | `network`, [`packets`], [`proxy`], [`netns`], [`message`], [`disk`], [`clock`] | the mechanisms from which an environment is built |
 //!
+//! The nemesis and the mechanisms need Linux, and are in the default feature `mechanisms`. The rest is enough to read the
+//! schedules and receipts of a run.
+//!
 //! Invariants, each covered by a test:
 //! - a seed always gives the same schedule. Every class occurs early in the run, and no fault is active at the end of
 //!   the run;
@@ -42,6 +45,15 @@
 //! # Ok::<(), faults::ScheduleError>(())
 //! ```
 
+#![cfg_attr(
+    not(feature = "mechanisms"),
+    allow(
+        dead_code,
+        unused_imports,
+        unreachable_pub,
+        reason = "the nemesis uses much of the rest"
+    )
+)]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 mod classes;
@@ -54,10 +66,14 @@ mod fault;
 mod join;
 pub mod message;
 mod moments;
+#[cfg(feature = "mechanisms")]
 mod nemesis;
+#[cfg(feature = "mechanisms")]
 pub mod netns;
 mod network;
+#[cfg(feature = "mechanisms")]
 pub mod packets;
+#[cfg(feature = "mechanisms")]
 pub mod proxy;
 mod random;
 mod released;
@@ -78,6 +94,7 @@ pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;
 pub use moments::{Aim, Catalog, Exploration, Growth, Moment, MomentLog, MomentRecord};
+#[cfg(feature = "mechanisms")]
 pub use nemesis::{Nemesis, Playback, PlayedSchedule};
 pub use network::link::{
     ClientConnection, ClientCounters, ClientRule, Heal, Link, LinkCounters, LinkMode, LinkRule,
@@ -85,6 +102,7 @@ pub use network::link::{
 };
 pub use network::pace::{AcceptPolicy, Distribution, FlapPeriod, Pace, SLOT};
 pub use network::shape::PartitionShape;
+#[cfg(feature = "mechanisms")]
 pub use proxy::Proxies;
 pub use random::Random;
 pub use released::root::*;

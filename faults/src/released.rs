@@ -1,6 +1,7 @@
 //! Former names that released code may still use. Each inner module is re-exported at the path that it is named after.
 //! Nothing else in the crate uses these names, except to read the receipts of earlier releases.
 
+#[cfg(feature = "mechanisms")]
 use crate::netns::{NamespaceHandle, Namespaces};
 use crate::{Capability, Context, Round, RoundOptions, ScheduleError, Settings};
 use history::NodeId;
@@ -14,6 +15,7 @@ pub(crate) mod root {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `Evidence`")]
     pub use crate::Evidence as Proof;
+    #[cfg(feature = "mechanisms")]
     #[doc(hidden)]
     #[deprecated(note = "renamed to `Proxies`")]
     pub use crate::Proxies as Hub;
@@ -40,6 +42,7 @@ pub(crate) mod root {
     pub type Plan = crate::NetworkPlan;
     #[doc(hidden)]
     #[deprecated(note = "renamed to `PlayedSchedule`")]
+    #[cfg(feature = "mechanisms")]
     pub type Played = crate::PlayedSchedule;
     #[doc(hidden)]
     #[deprecated(note = "renamed to `CpuShare`")]
@@ -61,6 +64,7 @@ pub(crate) mod root {
     pub const EDGE: std::time::Duration = crate::UNCOUNTED_END;
 }
 
+#[cfg(feature = "mechanisms")]
 pub(crate) mod clock {
     #[doc(hidden)]
     #[deprecated(note = "moved to `faults::Clock`")]
@@ -143,18 +147,21 @@ pub(crate) mod message {
     pub use crate::Message;
 }
 
+#[cfg(feature = "mechanisms")]
 pub(crate) mod namespace {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `IdMaps`")]
     pub type Entry = crate::disk::namespace::IdMaps;
 }
 
+#[cfg(feature = "mechanisms")]
 pub(crate) mod netns {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `NamespaceHandle`")]
     pub type Door = crate::netns::NamespaceHandle;
 }
 
+#[cfg(feature = "mechanisms")]
 pub(crate) mod proxy {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `Proxies`")]
@@ -228,6 +235,7 @@ impl Context<'_> {
     }
 }
 
+#[cfg(feature = "mechanisms")]
 impl Namespaces {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `handle`")]
@@ -238,10 +246,15 @@ impl Namespaces {
 }
 
 // These types were released as unwind safe, which a lock without poisoning is not by itself.
-impl std::panic::RefUnwindSafe for clock::ClockPage {}
-impl std::panic::UnwindSafe for clock::ClockPage {}
-impl std::panic::RefUnwindSafe for Namespaces {}
-impl std::panic::UnwindSafe for Namespaces {}
+#[cfg(feature = "mechanisms")]
+mod unwinding {
+    use super::{Namespaces, clock};
+
+    impl std::panic::RefUnwindSafe for clock::ClockPage {}
+    impl std::panic::UnwindSafe for clock::ClockPage {}
+    impl std::panic::RefUnwindSafe for Namespaces {}
+    impl std::panic::UnwindSafe for Namespaces {}
+}
 
 impl crate::Cause {
     /// Reads the cause of a receipt that has only a sentence. The phrases are those of earlier releases, and never change.

@@ -54,6 +54,7 @@
 //! | [`commands`] | what does each command of the program do |
 //! | [`testing`] | how does a Rust test start a run |
 
+#![cfg(target_os = "linux")]
 // Shared code has seams that only an optional system uses.
 #![cfg_attr(
     not(all(feature = "postgres", feature = "reference")),
@@ -62,15 +63,15 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 pub mod commands;
-pub mod deployment;
 pub mod engine;
-pub mod output;
-pub mod plans;
-pub mod records;
 mod released;
-pub mod systems;
 pub mod testing;
-pub mod values;
-pub mod verdicts;
 
+#[doc(inline)]
+pub use ::{
+    reader::output,
+    records::values,
+    runner::{deployment, systems},
+};
+pub use released::parts::{plans, records, verdicts};
 pub use released::*;

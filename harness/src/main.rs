@@ -3,7 +3,10 @@
 fn main() -> std::process::ExitCode {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     use_built_in_name_services();
-    harness::commands::main().into()
+    #[cfg(target_os = "linux")]
+    return harness::commands::main().into();
+    #[cfg(not(target_os = "linux"))]
+    reader::commands::main().into()
 }
 
 /// Makes glibc ignore `/etc/nsswitch.conf`. For any service but `files` and `dns`, a static program would load a library

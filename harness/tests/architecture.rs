@@ -7,7 +7,19 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 6] = ["history", "checker", "workloads", "faults", "cluster", "harness"];
+const CRATES: [&str; 9] = [
+    "history",
+    "checker",
+    "workloads",
+    "faults",
+    "cluster",
+    "records",
+    "runner",
+    "reader",
+    "harness",
+];
+/// The sources of the crates that make up the program.
+const PROGRAM: &str = "records/src runner/src reader/src harness/src";
 const IO: [&str; 7] =
     ["std::fs", "std::net", "std::process", "tokio", "File::", "stdout()", "stderr()"];
 const CLOCK: [&str; 5] = ["Instant::now", "SystemTime", "clock_gettime", "thread_rng", "getrandom"];
@@ -55,10 +67,10 @@ fn shipped_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     shipped.lines().enumerate().map(|(n, line)| (n + 1, line.split("//").next().unwrap_or("")))
 }
 
-/// Fails and lists every place where one of `words` appears in shipped code under `folder`.
-fn forbid(folder: &str, words: &[&str], except: &[&str], why: &str) {
+/// Fails and lists every place where one of `words` appears in shipped code under the `folders`, which spaces separate.
+fn forbid(folders: &str, words: &[&str], except: &[&str], why: &str) {
     let mut found = Vec::new();
-    for (path, text) in sources(folder) {
+    for (path, text) in folders.split(' ').flat_map(sources) {
         if except.iter().any(|prefix| path.starts_with(prefix)) || path.contains("/tests") {
             continue;
         }
@@ -105,9 +117,9 @@ fn the_raft_core_is_pure() {
 #[test]
 fn only_the_reference_system_and_the_node_command_name_the_cluster() {
     forbid(
-        "harness/src",
+        PROGRAM,
         &["cluster::"],
-        &["harness/src/systems/reference", "harness/src/commands/node"],
+        &["runner/src/systems/reference", "harness/src/commands/node"],
         "the harness knows its cluster as bytes on a socket; go through harness::systems",
     );
     for folder in ["history", "checker", "workloads", "faults"] {
@@ -140,7 +152,7 @@ fn the_shipped_cluster_does_not_link_the_checker() {
 #[test]
 fn only_terminal_prints() {
     forbid(
-        "harness/src",
+        PROGRAM,
         &[
             "println!",
             "eprintln!",
@@ -151,7 +163,7 @@ fn only_terminal_prints() {
             "stdout().write",
             "stderr().write",
         ],
-        &["harness/src/output/terminal/output.rs"],
+        &["reader/src/output/terminal/output.rs"],
         "only terminal prints; send an event or return an error",
     );
 }
@@ -161,9 +173,9 @@ fn only_records_names_the_files_of_a_run_folder() {
     let files =
         ["history.jsonl\"", "plan.json\"", "verdict.json\"", "faults.jsonl\"", "cluster.jsonl\""];
     forbid(
-        "harness/src",
+        PROGRAM,
         &files,
-        &["harness/src/records"],
+        &["records/src"],
         "only records builds paths of a run folder; ask RunFolder",
     );
 }
@@ -178,9 +190,9 @@ fn libraries_never_exit() {
 #[test]
 fn only_the_recorder_stamps_time() {
     forbid(
-        "harness/src",
+        PROGRAM,
         &["CLOCK_MONOTONIC"],
-        &["harness/src/records/recorder"],
+        &["runner/src/recording"],
         "the recorder's clock is the only one that a history knows",
     );
 }
@@ -216,39 +228,48 @@ fn no_catch_all_modules() {
     }
 }
 
-/// The parts of `harness`. Each may use only those before it, so they form no circle.
-const PARTS: [&str; 11] = [
-    "values",
-    "records",
-    "systems",
-    "deployment",
-    "plans",
-    "verdicts",
-    "output",
-    "engine",
-    "commands",
-    "testing",
-    "released",
+/// The parts of the crates of the program. Each may use only those before it, so they form no circle.
+const PARTS: [(&str, &[&str]); 3] = [
+    ("runner", &["recording", "systems", "deployment", "plans", "released"]),
+    ("reader", &["verdicts", "output", "commands", "released"]),
+    ("harness", &["engine", "commands", "testing", "released"]),
 ];
 
 #[test]
-fn the_parts_of_the_harness_depend_in_one_direction() {
-    let mut entries: Vec<String> = fs::read_dir(root().join("harness/src"))
-        .expect("the sources")
-        .flatten()
-        .map(|entry| entry.file_name().to_string_lossy().into_owned())
-        .collect();
-    entries.retain(|name| !PARTS.contains(&name.as_str()) && name != "lib.rs" && name != "main.rs");
-    assert!(entries.is_empty(), "{entries:?} must be in one of the parts");
-    for (index, part) in PARTS.iter().enumerate() {
-        let later: Vec<String> =
-            PARTS[index + 1..].iter().map(|later| format!("crate::{later}")).collect();
-        let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
-        // A grouped import would hide the name of a part.
-        words.extend((*part != "released").then_some("crate::{"));
-        let why = format!("`{part}` may only use the parts before it in {PARTS:?}");
-        // This file only declares modules, and keeps the released checks at their public paths.
-        forbid(&format!("harness/src/{part}"), &words, &["harness/src/verdicts/mod.rs"], &why);
+fn the_parts_of_the_program_depend_in_one_direction() {
+    for (name, parts) in PARTS {
+        let entries = fs::read_dir(root().join(name).join("src")).expect("the sources").flatten();
+        for entry in entries.map(|entry| entry.file_name().to_string_lossy().into_owned()) {
+            let is_known = [parts, &["lib.rs", "main.rs"]].concat().contains(&entry.as_str());
+            assert!(is_known, "{entry} must be in one of the parts of {name}");
+        }
+        for (index, part) in parts.iter().enumerate() {
+            let later =
+                Vec::from_iter(parts[index + 1..].iter().map(|one| format!("crate::{one}")));
+            let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
+            // A grouped import would hide the name of a part.
+            words.extend((*part != "released").then_some("crate::{"));
+            let why = format!("`{part}` may only use the parts before it in {parts:?}");
+            // These files keep released items at their public paths.
+            let except = ["reader/src/verdicts/mod.rs", "harness/src/engine/mod.rs"];
+            forbid(&format!("{name}/src/{part}"), &words, &except, &why);
+        }
+    }
+}
+
+#[test]
+fn neither_wing_depends_on_the_other() {
+    for (name, absent) in [
+        ("records", &["runner", "reader", "cluster", "tokio", "mechanisms"][..]),
+        ("reader", &["runner", "cluster", "tokio", "mechanisms"]),
+        ("runner", &["reader"]),
+    ] {
+        let manifest =
+            fs::read_to_string(root().join(name).join("Cargo.toml")).expect("a manifest");
+        for word in absent {
+            let mut lines = manifest.lines().filter(|line| !line.starts_with('#'));
+            assert!(lines.all(|line| !line.contains(word)), "{name} must not depend on {word}");
+        }
     }
 }
 
@@ -256,12 +277,20 @@ fn the_parts_of_the_harness_depend_in_one_direction() {
 fn shared_code_names_no_system() {
     let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
     let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "mod.rs"]
-        .map(|own| format!("harness/src/systems/{own}"));
-    let why = "what is special about a system belongs in its folder; state it in its `Profile`";
+        .map(|own| format!("runner/src/systems/{own}"));
     // Commands and the released paths may name systems.
-    for part in PARTS.iter().filter(|part| !["commands", "released"].contains(part)) {
-        forbid(&format!("harness/src/{part}"), &names, &own.each_ref().map(String::as_str), why);
-    }
+    let others = [
+        "records/src/plan/built_in",
+        "runner/src/released",
+        "reader/src/commands",
+        "harness/src/commands",
+        "harness/src/released",
+        "harness/src/lib.rs",
+        "runner/src/lib.rs",
+    ];
+    let except = [&own.each_ref().map(String::as_str)[..], &others].concat();
+    let why = "what is special about a system belongs in its folder; state it in its `Profile`";
+    forbid(PROGRAM, &names, &except, why);
 }
 
 #[test]

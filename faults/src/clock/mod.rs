@@ -17,19 +17,32 @@
 //!
 //! There is no seccomp filter. It would spare the other calls their stops, but could not be removed after the fault.
 
+#[cfg(feature = "mechanisms")]
 mod calls;
+#[cfg(feature = "mechanisms")]
 mod node;
+#[cfg(feature = "mechanisms")]
 mod probe;
+#[cfg(feature = "mechanisms")]
 mod process;
+#[cfg(feature = "mechanisms")]
 mod table;
+#[cfg(feature = "mechanisms")]
 mod thread;
+#[cfg(feature = "mechanisms")]
 mod timers;
+#[cfg(feature = "mechanisms")]
 mod tracees;
+#[cfg(feature = "mechanisms")]
 mod tracer;
+#[cfg(feature = "mechanisms")]
 mod vdso;
 
+#[cfg(feature = "mechanisms")]
 pub use crate::released::clock::*;
+#[cfg(feature = "mechanisms")]
 pub use node::{NodeClock, process_tree};
+#[cfg(feature = "mechanisms")]
 pub(crate) use probe::probe;
 
 use crate::error::EnvironmentError;

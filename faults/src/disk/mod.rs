@@ -32,34 +32,54 @@
 //! `copy_file_range` into reads, writes and syncs.
 
 mod confined;
+#[cfg(feature = "mechanisms")]
 mod content;
+#[cfg(feature = "mechanisms")]
 mod crash_point;
+#[cfg(feature = "mechanisms")]
 mod file;
+#[cfg(feature = "mechanisms")]
 mod fuse;
+#[cfg(feature = "mechanisms")]
 mod image;
+#[cfg(feature = "mechanisms")]
 mod journal;
 mod limitation;
+#[cfg(feature = "mechanisms")]
 mod links;
+#[cfg(feature = "mechanisms")]
 pub mod listener;
+#[cfg(feature = "mechanisms")]
 mod metadata;
+#[cfg(feature = "mechanisms")]
 pub mod model;
+#[cfg(feature = "mechanisms")]
 pub mod mount;
+#[cfg(feature = "mechanisms")]
 pub mod namespace;
+#[cfg(feature = "mechanisms")]
 mod requests;
+#[cfg(feature = "mechanisms")]
 mod states;
+#[cfg(feature = "mechanisms")]
 mod tripwire;
+#[cfg(feature = "mechanisms")]
 mod watch;
+#[cfg(feature = "mechanisms")]
 mod xattrs;
 
 use crate::error::TryFuture;
+use crate::moments::Moment;
 pub use crate::released::disk::*;
 pub use confined::Confined;
 use history::NodeId;
+#[cfg(feature = "mechanisms")]
 pub use image::{Image, data_ranges};
 pub use limitation::Limitation;
 use serde::{Deserialize, Serialize};
-pub use states::{StateCommand, StateReply};
-pub use watch::{Sightings, WatchCommand};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
 
 /// What a file system guarantees beyond POSIX.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -198,6 +218,84 @@ pub struct TruncatedFile {
     pub length: u64,
     /// How many bytes were cut off.
     pub removed: u64,
+}
+
+/// A command about moments. A disk counts them from its first such command on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum WatchCommand {
+    /// Change nothing.
+    Report,
+    /// Stop at the first of these moments, each of which counts after its delay. The number is a seed.
+    StopAt(Vec<(Moment, Duration)>, u64),
+    /// Go on, and stop at no moment.
+    Release,
+    /// Forget the last operation, because its process has ended.
+    NewProcess,
+    /// Keep or write crash states, and change nothing else.
+    States(StateCommand),
+    /// Change nothing, and return only the limitations that have shown.
+    Limitations,
+}
+
+/// The reply to a [`WatchCommand`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Sightings {
+    /// How often each moment came since the last reply.
+    pub seen: BTreeMap<Moment, u64>,
+    /// The place of the wanted moment at which the disk has stopped, and its name without wildcards.
+    pub reached: Option<(usize, Moment)>,
+    /// The reply to [`WatchCommand::States`].
+    #[serde(default)]
+    pub state: StateReply,
+    /// How long ago each limitation first showed, if the command asked for that.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub limitations: BTreeMap<Limitation, Duration>,
+}
+
+/// A command about crash states.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum StateCommand {
+    /// Take snapshots from now on. The number is a seed.
+    Start(u64),
+    /// Drop all snapshots, and take no more.
+    Stop,
+    /// Make the most wanted snapshot the current one.
+    Next,
+    /// Keep the current snapshot as the baseline.
+    KeepBaseline,
+    /// Prefer other moments, because this one was tried on some node.
+    Tried(Moment),
+    /// Begin to write a state into an empty folder.
+    Write {
+        /// Whether to use the baseline instead of the current snapshot.
+        is_baseline: bool,
+        /// The number of the state. In state 0 nothing unsynced survives, and in state 1 everything.
+        form: usize,
+        /// The folder.
+        folder: PathBuf,
+    },
+    /// Ask how the writing has ended.
+    Poll,
+}
+
+/// The reply to a [`StateCommand`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum StateReply {
+    /// There is no such snapshot or state, or the command has no result.
+    #[default]
+    Nothing,
+    /// The moment of the current snapshot, and its time on the machine's monotonic clock.
+    Current(Moment, Duration),
+    /// The state is being written.
+    Writing,
+    /// The state is in its folder. The sentence says what has survived.
+    Complete(String),
+    /// The state could not be written.
+    Failed(String),
 }
 
 /// Controls the disks under the nodes.

@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// What [`probe`] checks for, in a few words.
-pub const NEEDS: &str = "FUSE and a mount namespace";
+pub const NEEDS: &str = crate::fault::DISK_NEEDS;
 /// What to do if FUSE or a mount namespace is not available.
 const HINT: &str = "run as root, or allow user namespaces and reading and writing /dev/fuse";
 

@@ -7,11 +7,10 @@ use super::content::{PAGE, SECTOR};
 use super::fuse::{Arguments, Header, op};
 use super::model::{Kind, ROOT, Tree};
 use super::requests;
-use super::states::{Snapshots, StateCommand, StateReply};
-use super::{Limitation, Promises};
+use super::states::Snapshots;
+use super::{Promises, Sightings, WatchCommand};
 use crate::moments::Moment;
 use crate::moments::names::{matches, path_kind};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -23,40 +22,6 @@ const SEEN_LIMIT: usize = 128;
 const MEMORY_LIMIT: usize = 4096;
 /// In a series of equal operations, the seed chooses among so many.
 const SERIES_LENGTH: u64 = 4;
-
-/// A command about moments. A disk counts them from its first such command on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum WatchCommand {
-    /// Change nothing.
-    Report,
-    /// Stop at the first of these moments, each of which counts after its delay. The number is a seed.
-    StopAt(Vec<(Moment, Duration)>, u64),
-    /// Go on, and stop at no moment.
-    Release,
-    /// Forget the last operation, because its process has ended.
-    NewProcess,
-    /// Keep or write crash states, and change nothing else.
-    States(StateCommand),
-    /// Change nothing, and return only the limitations that have shown.
-    Limitations,
-}
-
-/// The reply to a [`WatchCommand`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Sightings {
-    /// How often each moment came since the last reply.
-    pub seen: BTreeMap<Moment, u64>,
-    /// The place of the wanted moment at which the disk has stopped, and its name without wildcards.
-    pub reached: Option<(usize, Moment)>,
-    /// The reply to [`WatchCommand::States`].
-    #[serde(default)]
-    pub state: StateReply,
-    /// How long ago each limitation first showed, if the command asked for that.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub limitations: BTreeMap<Limitation, Duration>,
-}
 
 /// A moment at which the disk is to stop.
 struct Wanted {

@@ -6,8 +6,9 @@
 //! violation would prove nothing. Requirements on the *machine* are checked by the fault itself
 //! ([`crate::Fault::check_prerequisites`]).
 
-use crate::disk::namespace;
 use serde::{Deserialize, Serialize};
+
+pub(crate) const DISK_NEEDS: &str = "FUSE and a mount namespace";
 
 /// Access to the system that a fault needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -54,7 +55,7 @@ impl Capability {
     /// special.
     #[must_use]
     pub fn needs(self) -> Option<&'static str> {
-        (self == Self::Disk).then_some(namespace::NEEDS)
+        (self == Self::Disk).then_some(DISK_NEEDS)
     }
 
     /// Checks whether this machine provides what the capability needs (see [`Capability::needs`]).
@@ -63,8 +64,12 @@ impl Capability {
     /// Says what is missing and how to fix it, as a sentence fragment.
     pub fn check_prerequisites(self) -> Result<(), String> {
         match self {
-            Self::Disk => namespace::probe(),
+            #[cfg(feature = "mechanisms")]
+            Self::Disk => crate::disk::namespace::probe(),
+            #[cfg(feature = "mechanisms")]
             Self::Clock => crate::clock::probe(),
+            #[cfg(not(feature = "mechanisms"))]
+            Self::Disk | Self::Clock => Err("this program was built without them".to_owned()),
             _ => Ok(()),
         }
     }

@@ -8,6 +8,7 @@ mod context;
 mod kinds;
 mod plans;
 
+pub(crate) use claims::DISK_NEEDS;
 pub use claims::{Budget, Capability, Load};
 pub use context::Context;
 pub use kinds::NodeKind;

@@ -29,19 +29,29 @@
 //! target resets a connection (RST), the node sees an ordinary end. Messages above 1 MiB are forwarded but never
 //! affected by rules.
 
+#[cfg(feature = "mechanisms")]
 mod active;
+#[cfg(feature = "mechanisms")]
 mod call;
+#[cfg(feature = "mechanisms")]
 mod connection;
+#[cfg(feature = "mechanisms")]
 mod frame;
+#[cfg(feature = "mechanisms")]
 mod http2;
+#[cfg(feature = "mechanisms")]
 mod relay_link;
+#[cfg(feature = "mechanisms")]
 mod relays;
+#[cfg(feature = "mechanisms")]
 mod replies;
+#[cfg(feature = "mechanisms")]
 mod requests;
 mod rule;
 
 use crate::network::link::Link;
 pub use crate::released::message::*;
+#[cfg(feature = "mechanisms")]
 pub use relays::Relays;
 pub use rule::{MessageCounts, MessageRule};
 use std::collections::{BTreeMap, BTreeSet};

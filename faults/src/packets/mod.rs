@@ -43,9 +43,9 @@ mod table;
 mod tests;
 mod traffic;
 
+pub use crate::environment::{Disturbance, PacketCounts, Packets};
 pub use capture::{CAPTURE_LIMIT_BYTES, CaptureTotals};
 pub use containers::{Container, Uplinks, add_uplinks};
-pub use disturbance::{Disturbance, PacketCounts, Packets};
 pub use parts::{Layout, MAIN_PART, OtherParts, PartReply, PartRequest, Reception};
 pub use table::Subnet;
 pub use traffic::{Bucket, LinkTraffic};

@@ -2,10 +2,10 @@
 //!
 //! The supervisor of every run with containers ends with this command, and names its own run by hidden flags.
 
-use crate::deployment::containers::{Docker, Leftover, Removal, leftovers};
-use crate::output::terminal;
-use crate::values::exit::{Exit, Failure};
-use crate::values::text::printable;
+use reader::output::terminal;
+use records::values::exit::{Exit, Failure};
+use records::values::text::printable;
+use runner::deployment::containers::{Docker, Leftover, Removal, leftovers};
 
 /// `harness clean`.
 #[derive(Clone, Debug, clap::Args)]

@@ -1,11 +1,11 @@
 //! `harness generate`: shell completions and the man page, generated from the clap definitions.
 
-use crate::commands::cli::{Cli, GenerateArgs, GeneratedFile};
-use crate::output::terminal;
-use crate::values::exit::{Exit, Failure};
-use clap::{Command, CommandFactory};
+use crate::commands::cli::{GenerateArgs, GeneratedFile};
+use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
+use reader::output::terminal;
+use records::values::exit::{Exit, Failure};
 use std::io::{self, Write};
 
 /// Prints the requested file.
@@ -13,7 +13,7 @@ use std::io::{self, Write};
 /// # Errors
 /// When standard output cannot be written.
 pub fn execute(args: &GenerateArgs) -> Result<Exit, Failure> {
-    let all = Cli::command();
+    let all = super::cli::command();
     // Completions would otherwise offer the hidden commands too.
     let verbs = all.get_subcommands().filter(|verb| !verb.is_hide_set()).cloned();
     let shown = Command::new("harness").args(all.get_arguments());

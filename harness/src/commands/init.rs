@@ -1,11 +1,11 @@
 //! `harness init`: writes a system file and a client into a new folder. The files are embedded in the binary.
 
-use crate::output::terminal;
-use crate::systems::compose::{self, Outline};
-use crate::values::exit::{Exit, Failure};
-use crate::values::text::shell_path;
 use clap::ValueEnum;
 use faults::disk::Confined;
+use reader::output::terminal;
+use records::values::exit::{Exit, Failure};
+use records::values::text::shell_path;
+use runner::systems::compose::{self, Outline};
 use std::fs::Permissions;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;

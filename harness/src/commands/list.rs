@@ -1,13 +1,13 @@
 //! `harness list`: the available workloads, faults, systems and bugs, and the runs so far.
 
 use crate::commands::cli::{ListArgs, ListTopic};
-use crate::output::terminal::style::Style;
-use crate::output::terminal::{self, listing, status};
-use crate::records::{RunFolder, list_runs};
-use crate::systems;
-use crate::values::exit::{Exit, Failure};
-use crate::verdicts::judging::read_verdict;
 use faults::Fault;
+use reader::output::terminal::style::Style;
+use reader::output::terminal::{self, listing, status};
+use reader::verdicts::judging::read_verdict;
+use records::values::exit::{Exit, Failure};
+use records::{RunFolder, list_runs};
+use runner::systems;
 use std::path::Path;
 
 /// Prints the list that `args` names.

@@ -5,9 +5,9 @@ use super::nightly::journal::{
 };
 use super::nightly::publish;
 use crate::commands::cli::{MergeArgs, Shard};
-use crate::output::terminal::announce;
-use crate::values::exit::{Exit, Failure};
 use faults::disk::Confined;
+use reader::output::terminal::announce;
+use records::values::exit::{Exit, Failure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -1,11 +1,11 @@
 //! The commands of the `harness` program. Each is the module of its name, with a function `execute`.
 //!
-//! `cli` declares the commands and their flags, and [`main`] calls the one that was typed. `batch` starts many runs
+//! `cli` declares the commands and their flags, and [`main`] calls the one that was typed. Those that only read are in the
+//! crate `reader`. `batch` starts many runs
 //! for `nightly`, `hunt` and `shrink`. The hidden commands are helper processes of a run, so their code is beside the
 //! code that starts them.
 
 mod batch;
-pub(crate) mod check;
 mod clean;
 pub(crate) mod cli;
 #[cfg(feature = "reference")]
@@ -15,45 +15,40 @@ pub mod help;
 pub mod hunt;
 mod init;
 pub mod list;
-mod logs;
 pub(crate) mod merge;
 pub(crate) mod nightly;
 #[cfg(feature = "reference")]
 pub mod node;
-pub mod report;
 pub(crate) mod run;
 pub mod serve;
 pub mod shrink;
 #[cfg(feature = "reference")]
 pub mod simulate;
 
-use crate::deployment::{disk_server, hosts, supervisor, traffic};
-use crate::output::terminal;
-use crate::systems::maelstrom;
-use crate::values::exit::{Exit, Failure};
 use cli::{Cli, Command};
+pub use reader::commands::report;
+use reader::commands::{check, guarded, logs};
+use reader::output::terminal;
+use records::values::exit::{Exit, Failure};
+use runner::deployment::{disk_server, hosts, supervisor, traffic};
+use runner::plans::load_model;
+use runner::systems::maelstrom;
+use std::path::PathBuf;
 
 /// Executes the command line of this process, and prints the failure if there is one.
 #[must_use]
 pub fn main() -> Exit {
-    terminal::protect_colours();
-    terminal::install_panic_hook();
-    let outcome = std::panic::catch_unwind(|| match cli::parse(std::env::args_os())? {
+    let outcome = guarded(|| match cli::parse(std::env::args_os())? {
         Ok(cli) => execute(cli),
         Err(text) => terminal::to_stdout(&text).map(|()| Exit::Valid),
     });
-    match outcome {
-        Ok(Ok(exit)) => exit,
-        Ok(Err(failure)) => {
-            terminal::failure(&failure);
-            #[cfg(feature = "reference")]
-            if let Some(line) = client::failure_line(std::env::args_os(), &failure) {
-                return terminal::print(&line, failure.exit);
-            }
-            failure.exit
+    outcome.unwrap_or_else(|failure| {
+        #[cfg(feature = "reference")]
+        if let Some(line) = client::failure_line(std::env::args_os(), &failure) {
+            return terminal::print(&line, failure.exit);
         }
-        Err(_) => Exit::Error,
-    }
+        failure.exit
+    })
 }
 
 fn execute(cli: Cli) -> Result<Exit, Failure> {
@@ -61,10 +56,11 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         terminal::show_log();
     }
     tracing::debug!("harness {}", env!("CARGO_PKG_VERSION"));
+    let load = |path: Option<PathBuf>| path.as_deref().map(load_model).transpose();
     match cli.command {
         Command::Run(args) => run::execute(&args),
         Command::Init(args) => init::execute(&args),
-        Command::Check(args) => check::execute_with(&args.base, args.model.as_deref()),
+        Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
         Command::List(args) => list::execute(&args),
         Command::Shrink(args) => shrink::execute(&args),
         Command::Nightly(args) => nightly::execute(&args),
@@ -72,11 +68,11 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Hunt(args) => hunt::execute(&args),
         #[cfg(feature = "reference")]
         Command::Simulate(args) => simulate::execute_layered(&args),
-        Command::Report(args) => report::execute_with(&args.base, args.model.as_deref()),
+        Command::Report(args) => report::execute_with(&args.base, load(args.model)?),
         Command::Logs(args) => logs::execute(&args),
         Command::Serve(args) => serve::execute(&args),
         Command::Clean(args) => clean::execute(&args),
-        Command::Help(args) => help::execute(&args),
+        Command::Help(args) => reader::commands::help::execute(cli::command(), &args),
         Command::Generate(args) => generate::execute(&args),
         #[cfg(feature = "reference")]
         Command::Node(args) => node::execute(args),
@@ -86,7 +82,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Backup(args) => client::backup::files::execute(args),
         Command::Maelstrom(args) => maelstrom::bridge::execute(&args),
         #[cfg(feature = "postgres")]
-        Command::Postgres(args) => crate::systems::postgres::node::execute(&args),
+        Command::Postgres(args) => runner::systems::postgres::node::execute(&args),
         Command::Supervisor(args) => supervisor::execute(args),
         Command::Disk(args) => disk_server::execute(args),
         Command::Agent { folder, ended } => hosts::agent::execute(&folder, ended),

@@ -5,12 +5,12 @@
 //! DIR` starts a cluster of a single node. This module turns the flags into a
 //! `cluster::node::Config` and its `Options`. Only this module and `system::reference` depend on the crate `cluster`.
 
-use crate::values::duration;
-use crate::values::exit::{Exit, Failure};
 pub(crate) use cluster::backup as backup_files;
 pub(crate) use cluster::bug::{Bug, Bugs};
 use cluster::node::{Config, NodeError, Options};
 use cluster::shard::SHARDS_MAX;
+use records::values::duration;
+use records::values::exit::{Exit, Failure};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -94,7 +94,7 @@ pub struct Args {
 pub fn execute(args: Args) -> Result<Exit, Failure> {
     // Restore the default panic hook, because the harness searches the node's log for the standard panic message.
     drop(std::panic::take_hook());
-    crate::systems::reference::messages::record();
+    runner::systems::reference::messages::record();
     let options = options(&args);
     match cluster::node::run_with(config(args)?, options) {
         Ok(()) => Ok(Exit::Valid),
@@ -162,10 +162,10 @@ fn parse_bug(name: &str) -> Result<Bugs, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::systems::reference::Reference;
-    use crate::systems::{NodeSettings, NodeSpec, System};
     use clap::Parser;
     use history::NodeId;
+    use runner::systems::reference::Reference;
+    use runner::systems::{NodeSettings, NodeSpec, System};
 
     #[derive(Parser)]
     enum Command {

@@ -7,18 +7,18 @@
 use crate::commands::batch::{RunCommand, RunEnd, RunPool, Throttle};
 use crate::commands::cli::RunArgs;
 use crate::engine::{self, RunResult, Signals};
-use crate::output::terminal::progress::{Progress, busy};
-use crate::output::terminal::style::Style;
-use crate::output::terminal::{self, Terminal, status, summary};
-use crate::plans::Plan;
-use crate::records::event::{Event, Sink};
-use crate::records::stall::{Stalls, WaitMeter};
-use crate::records::{RunFolder, moments, point_latest};
-use crate::systems::compose::starts_containers;
-use crate::values::exit::{Exit, Failure};
-use crate::values::seed::Seed;
-use crate::verdicts::judging::{self, read_plan};
-use crate::verdicts::{Verdict, VerdictDocument};
+use reader::output::terminal::progress::{Progress, busy};
+use reader::output::terminal::style::Style;
+use reader::output::terminal::{self, Terminal, status, summary};
+use reader::verdicts::judging::{self, read_plan};
+use reader::verdicts::{Verdict, VerdictDocument};
+use records::event::{Event, Sink};
+use records::values::exit::{Exit, Failure};
+use records::values::seed::Seed;
+use records::{RunFolder, moments, point_latest};
+use runner::plans::Plan;
+use runner::recording::stall::{Stalls, WaitMeter};
+use runner::systems::compose::starts_containers;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ fn check_capture(plan: &Plan) -> Result<(), Failure> {
         let hint = "`harness help rights` says what the packet network needs";
         return Err(refuse(&format!("the nodes share this machine's network: {why}")).hint(hint));
     }
-    if plan.system().profile().nodes.addressing == crate::systems::Addressing::Pairs {
+    if plan.system().profile().nodes.addressing == runner::systems::Addressing::Pairs {
         let why = format!(
             "the nodes of `{}` talk through proxies, which carry no single packets",
             plan.system
@@ -87,14 +87,15 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
             Failure::usage(e.to_string()).hint("`harness list runs` lists the existing runs")
         })?;
         tracing::debug!("reading the plan of {}", folder.root().display());
-        let mut plan = read_plan(&folder)?;
+        let mut plan = Plan::from(read_plan(&folder)?);
         if plan.pacing.strikes_moments {
             plan.strikes = moments::read(&folder)?.map(|log| log.strikes).unwrap_or_default();
         }
+        let time = plan.time;
         plan.strikes
             .iter_mut()
             .flat_map(|round| &mut round.entries)
-            .for_each(|entry| entry.limit_wait(plan.time));
+            .for_each(|entry| entry.limit_wait(time));
         plan.base_directory = judging::original_directory(&folder);
         args.request.hosts.iter().try_for_each(|hosts| plan.move_to(hosts))?;
         if plan.containers.is_some() {
@@ -383,7 +384,7 @@ fn execute_one(
         ..engine::Options::default()
     };
     let sink: Arc<dyn Sink> = Arc::clone(&screen) as Arc<dyn Sink>;
-    let ended = engine::execute(plan, &folder, &options, sink, signals);
+    let ended = engine::execute_plan(plan, &folder, &options, sink, signals);
     screen.finish();
     match ended {
         Ok(finished) => Ok((finished, folder)),

@@ -10,10 +10,10 @@
 
 use super::EndReason;
 use super::signals::first_failure;
-use crate::deployment::{DeployError, Deployment};
-use crate::records::Observed;
-use crate::records::recorder::Journal;
-use crate::values::exit::Failure;
+use records::Observed;
+use records::values::exit::Failure;
+use runner::deployment::{DeployError, Deployment};
+use runner::recording::recorder::Journal;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};

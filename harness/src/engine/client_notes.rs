@@ -6,12 +6,12 @@
 //! about the system. As soon as that is certain, the run ends with the first finding ([`RunNotes::not_a_client`]).
 
 use super::signals::first_failure;
-use crate::records::Observed;
-use crate::records::recorder::Journal;
-use crate::systems::{ClientNotes, Finding};
-use crate::values::exit::Failure;
-use crate::values::secrets::MaskedWriter;
 use parking_lot::Mutex;
+use records::Observed;
+use records::values::exit::Failure;
+use records::values::secrets::MaskedWriter;
+use runner::recording::recorder::Journal;
+use runner::systems::{ClientNotes, Finding};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -182,9 +182,9 @@ impl ClientNotes for RunNotes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::recorder::Recorder;
-    use crate::values::exit::Exit;
     use history::{Header, NodeId};
+    use records::values::exit::Exit;
+    use runner::recording::recorder::Recorder;
     use std::path::Path;
 
     fn notes(folder: &Path, clients: usize) -> RunNotes {

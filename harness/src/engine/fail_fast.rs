@@ -8,12 +8,12 @@
 //! The online checker has no false alarms, but it does not explain a violation. Keys that are too hard for it are left
 //! to the check at the end, which judges everything again.
 
-use crate::deployment::{Deployment, PanicSearch};
 use crate::engine::observer::ClusterView;
-use crate::records::recorder::{Recorder, RevisionLog};
-use crate::verdicts::{self, Verdict};
 use checker::Limits;
 use history::Header;
+use reader::verdicts::{self, Verdict};
+use runner::deployment::{Deployment, PanicSearch};
+use runner::recording::recorder::{Recorder, RevisionLog};
 use std::sync::Arc;
 use std::time::Duration;
 use workloads::{OnlineError, OnlineJudge, Workload};
@@ -113,8 +113,8 @@ impl OnlineWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::Revision;
     use history::{Nanos, NodeId};
+    use records::Revision;
     use tokio::time::timeout;
 
     #[tokio::test(start_paused = true)]

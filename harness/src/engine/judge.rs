@@ -2,17 +2,17 @@
 
 use super::context::{PROGRESS_INTERVAL, RunContext, showing};
 use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
-use crate::deployment::PanicSearch;
-use crate::deployment::launcher::FileKind;
-use crate::output::report;
-use crate::output::report::messages::{Focus, Recording, write_window};
-use crate::output::terminal::status::history_size;
-use crate::records::event::{Event, Phase};
-use crate::records::recorder::ring;
-use crate::values::exit::{Exit, Failure};
-use crate::verdicts::explanation::scene;
-use crate::verdicts::judging::{self, CheckInput, CheckOptions};
-use crate::verdicts::{Verdict, VerdictDocument, injection::injections};
+use reader::output::report;
+use reader::output::report::messages::{Focus, Recording, write_window};
+use reader::output::terminal::status::history_size;
+use reader::verdicts::explanation::scene;
+use reader::verdicts::judging::{self, CheckInput, CheckOptions};
+use reader::verdicts::{Verdict, VerdictDocument, injection::injections};
+use records::event::{Event, Phase};
+use records::values::exit::{Exit, Failure};
+use runner::deployment::PanicSearch;
+use runner::deployment::launcher::FileKind;
+use runner::recording::ring;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -80,7 +80,7 @@ fn outcome(
 async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failure> {
     run.enter(Phase::Check);
     let counts = run.worker_context.recorder.counts();
-    let operations = counts.values().map(crate::records::recorder::Count::total).sum();
+    let operations = counts.values().map(runner::recording::recorder::Count::total).sum();
     let keys = run.worker_context.recorder.keys();
     run.emit(Event::Checking { operations, keys });
     tracing::debug!(operations, keys, "judging the history");
@@ -128,9 +128,9 @@ async fn run_check(
         cancelled: Arc::clone(&cancelled),
         ..CheckOptions::default()
     };
-    let (folder, subject) = (run.folder.clone(), run.plan.subject.clone());
+    let (folder, own) = (run.folder.clone(), run.plan.own_workload);
     let mut checking =
-        tokio::task::spawn_blocking(move || judging::judge_folder_of(&folder, subject, &options));
+        tokio::task::spawn_blocking(move || judging::judge_folder_of(&folder, own, &options));
     let started = Instant::now();
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let late = interrupt_deadline(run);
@@ -179,6 +179,7 @@ async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &V
     let recording = Recording {
         nodes: run.plan.nodes,
         origin: ring::machine_time() - run.worker_context.recorder.now().0,
+        now: run.worker_context.recorder.now(),
         describe: format.describe,
         names: nodes.names,
     };

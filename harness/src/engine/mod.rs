@@ -45,20 +45,21 @@ mod stop;
 mod work;
 pub mod worker;
 
-use crate::deployment::supervisor::Supervisor;
-use crate::deployment::{Deployment, mounts};
 use crate::engine::observer::Nodes;
-use crate::plans::Plan;
-use crate::records::event::{Event, NullSink, Phase, Sink};
-use crate::records::recorder::RunClock;
-use crate::records::{RunFolder, write_json};
-use crate::systems::{ClientObservers, ClientSettings};
-use crate::values::exit::{Exit, Failure};
-use crate::verdicts::VerdictDocument;
-use crate::verdicts::judging::{self, CheckOptions};
+pub use crate::released::parts::execute;
 use context::RunContext;
 use faults::PlayedSchedule;
 use promises::{Drivers, Programs};
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::judging::{self, CheckOptions};
+use records::event::{Event, NullSink, Phase, Sink};
+use records::values::exit::{Exit, Failure};
+use records::{RunFolder, write_json};
+use runner::deployment::supervisor::Supervisor;
+use runner::deployment::{Deployment, mounts};
+use runner::plans::Plan;
+use runner::recording::recorder::RunClock;
+use runner::systems::{ClientObservers, ClientSettings};
 pub use signals::Signals;
 use start::{Launch, RunSetup};
 use std::sync::Arc;
@@ -154,7 +155,7 @@ enum EndReason {
 /// # Errors
 /// Fails if the harness or its environment fails, and records the verdict as `error`. If the
 /// history contains a violation, the violation is reported instead.
-pub fn execute(
+pub(crate) fn execute_plan(
     plan: &Plan,
     folder: &RunFolder,
     options: &Options,
@@ -164,7 +165,7 @@ pub fn execute(
     execute_in(&Host::Harness, plan, folder, options, sink, signals)
 }
 
-/// Like [`execute`], in the process of a user's test. The memory limit applies to the check alone.
+/// Like [`execute_plan`], in the process of a user's test. The memory limit applies to the check alone.
 pub(crate) fn execute_embedded(
     plan: &Plan,
     folder: &RunFolder,

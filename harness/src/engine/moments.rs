@@ -2,9 +2,9 @@
 //! time exchange their counts, so that they do not all strike the same moments.
 
 use super::context::RunContext;
-use crate::records::{ResultsError, moments};
-use crate::values::exit::Failure;
 use faults::{Catalog, MomentLog};
+use records::values::exit::Failure;
+use records::{ResultsError, moments};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;

@@ -12,11 +12,11 @@
 
 use super::context::RunContext;
 use crate::engine::observer::{ClusterView, Nodes};
-use crate::records::Observed;
-use crate::records::recorder::Journal;
-use crate::systems::ReplicaState;
 use history::NodeId;
 use parking_lot::Mutex;
+use records::Observed;
+use runner::recording::recorder::Journal;
+use runner::systems::ReplicaState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -224,7 +224,7 @@ fn differing_keys(answers: &BTreeMap<NodeId, Answer>) -> BTreeMap<u64, Vec<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::systems::{NodeStatus, Probe};
+    use runner::systems::{NodeStatus, Probe};
     use std::net::SocketAddr;
     use std::sync::atomic::{AtomicU64, Ordering};
     use workloads::BoxFuture;

@@ -3,13 +3,13 @@
 //! A sample holds only the longest of its delays. Samples must therefore be short, or repeated stalls would count as
 //! one.
 
-use crate::deployment::Deployment;
-use crate::records::Observed;
-use crate::records::recorder::Journal;
-use crate::records::recovery::{Loss, Wait, WaitRecord};
-use crate::records::stall::{StallMonitor, WaitMeter};
 use history::Nanos;
 use parking_lot::Mutex;
+use records::Observed;
+use records::recovery::{Loss, Wait, WaitRecord};
+use runner::deployment::Deployment;
+use runner::recording::recorder::Journal;
+use runner::recording::stall::{StallMonitor, WaitMeter};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,8 +97,8 @@ impl SamplerState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::recorder::Recorder;
     use history::Header;
+    use runner::recording::recorder::Recorder;
     use serde_json::Value;
 
     #[tokio::test(start_paused = true)]

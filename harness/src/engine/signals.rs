@@ -4,7 +4,7 @@
 //! One [`Signals`] exists for the whole command, from before the first run until the last one has ended. Signals are
 //! therefore counted in every phase and also between two runs. The handlers only count; the phases read the count.
 
-use crate::values::exit::Failure;
+use records::values::exit::Failure;
 use std::sync::mpsc;
 use std::{io, thread};
 use tokio::runtime;

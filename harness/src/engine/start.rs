@@ -10,26 +10,26 @@ use super::opening::show_wait;
 use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
-use crate::deployment::launcher::OnWait;
-use crate::deployment::{
-    Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings,
-};
 use crate::engine::observer::{ClusterView, Nodes, Observer};
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
-use crate::plans::Plan;
-use crate::records::event::{Event, Phase, Sink};
-use crate::records::logs::Stamper;
-use crate::records::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
-use crate::records::recovery::Claim;
-use crate::records::{Observed, RunFolder, start_file, write_json};
-use crate::systems::{
-    ClientObservers, ClientSettings, Companion, KindProfile, NodeSettings, Route, System,
-};
-use crate::values::exit::Failure;
-use crate::values::secrets::Secrets;
-use crate::values::seed::Seed;
 use faults::Capability;
 use history::{Header, NodeId};
+use records::event::{Event, Phase, Sink};
+use records::recovery::Claim;
+use records::values::exit::Failure;
+use records::values::secrets::Secrets;
+use records::values::seed::Seed;
+use records::{Observed, RunFolder, start_file, write_json};
+use runner::deployment::launcher::OnWait;
+use runner::deployment::{
+    Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings,
+};
+use runner::plans::Plan;
+use runner::recording::logs::Stamper;
+use runner::recording::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
+use runner::systems::{
+    ClientObservers, ClientSettings, Companion, KindProfile, NodeSettings, Route, System,
+};
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -397,8 +397,8 @@ mod tests {
     /// wrong links.
     #[test]
     fn nodes_get_a_link_to_each_replacement_in_rounds_too() {
-        let request =
-            crate::plans::Request { faults: Some("all".to_owned()), ..Default::default() };
+        let mut request = runner::plans::Request::default();
+        request.faults = Some("all".to_owned());
         let plan = Plan::resolve(&request, Seed(1)).unwrap();
         let results = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(results.path(), "now", "kv", plan.seed).unwrap();

@@ -2,18 +2,19 @@
 //! bugs.
 
 use super::context::RunContext;
-use crate::deployment::launcher::FileKind;
-use crate::deployment::traffic::outside_advice;
-use crate::deployment::{Panic, ProtocolReport};
-use crate::records::disks::{self, DiskNote};
-use crate::records::logs::LogReader;
-use crate::records::recorder::ring;
-use crate::records::{ExitCause, NO_PEER_TRAFFIC, Observed, SURVIVED_PANIC, network, write_text};
-use crate::values::exit::Failure;
-use crate::values::text::without_colours;
 use faults::disk::{Limitation, WatchCommand};
 use faults::packets::{CAPTURE_LIMIT_BYTES, PacketNetwork};
 use history::{Nanos, NodeId};
+use records::disks::{self, DiskNote};
+use records::logs::LogReader;
+use records::values::exit::Failure;
+use records::values::text::without_colours;
+use records::{ExitCause, NO_PEER_TRAFFIC, Observed, SURVIVED_PANIC, write_text};
+use runner::deployment::launcher::FileKind;
+use runner::deployment::traffic::outside_advice;
+use runner::deployment::{Panic, ProtocolReport};
+use runner::recording::network;
+use runner::recording::ring;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;

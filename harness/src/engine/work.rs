@@ -7,13 +7,13 @@ use super::load::{crash_states, extension};
 use super::moments::RunMoments;
 use super::nemesis_hooks::Activity;
 use super::promises::Drivers;
-use crate::deployment::RealEnvironment;
 use crate::engine::worker::{ReadyWorker, WorkerContext, handover, prepare, renewals};
-use crate::records::event::{Event, Phase};
-use crate::records::recorder::RecordError;
-use crate::records::recovery::WaitRecord;
-use crate::values::exit::Failure;
 use faults::{Nemesis, PlayedSchedule};
+use records::event::{Event, Phase};
+use records::recovery::WaitRecord;
+use records::values::exit::Failure;
+use runner::deployment::RealEnvironment;
+use runner::recording::recorder::RecordError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -138,7 +138,7 @@ fn spawn_nemesis(
     let schedule = run.plan.schedule.clone();
     let rounds = run.plan.rounds.clone();
     let (repeats, budget) = (run.plan.repeat_ineffective, run.plan.fault_budget);
-    let (mut playback, settings) = (run.plan.pacing.playback(), run.plan.schedule_settings());
+    let (mut playback, settings) = (run.plan.playback(), run.plan.schedule_settings());
     playback.election = run.plan.has_brief_rounds().then_some(run.plan.election);
     let hooks = run.nemesis_hooks.clone();
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())

@@ -6,13 +6,13 @@ pub use crate::commands::cli::{
     MergeArgs, NightArgs, NightlyArgs, OutputArgs, ReportArgs, ReportKind, ServeArgs, Shard,
     ShrinkArgs, SimulateArgs,
 };
-use crate::deployment::{disk_server, supervisor};
-use crate::plans::Request;
-use crate::systems::{Isolation, maelstrom};
-use crate::values::exit::Failure;
-use crate::values::seed::Seed;
 use clap::{ArgMatches, Command, CommandFactory, Error, FromArgMatches, Subcommand};
 use history::NodeId;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use runner::deployment::{disk_server, supervisor};
+use runner::plans::Request;
+use runner::systems::{Isolation, maelstrom};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -121,18 +121,6 @@ impl From<cli::LayeredSimulateArgs> for SimulateArgs {
     }
 }
 
-impl From<cli::WithModel<Self>> for CheckArgs {
-    fn from(new: cli::WithModel<Self>) -> Self {
-        new.base
-    }
-}
-
-impl From<cli::WithModel<Self>> for ReportArgs {
-    fn from(new: cli::WithModel<Self>) -> Self {
-        new.base
-    }
-}
-
 verb! {
     Check(CheckArgs),
     List(ListArgs),
@@ -152,7 +140,7 @@ verb! {
     Client(crate::commands::client::ClientArgs),
     Maelstrom(maelstrom::bridge::Args),
     #[cfg(feature = "postgres")]
-    Postgres(crate::systems::postgres::node::Args),
+    Postgres(runner::systems::postgres::node::Args),
     ;
     Disk(disk_server::Args),
 }
@@ -213,7 +201,7 @@ parsed_as! {
 
 impl CommandFactory for Cli {
     fn command() -> Command {
-        cli::Cli::command()
+        cli::command()
     }
 
     fn command_for_update() -> Command {

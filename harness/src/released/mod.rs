@@ -1,5 +1,5 @@
 //! The paths and types of earlier releases, as aliases and thin conversions. Nothing else in the crate uses them,
-//! except for the methods in `verdicts` that read old files. `checks` is exported by `crate::verdicts`.
+//! except to export them.
 //!
 //! A released struct with public fields cannot get another field without breaking its callers. Where a type has to
 //! grow, the crate uses a successor, and the released type is declared here with `predecessor!`. When a successor gets
@@ -7,68 +7,39 @@
 
 #![allow(deprecated, missing_docs, reason = "the successors have the documentation")]
 
-/// Declares a released struct whose fields all exist in its successor, and the conversions between the two. The fields
-/// after `new` are those that only the successor has, with their values.
-macro_rules! predecessor {
-    (
-        $(#[$attribute:meta])* $old:ident of $new:path {
-            $($field:ident: $type:ty,)*
-        } $(new { $($added:ident: $default:expr,)* })?
-    ) => {
-        $(#[$attribute])*
-        pub struct $old {
-            $(pub $field: $type,)*
-        }
-
-        impl From<$old> for $new {
-            fn from(old: $old) -> Self {
-                Self { $($field: old.$field,)* $($($added: $default,)*)? }
-            }
-        }
-
-        impl From<$new> for $old {
-            fn from(new: $new) -> Self {
-                Self { $($field: new.$field,)* }
-            }
-        }
-    };
-}
-
 /// These types were released as unwind safe, which a lock without poisoning is not by itself.
 mod unwinding {
-    use crate::deployment::supervisor::Supervisor;
-    use std::panic::{RefUnwindSafe, UnwindSafe};
+    use std::panic::RefUnwindSafe;
 
-    impl RefUnwindSafe for crate::records::recorder::JsonLines {}
     impl RefUnwindSafe for crate::engine::worker::Pace {}
     impl RefUnwindSafe for crate::engine::observer::ClusterView {}
     impl RefUnwindSafe for crate::engine::observer::Observer {}
-    impl RefUnwindSafe for crate::output::terminal::Terminal {}
-    impl RefUnwindSafe for Supervisor {}
-    impl UnwindSafe for Supervisor {}
 }
 
 #[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts::judging`")]
 pub mod check;
-pub(crate) mod checks;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::commands`")]
 pub mod cli;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::deployment`")]
-pub mod deploy;
+pub mod deploy {
+    pub use runner::released::deploy::*;
+}
 #[doc(hidden)]
 #[deprecated(note = "use `harness::commands::node`")]
 #[cfg(feature = "reference")]
 pub mod node;
+pub(crate) mod parts;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::plans`")]
 pub mod plan;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::systems`")]
-pub mod system;
-mod verdicts;
+pub mod system {
+    pub use runner::released::system::*;
+}
 
 #[doc(hidden)]
 #[deprecated(note = "use the parts that the crate's documentation lists")]
@@ -90,11 +61,11 @@ pub use crate::commands::{client, simulate};
 #[doc(hidden)]
 #[deprecated(note = "use `harness::deployment::supervisor`")]
 pub mod guardian {
-    pub use crate::deployment::supervisor::*;
-    pub use crate::deployment::supervisor::{
+    pub use runner::deployment::supervisor::*;
+    pub use runner::deployment::supervisor::{
         Supervisor as Guardian, SupervisorError as GuardianError,
     };
-    pub use crate::systems::READY_FD;
+    pub use runner::systems::READY_FD;
 }
 
 #[doc(hidden)]
@@ -107,7 +78,7 @@ pub mod night {
 #[doc(hidden)]
 #[deprecated(note = "use `harness::commands`")]
 pub mod series {
-    use crate::values::exit::{Exit, Failure};
+    use records::values::exit::{Exit, Failure};
 
     pub fn execute(args: &super::cli::RunArgs) -> Result<Exit, Failure> {
         crate::commands::run::execute(&args.clone().into())
@@ -119,27 +90,27 @@ pub mod series {
 pub mod terminal {
     #[cfg(feature = "reference")]
     pub use crate::commands::simulate::episode as simulated;
-    pub use crate::output::terminal::*;
+    pub use reader::output::terminal::*;
 }
 
 #[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts`")]
 pub mod verdict {
-    pub use crate::verdicts::Verdict as Ruling;
     pub use crate::verdicts::*;
+    pub use reader::verdicts::Verdict as Ruling;
 }
 
 #[doc(hidden)]
 #[deprecated(note = "use `harness::engine`")]
 pub mod run {
     pub use crate::engine::{RunResult, Signals};
-    use crate::records::RunFolder;
-    use crate::records::event::Sink;
-    use crate::values::exit::Failure;
+    use records::RunFolder;
+    use records::event::Sink;
+    use records::values::exit::Failure;
     use std::sync::Arc;
     use std::time::Duration;
 
-    predecessor! {
+    runner::predecessor! {
         #[derive(Clone, Debug)]
         Options of crate::engine::Options {
             fail_fast: bool,
@@ -156,6 +127,12 @@ pub mod run {
         sink: Arc<dyn Sink>,
         signals: &Signals,
     ) -> Result<RunResult, Failure> {
-        crate::engine::execute(&plan.successor(), folder, &options.clone().into(), sink, signals)
+        crate::engine::execute_plan(
+            &plan.successor(),
+            folder,
+            &options.clone().into(),
+            sink,
+            signals,
+        )
     }
 }

@@ -1,7 +1,7 @@
 //! The released flags of `harness node`. They parse with their successor.
 
 use crate::commands::node::{self, Bug, Bugs};
-use crate::values::exit::{Exit, Failure};
+use records::values::exit::{Exit, Failure};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -8,10 +8,10 @@
 
 use super::client::{Answer, Job, Serve};
 use crate::engine::NewClient;
-use crate::systems::described::Request;
-use crate::systems::{ClientNotes, ClientSettings, Finding, Route};
 use history::NodeId;
 use parking_lot::Mutex;
+use runner::systems::described::Request;
+use runner::systems::{ClientNotes, ClientSettings, Finding, Route};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -166,7 +166,7 @@ impl RustClient {
 
     /// Reports a mistake of the client itself. The run can then not be valid.
     fn finding(&self, code: &'static str, what: String, op: &Invocation) -> ClientError {
-        let text = format!("{what}{}`{}`", crate::records::WHEN_ASKED, op.fields());
+        let text = format!("{what}{}`{}`", records::WHEN_ASKED, op.fields());
         let (node, stderr_lines) = (self.asked, Vec::new());
         self.notes.finding(Finding {
             node,

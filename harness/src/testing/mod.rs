@@ -12,23 +12,23 @@ mod connection;
 mod helper;
 mod outcome;
 
-pub use crate::values::seed::Seed;
-pub use crate::verdicts::Verdict;
 pub use client::{Answer, AsyncClient, Client, Error, Result};
 pub use outcome::Outcome;
+pub use reader::verdicts::Verdict;
+pub use records::values::seed::Seed;
 pub use serde_json::{Value, json};
 pub use workloads::{Invocation, Workload};
 // The traits `System` and `Workload` mention types of these crates, and a test depends on `harness` alone.
 pub use {checker, faults, history, serde_json, workloads};
 
 use crate::engine;
-use crate::plans::{self, Plan, Request, Subject};
-use crate::records::RunFolder;
-use crate::systems::described::ClientKind;
-use crate::systems::{self, SharedSystem, System};
-use crate::values::exit::Failure;
 use client::Serve;
 use connection::Connections;
+use records::RunFolder;
+use records::values::exit::Failure;
+use runner::plans::{Plan, Request, Subject};
+use runner::systems::described::ClientKind;
+use runner::systems::{self, SharedSystem, System};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -56,9 +56,10 @@ impl Test {
 
     /// Tests a built-in system; see `harness list systems`.
     pub fn built_in(name: &str) -> Self {
-        let usual = Request::default();
+        let mut request = Request::default();
+        (request.system, request.min_time) = (name.to_owned(), Some(request.time));
         Self {
-            request: Request { system: name.to_owned(), min_time: Some(usual.time), ..usual },
+            request,
             subject: Subject::default(),
             client: None,
             seed: None,
@@ -101,13 +102,13 @@ impl Test {
 
     /// Selects a built-in workload; see `harness list workloads`.
     pub fn workload(mut self, name: &str) -> Self {
-        self.subject.workload = None;
+        self.subject.own.of_test = None;
         self.configure(|request| request.workload = Some(name.to_owned()))
     }
 
     /// Selects a workload of your own. Its name must differ from those of the built-in workloads.
     pub fn own_workload(mut self, workload: &'static dyn Workload) -> Self {
-        self.subject.workload = Some(workload);
+        self.subject.own.of_test = Some(workload);
         self
     }
 
@@ -217,7 +218,7 @@ impl Test {
     /// Applies the rules of the command line's parser to the settings from [`Self::configure`].
     fn check_configured(&mut self) -> Result<(), Failure> {
         let Request { consistency, schedule, faults, .. } = &mut self.request;
-        let level = consistency.as_deref().map(plans::consistency).transpose();
+        let level = consistency.as_deref().map(records::plan::workload::consistency).transpose();
         *consistency = level.map_err(|why| Failure::usage(format!("`--consistency`: {why}")))?;
         if schedule.is_some() && faults.is_some() {
             return Err(Failure::usage("`--schedule` cannot be used together with `--faults`"));
@@ -226,7 +227,7 @@ impl Test {
     }
 
     fn check_own_workload(&self) -> Result<(), Failure> {
-        let Some(name) = self.subject.workload.map(Workload::name) else { return Ok(()) };
+        let Some(name) = self.subject.own.of_test.map(Workload::name) else { return Ok(()) };
         // `harness check` and the report would take it for the built-in workload.
         if workloads::by_name(name).is_some() {
             let message = format!("`{name}` is the name of a built-in workload");
@@ -244,7 +245,7 @@ impl Test {
     fn prepare_for_client(&mut self) -> Result<(), Failure> {
         let Self { request, subject, .. } = self;
         let named = request.workload.as_deref().and_then(workloads::by_name);
-        subject.workload = subject.workload.or(named.filter(|workload| workload.runs()));
+        subject.own.of_test = subject.own.of_test.or(named.filter(|workload| workload.runs()));
         if subject.system.is_some() {
             return Ok(());
         }

@@ -1,14 +1,14 @@
 //! The result of a test's run, as a value and as the message of a failed assertion.
 
 use crate::engine::RunResult;
-use crate::output::terminal::style::Style;
-use crate::output::terminal::summary;
-use crate::plans::Plan;
-use crate::records::RunFolder;
-use crate::values::exit::Failure;
-use crate::values::seed::Seed;
-use crate::verdicts::{Verdict, VerdictDocument, judging};
 use faults::disk::Confined;
+use reader::output::terminal::style::Style;
+use reader::output::terminal::summary;
+use reader::verdicts::{Verdict, VerdictDocument, judging};
+use records::RunFolder;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use runner::plans::Plan;
 use std::path::Path;
 use std::{fmt, fs};
 

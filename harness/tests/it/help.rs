@@ -15,6 +15,17 @@ fn short_help_is_one_screen_with_examples_first() {
 }
 
 #[test]
+fn the_short_help_of_run_has_a_dozen_flags_in_groups() {
+    let flags = |help: &str| {
+        let help = Place::new().harness(help).stdout;
+        assert!(help.contains("\nFaults:\n") && help.contains("\nClients:\n"), "{help}");
+        help.lines().filter(|line| line.starts_with("      --")).count()
+    };
+    assert_eq!(flags("run -h"), 12);
+    assert!(flags("run --help") > 35);
+}
+
+#[test]
 fn long_help_has_exit_codes_and_files() {
     let left = Place::new().harness("run --help");
     for part in

@@ -4,21 +4,27 @@
 //! [`Confined`] path therefore has two parts. The root is what the user has chosen, and may lie behind links. Each name
 //! below the root is opened by `open_entry`, which follows no link and enters no mount.
 //!
-//! Clippy forbids the direct calls elsewhere in this crate and in `harness`.
+//! Clippy forbids the direct calls elsewhere in this crate and in those that use it.
 #![allow(clippy::disallowed_methods, reason = "these calls take one name in an open folder")]
 
 use nix::dir::Dir;
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, open, openat, openat2, renameat};
+use nix::fcntl::{OFlag, open, openat, renameat};
 use nix::sys::stat::{Mode, mkdirat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{Error, ErrorKind, Result, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+
+/// Opens an entry only to look at it. Other systems than Linux have no such flag, and refuse a link instead.
+#[cfg(target_os = "linux")]
+const LOOK: OFlag = OFlag::O_PATH;
+#[cfg(not(target_os = "linux"))]
+const LOOK: OFlag = OFlag::O_NONBLOCK;
 
 /// A path whose last names must be neither symbolic links nor mounts.
 ///
@@ -52,7 +58,7 @@ impl Confined {
     /// If `path` cannot be opened.
     pub fn mounted(path: &Path) -> Result<Self> {
         let root = Self::new(path, 0);
-        Ok(Self { mount: Some(mount_id(&root.open(OFlag::O_PATH)?)?), ..root })
+        Ok(Self { mount: Some(mount_id(&root.open(LOOK)?)?), ..root })
     }
 
     /// Appends a relative path, all of which is confined.
@@ -73,7 +79,7 @@ impl Confined {
     /// If something stays, such as a mount. Everything else is removed nevertheless.
     pub fn remove(&self) -> Result<()> {
         let removed = self.parent().and_then(|(parent, name)| {
-            let entry = open_entry(&parent, name, OFlag::O_PATH, &self.path())?;
+            let entry = open_entry(&parent, name, LOOK, &self.path())?;
             let about = entry.metadata()?;
             if !about.is_dir() {
                 return Ok(unlinkat(&parent, name, UnlinkatFlags::NoRemoveDir)?);
@@ -155,7 +161,7 @@ impl Confined {
     /// Also if the file has a hard link outside this folder.
     pub fn edit(&self, file: &Path) -> Result<File> {
         let file = self.join(file);
-        let about = file.open(OFlag::O_PATH)?.metadata()?;
+        let about = file.open(LOOK)?.metadata()?;
         let is_same = |other: &Metadata| (other.dev(), other.ino()) == (about.dev(), about.ino());
         let names = match about.nlink() {
             1 => 1,
@@ -180,7 +186,7 @@ impl Confined {
         while let Some(folder) = next.pop() {
             for name in ignore(ErrorKind::NotFound, self.join(&folder).names())? {
                 let path = folder.join(name);
-                let about = self.join(&path).open(OFlag::O_PATH).and_then(|one| one.metadata());
+                let about = self.join(&path).open(LOOK).and_then(|one| one.metadata());
                 next.extend(about.as_ref().is_ok_and(Metadata::is_dir).then(|| path.clone()));
                 if !about.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
                     found.push((path, about));
@@ -209,14 +215,14 @@ impl Confined {
     fn parent(&self) -> Result<(File, &OsStr)> {
         let outside = || refusal(&self.path(), "outside the folders of the run");
         let (parent, name) = self.split().ok_or_else(outside)?;
-        let folder = parent.open(OFlag::O_PATH)?;
+        let folder = parent.open(LOOK)?;
         if folder.metadata()?.is_symlink() {
             return Err(refusal(&parent.path(), "a symbolic link"));
         }
         Ok((folder, name))
     }
 
-    /// With `O_PATH`, a link at the end is opened itself.
+    /// With [`LOOK`], a link at the end is opened itself.
     fn open(&self, flags: OFlag) -> Result<File> {
         if self.below.iter().any(|name| name != ".") {
             let (parent, name) = self.parent()?;
@@ -234,8 +240,7 @@ impl Confined {
 /// Opens one name in a folder, unless it leads elsewhere. `path` is for the error.
 fn open_entry(folder: &File, name: &OsStr, flags: OFlag, path: &Path) -> Result<File> {
     let flags = flags | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    let resolve = ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_XDEV;
-    let opened = match openat2(folder, name, OpenHow::new().flags(flags).resolve(resolve)) {
+    let opened = match open_on_same_mount(folder, name, flags) {
         // Linux before 5.6 lacks the call, and older seccomp profiles forbid it.
         Err(Errno::ENOSYS | Errno::EPERM) => match openat(folder, name, flags, Mode::empty()) {
             Ok(entry) if mount_id(&entry)? != mount_id(folder)? => Err(Errno::EXDEV),
@@ -250,8 +255,24 @@ fn open_entry(folder: &File, name: &OsStr, flags: OFlag, path: &Path) -> Result<
     })
 }
 
-/// Unlike the device number, the ID also distinguishes bind mounts of one file system.
-fn mount_id(file: &impl AsRawFd) -> Result<u64> {
+#[cfg(target_os = "linux")]
+fn open_on_same_mount(folder: &File, name: &OsStr, flags: OFlag) -> nix::Result<OwnedFd> {
+    use nix::fcntl::{OpenHow, ResolveFlag, openat2};
+    let resolve = ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_XDEV;
+    openat2(folder, name, OpenHow::new().flags(flags).resolve(resolve))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn open_on_same_mount(_: &File, _: &OsStr, _: OFlag) -> nix::Result<OwnedFd> {
+    Err(Errno::ENOSYS)
+}
+
+/// Unlike the device number, Linux's ID also distinguishes bind mounts of one file system.
+fn mount_id(file: &impl AsFd) -> Result<u64> {
+    let file = file.as_fd();
+    if cfg!(not(target_os = "linux")) {
+        return Ok(File::from(file.try_clone_to_owned()?).metadata()?.dev());
+    }
     let text = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd()));
     let id = |line: &str| line.strip_prefix("mnt_id:")?.trim().parse().ok();
     let found = text.ok().and_then(|text| text.lines().find_map(id));

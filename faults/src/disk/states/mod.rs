@@ -11,14 +11,13 @@ mod tests;
 
 use super::content::PAGE;
 use super::model::Tree;
+use super::{StateCommand, StateReply};
 use crate::moments::Moment;
 use crate::random::Random;
 use forms::Snapshot;
 use nix::time::{ClockId, clock_gettime};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -38,50 +37,6 @@ const BURST: Duration = Duration::from_millis(400);
 const SYNCS_AFTER_CHANGE: u8 = 2;
 /// How many times as often the first sync after such a change is tried. Most is unsynced then.
 const FIRST_SYNC_WEIGHT: u64 = 4;
-
-/// A command about crash states.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum StateCommand {
-    /// Take snapshots from now on. The number is a seed.
-    Start(u64),
-    /// Drop all snapshots, and take no more.
-    Stop,
-    /// Make the most wanted snapshot the current one.
-    Next,
-    /// Keep the current snapshot as the baseline.
-    KeepBaseline,
-    /// Prefer other moments, because this one was tried on some node.
-    Tried(Moment),
-    /// Begin to write a state into an empty folder.
-    Write {
-        /// Whether to use the baseline instead of the current snapshot.
-        is_baseline: bool,
-        /// The number of the state. In state 0 nothing unsynced survives, and in state 1 everything.
-        form: usize,
-        /// The folder.
-        folder: PathBuf,
-    },
-    /// Ask how the writing has ended.
-    Poll,
-}
-
-/// The reply to a [`StateCommand`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum StateReply {
-    /// There is no such snapshot or state, or the command has no result.
-    #[default]
-    Nothing,
-    /// The moment of the current snapshot, and its time on the machine's monotonic clock.
-    Current(Moment, Duration),
-    /// The state is being written.
-    Writing,
-    /// The state is in its folder. The sentence says what has survived.
-    Complete(String),
-    /// The state could not be written.
-    Failed(String),
-}
 
 /// The last change of a name or a length, and how many syncs have followed it.
 type LastChange = Option<(String, u8)>;

@@ -1,12 +1,12 @@
 //! The command line of one `harness run`. Runs are described in this form, so that a user can repeat each by hand.
 
 use crate::commands::cli::{self, Cli, Command, RunArgs};
-use crate::plans::{Plan, Subject};
-use crate::values::exit::Failure;
-use crate::values::seed::Seed;
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory};
 use history::shell_word;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use runner::plans::{Plan, Subject};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};

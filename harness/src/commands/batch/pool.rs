@@ -5,14 +5,14 @@
 
 use super::command::RunCommand;
 use crate::engine::Signals;
-use crate::values::duration;
-use crate::values::exit::{Exit, Failure};
-use crate::values::text::label;
-use crate::verdicts::VerdictDocument;
-use crate::verdicts::judging::error_document;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid, getppid};
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::judging::error_document;
+use records::values::duration;
+use records::values::exit::{Exit, Failure};
+use records::values::text::label;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};

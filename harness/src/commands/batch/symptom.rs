@@ -1,10 +1,10 @@
 //! Describes how a run failed, without the keys, values, nodes and times that differ between two runs of one bug.
 
-use crate::records::{ExitCause, Observation, Observed};
-use crate::values::text::{label, without_more};
-use crate::verdicts::explanation::promise;
-use crate::verdicts::{Check, CheckName, OutcomeKind, Reason, Verdict, VerdictDocument};
 use history::Nanos;
+use reader::verdicts::explanation::promise;
+use reader::verdicts::{Check, CheckName, OutcomeKind, Reason, Verdict, VerdictDocument};
+use records::values::text::{label, without_more};
+use records::{ExitCause, Observation, Observed};
 use serde::{Deserialize, Serialize};
 use workloads::Rule;
 

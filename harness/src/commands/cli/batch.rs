@@ -1,10 +1,10 @@
 //! The flags of the commands that start many runs: `nightly`, `merge`, `hunt` and `shrink`.
 
 use super::text;
-use super::values::{OutputArgs, budget};
-use crate::values::duration;
-use crate::values::seed::Seed;
 use clap::{Args, value_parser};
+use reader::commands::cli::{OutputArgs, budget};
+use records::values::duration;
+use records::values::seed::Seed;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,31 +1,36 @@
 //! The command line: commands, flags and their help texts.
 //!
-//! Arguments are handled in two steps. This module parses them one by one, and [`crate::plans`] decides what they mean
-//! together. Every invalid argument becomes a [`Failure`](crate::values::exit::Failure) with one sentence, often a hint, and
+//! Arguments are handled in two steps. This module parses them one by one, and [`runner::plans`] decides what they mean
+//! together. Every invalid argument becomes a [`Failure`](records::values::exit::Failure) with one sentence, often a hint, and
 //! exit code 254.
 
 mod batch;
+mod groups;
 #[cfg(test)]
 mod manual;
-mod parse;
 #[cfg(test)]
 mod reference;
-mod report;
 mod text;
-mod values;
 
 pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
-pub(crate) use parse::parse;
-pub use report::{ReportArgs, ReportKind, ServeArgs};
-pub use values::{FormatArg, OutputArgs};
+pub(crate) use groups::command;
+pub(crate) use reader::commands::cli::WithModel;
+pub use reader::commands::cli::{
+    CheckArgs, FormatArg, HelpArgs, OutputArgs, ReportArgs, ReportKind,
+};
 
-use crate::plans::{Request, check_range, consistency};
-use crate::values::exit::Failure;
-use crate::values::seed::Seed;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use runner::plans::{Request, check_range};
 use std::path::PathBuf;
-use std::time::Duration;
-use values::{budget, bytes, format, json_value};
+
+/// Parses the command line. The inner `Err` is a text to print on stdout, such as help or version.
+pub(crate) fn parse(
+    arguments: impl IntoIterator<Item = std::ffi::OsString>,
+) -> Result<Result<Cli, String>, Failure> {
+    reader::commands::cli::parse(command, arguments)
+}
 
 /// Tests a distributed system by breaking it and judging what its clients saw.
 #[derive(Debug, Parser)]
@@ -36,7 +41,6 @@ use values::{budget, bytes, format, json_value};
     before_help = text::EXAMPLES,
     after_help = text::SEE_HELP,
     after_long_help = text::exit_codes_and_files(),
-    help_template = text::TEMPLATE,
     disable_help_subcommand = true,
 )]
 pub(crate) struct Cli {
@@ -73,7 +77,7 @@ pub(crate) enum Command {
     /// Write the page of a run or history, or export it
     Report(WithModel<ReportArgs>),
     /// Print the logs of a run, merged with its faults, roles and operations
-    Logs(super::logs::Args),
+    Logs(reader::commands::logs::Args),
     /// List the runs of a folder in a browser
     Serve(ServeArgs),
     /// Remove the containers, networks and volumes that dead runs have left
@@ -93,17 +97,17 @@ pub(crate) enum Command {
     Backup(crate::commands::client::backup::files::Args),
     /// Run one Maelstrom node, and carry its messages; started by a deployment
     #[command(hide = true)]
-    Maelstrom(crate::systems::maelstrom::bridge::Args),
+    Maelstrom(runner::systems::maelstrom::bridge::Args),
     /// Run one PostgreSQL server; started by a deployment
     #[command(hide = true)]
     #[cfg(feature = "postgres")]
-    Postgres(crate::systems::postgres::node::Args),
+    Postgres(runner::systems::postgres::node::Args),
     /// Own the processes of one run; started by `run` itself
     #[command(hide = true, name = "guardian")]
-    Supervisor(crate::deployment::supervisor::Args),
+    Supervisor(runner::deployment::supervisor::Args),
     /// Be the disks under the nodes of one run; started by its supervisor
     #[command(hide = true)]
-    Disk(crate::deployment::disk_server::Args),
+    Disk(runner::deployment::disk_server::Args),
     /// Run the nodes of one run on this host; started by `run` itself, through `ssh`
     #[command(hide = true)]
     Agent {
@@ -145,12 +149,12 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     pub(crate) until_failure: bool,
     /// Runs of a series at a time; fewer if nodes starve
-    #[arg(long, short, hide_short_help = true, value_name = "N", default_value = "1")]
+    #[arg(long, short, value_name = "N", default_value = "1")]
     pub(crate) jobs: u16,
     /// Carry the seen and struck moments from run to run in this file; `harness help moments`
     ///
     /// A series of runs uses moments.json in the folder of `--results` by default.
-    #[arg(long, hide_short_help = true, value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) moments: Option<PathBuf>,
     /// End a run as soon as a violation is found
     #[arg(long)]
@@ -209,74 +213,6 @@ const FIXED_BY_PLAN: [&str; 28] = [
     "lease_drift",
 ];
 
-/// The flags of a command that judges histories. The released types of the other flags cannot grow.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct WithModel<A: Args> {
-    /// The other flags.
-    #[command(flatten)]
-    pub(crate) base: A,
-    /// Check by your own model, a program; `harness help own-model`
-    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
-    pub(crate) model: Option<PathBuf>,
-}
-
-/// `harness check`.
-#[derive(Clone, Debug, Args)]
-#[command(
-    before_help = text::CHECK_EXAMPLES,
-    after_help = text::SEE_HELP,
-    after_long_help = text::exit_codes_and_files(),
-    help_template = text::TEMPLATE,
-)]
-pub struct CheckArgs {
-    /// Histories (also as .gz, or `-` for standard input) or folders of runs
-    ///
-    /// With several, each gets a few lines, followed by a summary. An unreadable one does not stop the others.
-    /// The exit code is the worst of all.
-    #[arg(value_name = "FILE|RUN", required = true)]
-    pub paths: Vec<PathBuf>,
-    /// Check as a history of this workload, whatever its header says; `harness list workloads`
-    #[arg(long, value_name = "NAME")]
-    pub workload: Option<String>,
-    /// The format of the history
-    ///
-    /// auto (look at it), jsonl (ours), edn (Jepsen's history.edn), txt (its history.txt), log (old `INFO jepsen.util`
-    /// lines), porcupine (its key-value logs), elle (elle-cli's JSON), awdit, isovista (their text of
-    /// registers)
-    #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
-    pub format: FormatArg,
-    /// Read each value as a pair of a key and a value, as Jepsen's `independent` writes them
-    #[arg(long)]
-    pub independent: bool,
-    /// The value of a key that was never written, as JSON, instead of the header's
-    #[arg(long, value_name = "VALUE", value_parser = json_value)]
-    pub initial: Option<serde_json::Value>,
-    /// What the system promises, instead of the header's, such as `serializable`
-    ///
-    /// Without it, the strictest promise of the workload is judged. `harness help models` lists the weaker promises
-    /// of keys, and leads to those of transactions and queues.
-    #[arg(long, value_name = "LEVEL", value_parser = consistency)]
-    pub consistency: Option<String>,
-    /// Treat every failed compare-and-set as a mismatch: the value was another one
-    #[arg(long)]
-    pub cas_fail_observes: bool,
-    /// Time limit for each history; keys that are undecided by then are unknown
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = budget)]
-    pub budget: Duration,
-    /// Memory limit for the whole process, the history included
-    #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = bytes)]
-    pub memory: u64,
-    /// Write a legal order of each key's operations to this file, if the history is valid
-    #[arg(long, value_name = "FILE")]
-    pub certificate: Option<PathBuf>,
-    /// If the history is valid, plant violations into copies and count how many are caught
-    #[arg(long)]
-    pub prove: bool,
-    /// The flags that control the output.
-    #[command(flatten)]
-    pub output: OutputArgs,
-}
-
 /// `harness list`.
 #[derive(Clone, Debug, Args)]
 #[command(help_template = text::TEMPLATE)]
@@ -289,13 +225,16 @@ pub struct ListArgs {
     pub results: PathBuf,
 }
 
-/// `harness help`.
+/// `harness serve`.
 #[derive(Clone, Debug, Args)]
 #[command(help_template = text::TEMPLATE)]
-pub struct HelpArgs {
-    /// A page, such as `guide`, or a command; without it, all pages are listed
-    #[arg(value_name = "TOPIC")]
-    pub topic: Option<String>,
+pub struct ServeArgs {
+    /// The folder with the run folders
+    #[arg(value_name = "DIR", default_value = "results")]
+    pub results: PathBuf,
+    /// The port on 127.0.0.1; 0 chooses a free one
+    #[arg(long, value_name = "N", default_value = "8080")]
+    pub port: u16,
 }
 
 /// `harness generate`.
@@ -376,21 +315,10 @@ pub enum ListTopic {
 
 #[cfg(test)]
 mod tests {
-    use super::{Cli, bytes};
-    use clap::CommandFactory;
+    use super::command;
 
     #[test]
     fn the_command_is_well_formed() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn sizes() {
-        assert_eq!(bytes("2GiB"), Ok(2 << 30));
-        assert_eq!(bytes("512MiB"), Ok(512 << 20));
-        assert_eq!(bytes("7"), Ok(7));
-        for bad in ["", "GiB", "0", "2GB", "-1", "99999999999GiB"] {
-            assert!(bytes(bad).is_err(), "{bad}");
-        }
+        command().debug_assert();
     }
 }

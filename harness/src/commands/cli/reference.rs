@@ -1,8 +1,8 @@
 //! Generates `docs/reference/commands.md` from the definitions of the commands, and tests that the page is current.
 
-use super::{Cli, text};
+use super::text;
 use clap::builder::PossibleValue;
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 use std::fs;
 
 const INTRODUCTION: &str = "\
@@ -35,7 +35,9 @@ fn describe(command: &mut Command, inherited: &[Arg], page: &mut String) {
         .into_iter()
         .filter(|argument| argument.is_global_set() || argument.get_id() == "help")
         .collect();
-    for subcommand in command.get_subcommands_mut().filter(|one| !one.is_hide_set()) {
+    let mut shown = Vec::from_iter(command.get_subcommands_mut().filter(|one| !one.is_hide_set()));
+    shown.sort_by_key(|one| one.get_display_order());
+    for subcommand in shown {
         describe(subcommand, &inherited, page);
     }
 }
@@ -62,7 +64,7 @@ fn choice(value: &PossibleValue) -> String {
 
 #[test]
 fn the_reference_of_the_commands_is_current() {
-    let mut cli = Cli::command();
+    let mut cli = super::command();
     cli.build();
     let mut page = INTRODUCTION.to_owned();
     describe(&mut cli, &[], &mut page);

@@ -7,11 +7,11 @@
 use super::args::BenchArgs;
 use super::endpoints::Endpoints;
 use super::printer::Printer;
-use crate::output::terminal::{to_stderr, to_stdout};
-use crate::systems::Role;
-use crate::values::exit::{Exit, Failure};
-use crate::values::histogram::Histogram;
 use parking_lot::Mutex;
+use reader::output::terminal::{to_stderr, to_stdout};
+use records::values::exit::{Exit, Failure};
+use records::values::histogram::Histogram;
+use runner::systems::Role;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -133,7 +133,7 @@ pub(super) async fn compare(
     let BenchArgs { etcd, clients, time } = args;
     to_stderr(&format!(
         "{clients} clients, {ROUNDS} rounds of {} for each row\n",
-        crate::values::duration::text(time)
+        records::values::duration::text(time)
     ));
     let mut targets = vec![BenchTarget::connect(endpoints, clients).await?];
     if !etcd.is_empty() {

@@ -1,8 +1,8 @@
 //! The addresses of a running cluster, and its clients.
 
-use crate::systems::{self, ClientObservers, ClientSettings, Route, System};
-use crate::values::exit::Failure;
 use history::NodeId;
+use records::values::exit::Failure;
+use runner::systems::{self, ClientObservers, ClientSettings, Route, System};
 use std::net::SocketAddr;
 use std::time::Duration;
 use workloads::KvClient;

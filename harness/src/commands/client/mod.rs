@@ -24,11 +24,11 @@ mod values;
 pub use args::ClientArgs;
 pub(super) use printer::failure_line;
 
-use crate::output::terminal::{print_value, to_stdout};
-use crate::values::exit::{Exit, Failure};
 use args::ClientCommand;
 use endpoints::Endpoints;
 use printer::{Printer, entry_json, entry_line};
+use reader::output::terminal::{print_value, to_stdout};
+use records::values::exit::{Exit, Failure};
 use serde_json::{Value, json};
 use shell::ShellClient;
 use workloads::{Guard, StoreEntry, StoreStep};

@@ -1,7 +1,7 @@
 //! Prints the results of `harness client`, as text or as JSON. `docs/store/scripting.md` lists the fields.
 
-use crate::output::terminal::{to_stderr, to_stdout};
-use crate::values::exit::{Exit, Failure};
+use reader::output::terminal::{to_stderr, to_stdout};
+use records::values::exit::{Exit, Failure};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use workloads::StoreEntry;

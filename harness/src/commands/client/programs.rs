@@ -3,10 +3,10 @@
 //! With them, a store that has an adapter can also be tested as any user's system is, and the results can be compared.
 
 use super::endpoints::Endpoints;
-use crate::output::terminal::to_stdout;
-use crate::systems::{ClientObservers, ClientSettings, Route};
-use crate::values::exit::{Exit, Failure};
 use history::NodeId;
+use reader::output::terminal::to_stdout;
+use records::values::exit::{Exit, Failure};
+use runner::systems::{ClientObservers, ClientSettings, Route};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

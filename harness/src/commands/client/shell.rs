@@ -6,7 +6,7 @@
 use super::endpoints::Endpoints;
 use super::members::{Survey, nodes};
 use super::shards;
-use crate::values::exit::{Exit, Failure};
+use records::values::exit::{Exit, Failure};
 use workloads::{ClientError, ErrorClass, KvClient, Store, StoreFuture};
 
 /// A client with user-facing error messages.

@@ -4,11 +4,11 @@
 
 use super::endpoints::Endpoints;
 use super::printer::Printer;
-use crate::output::terminal::progress::{Progress, busy};
-use crate::output::terminal::to_stderr;
-use crate::systems::reference::members::{self, CallError};
-use crate::systems::reference::shards::calls;
-use crate::values::exit::{Exit, Failure};
+use reader::output::terminal::progress::{Progress, busy};
+use reader::output::terminal::to_stderr;
+use records::values::exit::{Exit, Failure};
+use runner::systems::reference::members::{self, CallError};
+use runner::systems::reference::shards::calls;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::printer::{Printer, entry_json, entry_line};
 use super::shell::ShellClient;
-use crate::output::terminal::to_stderr;
-use crate::values::exit::{Exit, Failure};
 use nix::poll::{PollFd, PollFlags, poll};
+use reader::output::terminal::to_stderr;
+use records::values::exit::{Exit, Failure};
 use serde_json::json;
 use std::os::fd::AsFd;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Parses the values that several commands of `harness client` take.
 
-use crate::values::duration;
+use records::values::duration;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 

@@ -8,14 +8,14 @@ mod statistics;
 use crate::commands::batch::RunCommand;
 use crate::commands::cli::{HuntArgs, Shard};
 use crate::commands::nightly::plan::{Combination, NightPlan};
-use crate::commands::nightly::{record::RunRecord, runner};
+use crate::commands::nightly::{execution, record::RunRecord};
 use crate::engine::Signals;
-use crate::output::report::markdown::table;
-use crate::output::terminal;
-use crate::systems;
-use crate::values::duration;
-use crate::values::exit::{Exit, Failure};
-use crate::verdicts::Verdict;
+use reader::output::report::markdown::table;
+use reader::output::terminal;
+use reader::verdicts::Verdict;
+use records::values::duration;
+use records::values::exit::{Exit, Failure};
+use runner::systems;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ struct HuntRow<'a> {
 /// When a bug or fault is unknown, or the results cannot be written.
 pub fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
     let signals = Signals::listen()?;
-    let journal = runner::run(plan(args)?, Shard::SINGLE, &args.night, &signals)?;
+    let journal = execution::run(plan(args)?, Shard::SINGLE, &args.night, &signals)?;
     let bugs: Vec<Option<&str>> =
         journal.header.plan.combinations.iter().map(|one| one.command.value("bug")).collect();
     let row = |bug| {

@@ -9,7 +9,7 @@
 use super::journal::NightJournal;
 use super::record::RunRecord;
 use crate::commands::batch::Symptom;
-use crate::verdicts::Verdict;
+use reader::verdicts::Verdict;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

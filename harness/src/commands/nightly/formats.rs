@@ -3,12 +3,12 @@
 use super::causes::CauseRow;
 use super::journal::RUNS;
 use super::summary::{NightSummary, TREND_COLUMNS};
-use crate::output::junit::{self, TestCase};
-use crate::output::report::markdown::{escape as escape_markdown, table};
-use crate::output::terminal::status::count;
-use crate::output::terminal::style::Style;
-use crate::values::text::printable;
-use crate::verdicts::Verdict;
+use reader::output::junit::{self, TestCase};
+use reader::output::report::markdown::{escape as escape_markdown, table};
+use reader::output::terminal::status::count;
+use reader::output::terminal::style::Style;
+use reader::verdicts::Verdict;
+use records::values::text::printable;
 use std::path::Path;
 
 /// How many causes the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.

@@ -4,12 +4,12 @@ use super::causes::CauseRow;
 use super::journal::RUNS;
 use super::record::RunRecord;
 use super::summary::{NightSummary, TREND_COLUMNS};
-use crate::output::report::markup::{badge, document, paragraphs, sign, table};
-use crate::output::terminal::status::count;
-use crate::output::terminal::style::escaped;
-use crate::values::text::{capitalized, printable};
-use crate::verdicts::Verdict;
 use maud::{Markup, Render, html};
+use reader::output::report::markup::{badge, document, paragraphs, sign, table};
+use reader::output::terminal::status::count;
+use reader::output::terminal::style::escaped;
+use reader::verdicts::Verdict;
+use records::values::text::{capitalized, printable};
 
 pub(super) fn page(summary: &NightSummary<'_>) -> String {
     let (violations, undecided) = summary.split_causes();

@@ -6,9 +6,9 @@
 use super::plan::NightPlan;
 use super::record::RunRecord;
 use crate::commands::cli::Shard;
-use crate::records::point_latest;
-use crate::values::exit::Failure;
-use crate::values::seed::Seed;
+use records::point_latest;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};

@@ -1,6 +1,6 @@
 //! `harness nightly`: executes a batch of runs (a night), and summarizes it on one page.
 //!
-//! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `runner` executes the runs of one shard
+//! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes the runs of one shard
 //! and appends a `record` of each to a `journal`, from which a killed night resumes. `harness merge` joins the journals of
 //! several shards. `summary` is computed from journals alone, with the failures grouped by `causes`, and `html` and
 //! `formats` render it.
@@ -8,13 +8,13 @@
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
 mod causes;
+pub(crate) mod execution;
 mod formats;
 mod html;
 pub(crate) mod journal;
 pub(crate) mod plan;
 mod plan_file;
 pub(crate) mod record;
-pub(crate) mod runner;
 mod summary;
 
 #[cfg(test)]
@@ -22,11 +22,11 @@ mod tests;
 
 use crate::commands::cli::{NightlyArgs, OutputArgs};
 use crate::engine::Signals;
-use crate::output::terminal::{self, style::Style};
-use crate::records::write_text;
-use crate::values::exit::{Exit, Failure};
-use crate::verdicts::Verdict;
 use journal::NightJournal;
+use reader::output::terminal::{self, style::Style};
+use reader::verdicts::Verdict;
+use records::values::exit::{Exit, Failure};
+use records::write_text;
 use std::path::Path;
 use summary::NightSummary;
 
@@ -40,7 +40,7 @@ pub(super) const PAGE: &str = "index.html";
 pub fn execute(args: &NightlyArgs) -> Result<Exit, Failure> {
     let plan = plan_file::read(&args.plan)?;
     let signals = Signals::listen()?;
-    let journal = runner::run(plan, args.shard, &args.night, &signals)?;
+    let journal = execution::run(plan, args.shard, &args.night, &signals)?;
     let exit = publish(&journal, &args.night.results, args.night.output)?;
     Ok(if signals.any() && exit != Exit::Invalid { Exit::Interrupted } else { exit })
 }

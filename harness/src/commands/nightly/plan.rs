@@ -2,8 +2,8 @@
 
 use crate::commands::batch::RunCommand;
 use crate::commands::cli::Shard;
-use crate::values::duration::as_text;
-use crate::values::exit::Failure;
+use records::values::duration::as_text;
+use records::values::exit::Failure;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -6,10 +6,10 @@
 use super::plan::{Combination, NightPlan};
 use crate::commands::batch::RunCommand;
 use crate::commands::cli::RunArgs;
-use crate::values::duration;
-use crate::values::exit::Failure;
-use crate::values::settings_file::{line_of, read_settings, toml_error};
 use clap::{Args, Command};
+use records::values::duration;
+use records::values::exit::Failure;
+use records::values::settings_file::{line_of, read_settings, toml_error};
 use std::path::Path;
 use toml::{Table, Value};
 

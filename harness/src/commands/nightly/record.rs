@@ -2,9 +2,9 @@
 
 use super::plan::RunId;
 use crate::commands::batch::{RunCommand, Symptom, failure_time, symptoms};
-use crate::records::RunFolder;
-use crate::verdicts::judging::{read_cluster_events, read_plan};
-use crate::verdicts::{CheckName, Verdict, VerdictDocument, explanation};
+use reader::verdicts::judging::{read_cluster_events, read_plan};
+use reader::verdicts::{CheckName, Verdict, VerdictDocument, explanation};
+use records::RunFolder;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;

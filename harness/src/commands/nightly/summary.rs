@@ -4,8 +4,8 @@ use super::causes::{CauseRow, group};
 use super::journal::{FORMAT, NightJournal};
 use super::record::RunRecord;
 use crate::commands::cli::Shard;
-use crate::output::terminal::status::count;
-use crate::verdicts::Verdict;
+use reader::output::terminal::status::count;
+use reader::verdicts::Verdict;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -184,9 +184,10 @@ impl<'a> NightSummary<'a> {
     /// Returns the trend table, one row per night, starting with this one. Each cell holds its text and the value for
     /// its bar.
     pub(super) fn trend(&self) -> Vec<[(String, f64); TREND_COLUMNS.len()]> {
-        let number = |value: u64| (crate::output::terminal::status::thousands(value), value as f64);
+        let number =
+            |value: u64| (reader::output::terminal::status::thousands(value), value as f64);
         let time = |seconds: Option<f64>| match seconds {
-            Some(seconds) => (crate::values::text::duration((seconds * 1e9) as u64), seconds),
+            Some(seconds) => (records::values::text::duration((seconds * 1e9) as u64), seconds),
             None => ("–".to_owned(), 0.0),
         };
         let row = |night: &NightTotals<'_>| {

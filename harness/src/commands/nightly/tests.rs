@@ -8,8 +8,8 @@ use super::{formats, html, plan_file::parse};
 use crate::commands::batch::RunCommand;
 use crate::commands::cli::Shard;
 use crate::commands::merge::merge;
-use crate::values::seed::Seed;
-use crate::verdicts::{Check, Verdict, VerdictDocument};
+use reader::verdicts::{Check, Verdict, VerdictDocument};
+use records::values::seed::Seed;
 use std::io::Write;
 use std::path::Path;
 

@@ -1,14 +1,14 @@
 //! The first page of the server: the nights, the shrunk runs and the runs of a folder.
 
 use crate::commands::nightly::{self, journal::NightJournal, journal::RUNS};
-use crate::output::report::markup;
-use crate::output::terminal::status::thousands;
-use crate::records::{RunFolder, list_runs};
-use crate::values::text::printable;
-use crate::verdicts::judging::read_verdict;
-use crate::verdicts::{VerdictDocument, explanation};
 use maud::{Markup, PreEscaped, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reader::output::report::markup;
+use reader::output::terminal::status::thousands;
+use reader::verdicts::judging::read_verdict;
+use reader::verdicts::{VerdictDocument, explanation};
+use records::values::text::printable;
+use records::{RunFolder, list_runs};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};

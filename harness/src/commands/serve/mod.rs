@@ -6,8 +6,6 @@ mod index;
 mod site;
 
 use crate::commands::cli::ServeArgs;
-use crate::output::terminal::{self, style::Style};
-use crate::values::exit::{Exit, Failure};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -15,6 +13,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, header};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use reader::output::terminal::{self, style::Style};
+use records::values::exit::{Exit, Failure};
 use site::Reply;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;

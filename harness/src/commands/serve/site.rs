@@ -5,10 +5,10 @@
 
 use super::index;
 use crate::commands::nightly::{self, journal::NightJournal, journal::RUNS, journal::subfolders};
-use crate::output::report;
-use crate::records::{RunFolder, list_runs};
 use hyper::StatusCode;
 use percent_encoding::percent_decode_str;
+use reader::output::report;
+use records::{RunFolder, list_runs};
 use std::fs;
 use std::path::{Path, PathBuf};
 

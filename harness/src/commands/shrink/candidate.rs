@@ -1,10 +1,10 @@
 //! A candidate run for reproducing the failure, and its smaller variants.
 
 use crate::commands::batch::RunCommand;
-use crate::output::terminal::status::count;
-use crate::plans::Plan;
-use crate::values::duration;
 use faults::{Entry, LoadMix, PartitionShape, Target, Trigger};
+use reader::output::terminal::status::count;
+use records::values::duration;
+use runner::plans::Plan;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use workloads::Emphasis;
@@ -123,7 +123,7 @@ impl Candidate {
 
     /// Returns a run like the plan's stretches without faults, if it has any.
     pub(super) fn stretch(&self, plan: &Plan) -> Option<Self> {
-        let load = plan.pacing.playback().heavy_load(LoadMix::Contention)?;
+        let load = plan.playback().heavy_load(LoadMix::Contention)?;
         let most = if load.mix == LoadMix::Contention { Emphasis::FEW_KEYS } else { self.keys };
         let rate = self.rate * u32::from(load.speedup.get());
         Some(Self { rate, keys: self.keys.min(most), time: LEAST_TIME * 2, ..self.clone() })

@@ -3,11 +3,11 @@
 //! An episode is a round, or else a group of faults that overlap. Most failures come from one of the last episodes.
 
 use super::candidate::{delayed, lead_in};
-use crate::plans::Plan;
-use crate::records::{Observation, Role};
-use crate::verdicts::judging::failover;
 use faults::{Entry, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
+use reader::verdicts::judging::failover;
+use records::{Observation, Role};
+use runner::plans::Plan;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -19,18 +19,18 @@ mod tests;
 
 use crate::commands::batch::{failure_time, symptoms};
 use crate::commands::cli::ShrinkArgs;
-use crate::output::report::markdown::escape;
-use crate::output::terminal::style::Style;
-use crate::output::terminal::{self, announce};
-use crate::plans::{Plan, schedule_text};
-use crate::records::recorder::crash_states::StateFolder;
-use crate::records::{RunFolder, write_text};
-use crate::values::exit::{Exit, Failure};
-use crate::values::text::printable;
-use crate::values::text::shell_path;
-use crate::verdicts::judging;
-use crate::verdicts::{CheckName, Verdict, VerdictDocument, explanation};
 use candidate::Candidate;
+use reader::output::report::markdown::escape;
+use reader::output::terminal::style::Style;
+use reader::output::terminal::{self, announce};
+use reader::verdicts::judging;
+use reader::verdicts::{CheckName, Verdict, VerdictDocument, explanation};
+use records::crash_states::StateFolder;
+use records::values::exit::{Exit, Failure};
+use records::values::text::printable;
+use records::values::text::shell_path;
+use records::{RunFolder, write_text};
+use runner::plans::{Plan, schedule_text};
 use search::{CONFIRMATIONS, Shrunk};
 use trials::RealTrials;
 
@@ -84,7 +84,7 @@ fn read_run(folder: &RunFolder) -> Result<(Plan, VerdictDocument), Failure> {
         return Err(Failure::usage("only a crash state failed, which needs no schedule")
             .hint(format!("{} has its files and the command of its server", state.display())));
     }
-    let mut plan = judging::read_plan(folder)?;
+    let mut plan = Plan::from(judging::read_plan(folder)?);
     plan.base_directory = judging::original_directory(folder);
     plan.check()?;
     Ok((plan, document))

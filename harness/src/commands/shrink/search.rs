@@ -4,7 +4,7 @@
 //! is confirmed by ten new and longer runs. If too few of them fail, the search backtracks.
 
 use super::candidate::Candidate;
-use crate::values::exit::Failure;
+use records::values::exit::Failure;
 use std::time::Duration;
 
 /// How many runs confirm the result, and how many of them must fail.

@@ -2,11 +2,11 @@
 //! this tool.
 
 use super::candidate::Candidate;
-use crate::output::terminal::status::count;
-use crate::plans::{ClientCounts, Plan};
-use crate::values::duration::text;
-use crate::verdicts::{Verdict, VerdictDocument, explanation};
 use faults::{Entry, Heal, PartitionShape, Target, Trigger};
+use reader::output::terminal::status::count;
+use reader::verdicts::{Verdict, VerdictDocument, explanation};
+use records::values::duration::text;
+use runner::plans::{ClientCounts, Plan};
 
 /// The number of the step that waits for a healthy cluster. The faults follow it.
 const WAIT_STEP: u64 = 3;

@@ -4,8 +4,8 @@ use super::candidate::Candidate;
 use super::search::{Trials, shrink};
 use super::steps::{fault, steps};
 use crate::commands::batch::RunCommand;
-use crate::values::exit::Failure;
 use faults::{Entry, Random, Target, Trigger};
+use records::values::exit::Failure;
 use std::time::Duration;
 
 fn start(classes: &[&str]) -> Candidate {
@@ -103,7 +103,7 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
         .unwrap();
     let mut faults = start(&["partition"]).faults;
     faults[0].how = serde_json::json!({"from": "map"});
-    let example = crate::verdicts::VerdictDocument::provisional("run");
+    let example = reader::verdicts::VerdictDocument::provisional("run");
     let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example);
     assert!(steps[0].contains(", with 4 shards, "), "{steps:?}");
     assert!(steps[3].ends_with("and the leader of the shard map for 50ms."), "{steps:?}");

@@ -1,10 +1,10 @@
 //! The output of `harness simulate`: the usual summary and, after a failure, the smallest failing sequence of actions
 //! and its last steps.
 
-use crate::output::terminal::style::Style;
-use crate::output::terminal::summary::{self, INDENT};
-use crate::systems::reference::simulate::ShrunkEpisode;
-use crate::verdicts::{Verdict, VerdictDocument};
+use reader::output::terminal::style::Style;
+use reader::output::terminal::summary::{self, INDENT};
+use reader::verdicts::{Verdict, VerdictDocument};
+use runner::systems::reference::simulate::ShrunkEpisode;
 
 /// Renders the whole summary. `again` is the command that repeats the simulation.
 #[must_use]

@@ -13,15 +13,15 @@
 pub mod episode;
 
 use crate::commands::cli::{LayeredSimulateArgs, SimulateArgs};
-use crate::output::terminal::progress::{Progress, busy};
-use crate::output::terminal::style::Style;
-use crate::output::terminal::{self, summary};
-use crate::records::event::Event;
-use crate::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation, shrink};
-use crate::values::exit::{Exit, Failure};
-use crate::verdicts::judging::{self, CheckInput, CheckOptions};
-use crate::verdicts::{Check, CheckName, Mark, Seconds, Verdict, VerdictDocument};
 use history::History;
+use reader::output::terminal::progress::{Progress, busy};
+use reader::output::terminal::style::Style;
+use reader::output::terminal::{self, summary};
+use reader::verdicts::judging::{self, CheckInput, CheckOptions};
+use reader::verdicts::{Check, CheckName, Mark, Seconds, Verdict, VerdictDocument};
+use records::event::Event;
+use records::values::exit::{Exit, Failure};
+use runner::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation, shrink};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

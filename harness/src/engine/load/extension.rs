@@ -6,10 +6,10 @@
 use crate::engine::context::RunContext;
 use crate::engine::nemesis_hooks::{Activity, SLOW_POLL};
 use crate::engine::stop::are_links_unused;
-use crate::plans::Plan;
-use crate::records::event::Event;
-use crate::values::duration::text;
-use crate::verdicts::judging::shortfall::{self, Remedy, Shortfall};
+use reader::verdicts::judging::shortfall::{self, Remedy, Shortfall};
+use records::event::Event;
+use records::values::duration::text;
+use runner::plans::Plan;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -72,9 +72,9 @@ async fn go_on(run: &RunContext<'_>) {
 }
 
 async fn shortfalls(run: &RunContext<'_>, is_resting: bool) -> Vec<Shortfall> {
-    let (folder, subject) = (run.folder.clone(), run.plan.subject.clone());
+    let (folder, own) = (run.folder.clone(), run.plan.own_workload);
     let waiting_since = run.nemesis_hooks.waiting_since();
     let are_links_unused = is_resting && are_links_unused(run).await;
-    let find = move || shortfall::find(&folder, subject, waiting_since, are_links_unused);
+    let find = move || shortfall::find(&folder, own, waiting_since, are_links_unused);
     run.worker_context.recorder.clock().spawn_blocking(find).await.unwrap_or_default()
 }

@@ -7,8 +7,8 @@
 //! If no node serves a key, one process per node keeps asking for it. The check `recovery` then sees whether it is stuck.
 
 use crate::engine::worker::{Session, WorkerContext};
-use crate::records::recorder::{RecordError, Recorder};
 use history::NodeId;
+use runner::recording::recorder::{RecordError, Recorder};
 use serde_json::Value;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};

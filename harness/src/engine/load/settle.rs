@@ -9,8 +9,8 @@
 //! A node may instead redirect an operation, if the system allows that and another node has served the same step.
 
 use crate::engine::worker::{Session, WorkerContext};
-use crate::records::recorder::RecordError;
 use history::NodeId;
+use runner::recording::recorder::RecordError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

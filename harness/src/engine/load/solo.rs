@@ -6,8 +6,8 @@
 use crate::engine::context::RunContext;
 use crate::engine::opening::wait;
 use crate::engine::worker::Session;
-use crate::values::exit::Failure;
-use crate::verdicts::judging;
+use reader::verdicts::judging;
+use records::values::exit::Failure;
 use std::time::Duration;
 use tokio::time::Instant;
 use workloads::{Caller, ExternalModel, Settings, Workload};
@@ -21,7 +21,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// Performs the operations, and lets the model judge them. Does nothing if the run has no model.
 pub(in crate::engine) async fn compare(run: &RunContext<'_>) -> Result<(), Failure> {
-    let Some(model) = run.plan.subject.model else { return Ok(()) };
+    let Some(model) = run.plan.subject.own.model else { return Ok(()) };
     let seed = run.plan.seed.derive("solo");
     let settings =
         Settings { seed, keys: 1, retire_operations: OPERATIONS_PER_KEY, retire_unknown: 1 };

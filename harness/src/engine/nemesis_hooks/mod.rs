@@ -3,18 +3,18 @@
 
 mod signs;
 
-use crate::deployment::RunObserver;
 use crate::engine::observer::groups::Groups;
 use crate::engine::observer::{ClusterView, KindView};
 use crate::engine::worker::{ClientRole, Pace, WorkerContext, suspects};
-use crate::records::event::{Event, Sink};
-use crate::records::recorder::{JsonLines, Recorder};
-use crate::records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
-use crate::verdicts::judging::failover::FAILOVER_EVIDENCE;
-use crate::verdicts::{detail, is_handover};
 use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
+use reader::verdicts::judging::failover::FAILOVER_EVIDENCE;
+use reader::verdicts::{detail, is_handover};
+use records::event::{Event, Sink};
+use records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
+use runner::deployment::RunObserver;
+use runner::recording::recorder::{JsonLines, Recorder};
 use serde_json::Value;
 use signs::{Takeover, TakeoverWatch};
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Recognizes a failover, and which nodes usually serve, for systems that report no log indexes.
 
 use crate::engine::worker::ClientRole;
-use crate::records::recorder::Service;
 use history::{Nanos, NodeId};
+use runner::recording::recorder::Service;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

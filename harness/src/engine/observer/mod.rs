@@ -13,13 +13,13 @@ pub(super) mod groups;
 mod safety;
 pub(super) mod shards;
 
-use crate::deployment::Deployment;
-use crate::records::Observed;
-use crate::records::recorder::Journal;
-use crate::records::recovery::Progress;
-use crate::systems::{NodeStatus, Probe, Role};
 use history::NodeId;
 use parking_lot::Mutex;
+use records::Observed;
+use records::recovery::Progress;
+use runner::deployment::Deployment;
+use runner::recording::recorder::Journal;
+use runner::systems::{NodeStatus, Probe, Role};
 use safety::SafetyMonitor;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -4,14 +4,14 @@
 
 use super::quiet::QuietPeriods;
 use super::sdk::{self, Line};
-use crate::deployment::assertions::{LINE_LIMIT_BYTES, LibraryWatch, Tail};
-use crate::records::logs::{FileWatch, WatchThread};
-use crate::records::recorder::{JsonLines, Recorder};
-use crate::records::{AssertionKind, Stated, Statement};
-use crate::values::text::label;
 use faults::disk::Confined;
 use history::NodeId;
 use parking_lot::Mutex;
+use records::values::text::label;
+use records::{AssertionKind, Stated, Statement};
+use runner::deployment::assertions::{LINE_LIMIT_BYTES, LibraryWatch, Tail};
+use runner::recording::logs::{FileWatch, WatchThread};
+use runner::recording::recorder::{JsonLines, Recorder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

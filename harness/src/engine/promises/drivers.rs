@@ -1,11 +1,11 @@
 //! Keeps the drivers running while the faults are played.
 
 use super::entry_points::EntryPoints;
-use super::runner::{Program, Runner};
+use super::execution::{Program, Runner};
 use super::template::pick;
-use crate::records::{Ending, ProgramRole};
-use crate::values::seed::Seed;
 use rand_chacha::ChaCha8Rng;
+use records::values::seed::Seed;
+use records::{Ending, ProgramRole};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{RwLock, watch};

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `collector` | reads the assertions of all sources and records them; `sdk` parses one line, after `repair` if need be |
 //! | `template` | finds the programs of a test template |
-//! | `runner` | runs one program once |
+//! | `execution` | runs one program once |
 //! | `drivers` | repeats programs during the work |
 //! | `entry_points` | watches containers whose entry points are the workload |
 //! | `quiet` | stops the faults for a while, when a program asks for that |
@@ -15,30 +15,30 @@
 mod collector;
 mod drivers;
 mod entry_points;
+mod execution;
 mod quiet;
 mod repair;
-mod runner;
 mod sdk;
 mod template;
 
 pub(super) use collector::Collector;
 pub(super) use drivers::Drivers;
-pub(super) use runner::Program;
+pub(super) use execution::Program;
 
 use super::context::{RunContext, showing};
 use super::opening::{show_wait, wait};
-use crate::deployment::StartSettings;
-use crate::deployment::assertions;
-use crate::deployment::launcher::{ClientsHost, EntryPoint};
-use crate::records::recorder::Recorder;
-use crate::records::{Ending, ProgramRole, ResultsError, RunFolder, Stated};
-use crate::systems::compose::TEMPLATES;
-use crate::systems::{OwnCommand, PROGRAMS};
-use crate::values::exit::Failure;
-use crate::values::text::label;
 use collector::Source;
 use entry_points::EntryPoints;
-use runner::Runner;
+use execution::Runner;
+use records::values::exit::Failure;
+use records::values::text::label;
+use records::{Ending, ProgramRole, ResultsError, RunFolder, Stated};
+use runner::deployment::StartSettings;
+use runner::deployment::assertions;
+use runner::deployment::launcher::{ClientsHost, EntryPoint};
+use runner::recording::recorder::Recorder;
+use runner::systems::compose::TEMPLATES;
+use runner::systems::{OwnCommand, PROGRAMS};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Parses the JSON lines that the Antithesis SDKs write to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
 
-use crate::deployment::assertions::GAP_KEY;
-use crate::records::{Assertion, AssertionKind};
-use crate::values::secrets::Secrets;
+use records::values::secrets::Secrets;
+use records::{Assertion, AssertionKind};
+use runner::deployment::assertions::GAP_KEY;
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
@@ -122,7 +122,7 @@ fn masked_and_cut(text: &str, secrets: &Secrets) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::secrets::Secret;
+    use records::values::secrets::Secret;
 
     fn parse(line: &[u8]) -> Result<Line, String> {
         let token = Secret { name: "TOKEN".to_owned(), value: "k7-Qx91-canary".to_owned() };

@@ -3,12 +3,12 @@
 //! One run plays one template. The seed chooses it, and also chooses one `first_` program, between a singleton driver and
 //! the other drivers, and one last check.
 
-use super::runner::Program;
-use crate::deployment::launcher::Location;
-use crate::records::ProgramRole;
-use crate::systems::compose::TEMPLATES;
+use super::execution::Program;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
+use records::ProgramRole;
+use runner::deployment::launcher::Location;
+use runner::systems::compose::TEMPLATES;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -132,7 +132,7 @@ pub(super) fn pick<T>(items: Vec<T>, rng: &mut ChaCha8Rng) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::seed::Seed;
+    use records::values::seed::Seed;
     use std::collections::BTreeSet;
 
     fn chosen(listing: &str, seed: u64) -> Result<String, String> {

@@ -1,7 +1,7 @@
 //! Tests what whole runs count as tested, in simulated time.
 
 use super::simulation::{Reply, Simulation};
-use crate::values::exit::Exit;
+use records::values::exit::Exit;
 use workloads::KvOperation;
 
 /// Returns a durable cluster that takes the write that tests its start, and no other until its first heal.

@@ -1,10 +1,10 @@
 //! Tests in simulated time how a run waits for a recovery, and when it ends.
 
 use super::simulation::{Reply, SimulatedRun, Simulation};
-use crate::records::event::Event;
-use crate::values::exit::Exit;
-use crate::verdicts::Verdict;
 use history::NodeId;
+use reader::verdicts::Verdict;
+use records::event::Event;
+use records::values::exit::Exit;
 use std::time::Duration;
 use workloads::KvOperation;
 

@@ -1,11 +1,11 @@
 //! Tests whole runs in simulated time.
 
 use super::simulation::{Cluster, Reply, SimulatedRun, Simulation};
-use crate::output::terminal::{style::Style, summary::findings};
-use crate::records::event::Event;
-use crate::values::exit::Exit;
-use crate::verdicts::Verdict;
 use history::NodeId;
+use reader::output::terminal::{style::Style, summary::findings};
+use reader::verdicts::Verdict;
+use records::event::Event;
+use records::values::exit::Exit;
 use std::time::Duration;
 use workloads::KvOperation;
 

@@ -1,8 +1,8 @@
 //! Tests rounds, which begin whenever the cluster is healthy, in simulated time.
 
 use super::simulation::{Reply, Simulation};
-use crate::records::moments;
-use crate::values::exit::Exit;
+use records::moments;
+use records::values::exit::Exit;
 use serde_json::json;
 use workloads::KvOperation;
 

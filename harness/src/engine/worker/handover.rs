@@ -7,8 +7,8 @@
 
 use super::session::{Session, WorkerContext};
 use crate::engine::observer::Leader;
-use crate::records::recorder::RecordError;
 use history::NodeId;
+use runner::recording::recorder::RecordError;
 use serde_json::Value;
 use tokio::sync::watch;
 use workloads::{Completion, Invocation};

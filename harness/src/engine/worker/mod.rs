@@ -22,8 +22,8 @@ pub(crate) use reuse::with_reuse;
 pub use role::{ClientRole, makes_single_attempts, roles};
 pub use session::{Clients, Session, WorkerContext};
 
-use crate::records::recorder::RecordError;
-use crate::records::recovery::is_refusal;
+use records::recovery::is_refusal;
+use runner::recording::recorder::RecordError;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;

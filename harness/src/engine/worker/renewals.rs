@@ -5,7 +5,7 @@
 //! edge.
 
 use super::session::{Session, WorkerContext};
-use crate::records::recorder::RecordError;
+use runner::recording::recorder::RecordError;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::sync::watch;

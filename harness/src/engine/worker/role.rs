@@ -7,8 +7,8 @@
 //! Every second writing client never retries a write. If a node applies a write but reports failure, a retry would hide
 //! the bug: the session would deduplicate the write and report success.
 
-use crate::plans::{ClientCounts, Plan};
 use history::NodeId;
+use runner::plans::{ClientCounts, Plan};
 use std::time::Duration;
 
 /// Which node a client asks during the whole run, and whether it only reads.

@@ -5,9 +5,9 @@
 
 use super::reuse::HeldClient;
 use super::role::ClientRole;
-use crate::records::recorder::{RecordError, Recorder};
-use crate::records::recovery::{is_redirect, is_refusal};
 use history::{NodeId, Process};
+use records::recovery::{is_redirect, is_refusal};
+use runner::recording::recorder::{RecordError, Recorder};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Tests a worker with scripted clients.
 
 use super::*;
-use crate::records::recorder::Recorder;
-use crate::values::seed::Seed;
 use history::{Event, Kind};
 use history::{NodeId, Process};
+use records::values::seed::Seed;
+use runner::recording::recorder::Recorder;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,10 +1,10 @@
 //! Judges small histories and runs, and compares their symptoms.
 
 use super::{Symptom, symptoms};
-use crate::records::Observation;
-use crate::verdicts::judging::{CheckOptions, judge_file};
-use crate::verdicts::{self, Check, Facts, Injection, VerdictDocument};
 use history::{Header, History, Nanos, NodeId, Order};
+use reader::verdicts::judging::{CheckOptions, judge_file};
+use reader::verdicts::{self, Check, Facts, Injection, VerdictDocument};
+use records::Observation;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ fn a_symptom_follows_from_the_reason_and_not_from_the_message() {
     let replica = |node, digest| json!({"time": 5, "type": "replica", "node": node, "index": 9, "digests": {"data": digest}, "differing": {}});
     let behind = [
         json!({"time": 5, "type": "behind", "node": "n2", "index": 3, "target": 9}),
-        json!({"time": 6, "type": "phase", "phase": crate::records::event::Phase::FinalReads}),
+        json!({"time": 6, "type": "phase", "phase": records::event::Phase::FinalReads}),
     ];
     let revived = "a token was accepted after it had become invalid";
     for (mut document, code, kind) in [

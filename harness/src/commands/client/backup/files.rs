@@ -2,7 +2,7 @@
 
 use super::{Printer, failure, text};
 use crate::commands::node::backup_files::{self, Target};
-use crate::values::exit::{Exit, Failure};
+use records::values::exit::{Exit, Failure};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -78,7 +78,7 @@ fn salvage(
     id: u64,
     file: &Path,
 ) -> Result<backup_files::Summary, backup_files::BackupError> {
-    use crate::output::terminal::progress::{Progress, busy};
+    use reader::output::terminal::progress::{Progress, busy};
     let _progress = Progress::start(false, busy("Copying", data.display().to_string()));
     backup_files::salvage(data, id, file)
 }

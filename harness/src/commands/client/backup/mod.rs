@@ -9,7 +9,7 @@ mod text;
 use super::endpoints::Endpoints;
 use super::printer::Printer;
 use crate::commands::node::backup_files::{self, BackupError, Source};
-use crate::values::exit::{Exit, Failure};
+use records::values::exit::{Exit, Failure};
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};

@@ -1,9 +1,9 @@
 //! Describes backups, restores and their progress in words.
 
 use crate::commands::node::backup_files::{Progress, Restored, Summary, Target};
-use crate::output::terminal::progress::{self as screen, busy};
-use crate::output::terminal::status::count;
-use crate::values::text::shell_path;
+use reader::output::terminal::progress::{self as screen, busy};
+use reader::output::terminal::status::count;
+use records::values::text::shell_path;
 use std::fmt::Write as _;
 use std::path::Path;
 

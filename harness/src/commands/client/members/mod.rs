@@ -20,12 +20,12 @@ pub(super) use survey::Survey;
 
 use super::endpoints::Endpoints;
 use super::printer::Printer;
-use crate::output::terminal::to_stderr;
-use crate::systems::reference::members::{LeaderRequest, MemberKind, NodeView};
-use crate::values::exit::{Exit, Failure};
 use args::{MembersCommand, NewNodeArgs};
 use goal::Goal;
 use procedure::{Milestone, Procedure};
+use reader::output::terminal::to_stderr;
+use records::values::exit::{Exit, Failure};
+use runner::systems::reference::members::{LeaderRequest, MemberKind, NodeView};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::time::Duration;

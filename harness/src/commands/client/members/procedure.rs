@@ -6,10 +6,10 @@
 use super::goal::{Goal, LeaderView, Step, refusal};
 use super::survey::Survey;
 use crate::commands::client::endpoints::Endpoints;
-use crate::output::terminal::progress::{Progress, busy};
-use crate::systems::reference::members::{self, CallError, LeaderRequest, NodeView};
-use crate::values::duration;
-use crate::values::exit::{Exit, Failure};
+use reader::output::terminal::progress::{Progress, busy};
+use records::values::duration;
+use records::values::exit::{Exit, Failure};
+use runner::systems::reference::members::{self, CallError, LeaderRequest, NodeView};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -4,8 +4,8 @@
 //! address counts only if it has the identity that was expected there.
 
 use crate::commands::client::endpoints::Endpoints;
-use crate::systems::reference::members::{self, NodeView};
-use crate::values::exit::Failure;
+use records::values::exit::Failure;
+use runner::systems::reference::members::{self, NodeView};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::args::NewNodeArgs;
 use super::goal::{Goal, LeaderView, Step};
 use super::start::start_command;
-use crate::systems::reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
+use runner::systems::reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
 use std::net::SocketAddr;
 use std::time::Duration;
 

@@ -10,17 +10,16 @@
 
 use super::past::{Expectation, Past};
 use super::trial::{Patience, Trial, TrialSettings};
-use crate::deployment::{READY_LIMIT, Sandbox};
 use crate::engine::load::{CONVERGENCE_TIME, SharedGenerator};
-use crate::records::RunFolder;
-use crate::records::recorder::crash_states::{
-    CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult,
-};
-use crate::records::recorder::{JsonLines, ring};
-use crate::systems::NodeSpec;
 use faults::disk::{StateCommand, StateReply};
 use faults::{MomentLog, Random};
 use history::{Nanos, NodeId};
+use records::JsonLines;
+use records::RunFolder;
+use records::crash_states::{CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult};
+use runner::deployment::{READY_LIMIT, Sandbox};
+use runner::recording::ring;
+use runner::systems::NodeSpec;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Error, Result};

@@ -5,16 +5,16 @@
 //! without its peers, so it only has to keep running.
 
 use super::past::Expectation;
-use crate::deployment::launcher::ExitStatus;
-use crate::deployment::{Sandbox, SandboxServer};
 use crate::engine::NewClient;
-use crate::plans::Plan;
-use crate::records::fatal_error;
-use crate::records::recorder::Recorder;
-use crate::records::recorder::crash_states::{StateFailure, StateFailureKind, TrialResult};
-use crate::systems::{ClientObservers, ClientSettings, NodeSpec, Route};
-use crate::verdicts::judging::crash_states::judge_answers;
 use history::{Event, Header, History, Kind, NodeId, Order, Process};
+use reader::verdicts::judging::crash_states::judge_answers;
+use records::crash_states::{StateFailure, StateFailureKind, TrialResult};
+use records::fatal_error;
+use runner::deployment::launcher::ExitStatus;
+use runner::deployment::{Sandbox, SandboxServer};
+use runner::plans::Plan;
+use runner::recording::recorder::Recorder;
+use runner::systems::{ClientObservers, ClientSettings, NodeSpec, Route};
 use serde_json::Value;
 use std::io;
 use std::sync::Arc;

@@ -8,8 +8,8 @@
 //! with answers to requests that were sent after the claim had arrived. Polling can miss a violation, but has no false
 //! positives.
 
-use crate::systems::RaftState;
 use faults::Member;
+use runner::systems::RaftState;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How many claims and how many terms are remembered.

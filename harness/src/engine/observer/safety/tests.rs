@@ -1,9 +1,9 @@
 //! Tests each rule with answers that break it, and with similar answers that a correct cluster can give.
 
 use super::SafetyMonitor;
-use crate::systems::RaftState;
 use faults::Member;
 use history::NodeId;
+use runner::systems::RaftState;
 
 fn n(node: u16) -> Member {
     Member { node: NodeId(node), life: 0 }

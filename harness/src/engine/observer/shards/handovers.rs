@@ -1,9 +1,9 @@
 //! Starts the handovers of the faults `split` and `move`.
 
 use super::{PERIOD, ShardObserver};
-use crate::systems::{HandoverError, HandoverRequest};
 use faults::{BoxFuture, EnvironmentError, Shard, ShardMap, Shards};
 use history::NodeId;
+use runner::systems::{HandoverError, HandoverRequest};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -4,10 +4,10 @@
 //! mostly on a shard that has lately applied many entries or held prepared transactions, because a fault in an idle
 //! shard tests little.
 
-use crate::records::shards::{ReplicaReport, ShardEvent};
-use crate::systems::NodeShards;
 use faults::{Random, Shard, ShardMap};
 use history::{Nanos, NodeId};
+use records::shards::{ReplicaReport, ShardEvent};
+use runner::systems::NodeShards;
 use std::collections::BTreeMap;
 
 /// The share of turns in which faults aim at the group that keeps the map.

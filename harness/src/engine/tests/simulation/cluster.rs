@@ -1,11 +1,11 @@
 //! The model of a cluster: one map, which a node serves while it reaches a leader that reaches a majority.
 
-use crate::deployment::NodePaths;
-use crate::deployment::launcher::{ExitHook, ExitStatus, ProcessExit};
-use crate::values::seed::Seed;
 use faults::{AppliedPlan, Link, NetworkPlan, Random};
 use history::NodeId;
 use parking_lot::{Mutex, MutexGuard};
+use records::values::seed::Seed;
+use runner::deployment::NodePaths;
+use runner::deployment::launcher::{ExitHook, ExitStatus, ProcessExit};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;

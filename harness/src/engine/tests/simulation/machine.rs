@@ -1,15 +1,15 @@
 //! The launcher and the network of a simulated cluster. No socket is opened: the port of an address names its node.
 
 use super::cluster::{Cluster, HEARTBEAT};
-use crate::deployment::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, Step};
-use crate::deployment::traffic::Traffic;
-use crate::deployment::{DeployError, NodeProcess};
-use crate::records::recorder::RunClock;
-use crate::systems::{FixedAddresses, NodeAddresses, NodeSpec, System};
 use faults::netns::Namespaces;
 use faults::{AppliedPlan, BoxFuture, CpuShare, EnvironmentError, Network, NetworkPlan};
 use faults::{ProcessState, ProcessUsage};
 use history::NodeId;
+use runner::deployment::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, Step};
+use runner::deployment::traffic::Traffic;
+use runner::deployment::{DeployError, NodeProcess};
+use runner::recording::recorder::RunClock;
+use runner::systems::{FixedAddresses, NodeAddresses, NodeSpec, System};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -1,14 +1,14 @@
 //! The profile, the clients and the probes of a simulated cluster.
 
 use super::cluster::{Cluster, HEARTBEAT, Reply};
-use crate::plans::Request;
-use crate::systems::described::ClientKind;
-use crate::systems::{
+use faults::{Budget, Link};
+use history::NodeId;
+use runner::plans::Request;
+use runner::systems::described::ClientKind;
+use runner::systems::{
     ClientObservers, ClientSettings, NodeCommand, NodeSpec, NodeStatus, Probe, Profile, Recovery,
     ReplicaState, Role, Route, SharedSystem, System, is_file,
 };
-use faults::{Budget, Link};
-use history::NodeId;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,0 +1,68 @@
+//! Arranges the help: the commands and the flags of `run` stand in groups, and `run -h` shows only the first flags that
+//! a newcomer needs.
+
+use super::{Cli, text};
+use clap::{Command, CommandFactory};
+
+const COMMANDS: [(&str, &str); 4] = [
+    ("Test a system", "run init list check nightly merge clean"),
+    ("Debug a failure", "report logs shrink serve"),
+    ("Use the Raft store", "node client backup simulate hunt"),
+    ("Get help", "help generate"),
+];
+
+/// The flags of `run` by the names of their fields.
+const RUN_FLAGS: [(&str, &str); 6] = [
+    ("System", "system nodes bin isolation hosts upgrade_to heartbeat election pre_vote arguments"),
+    ("Clients", "workload consistency model check clients rate keys attempt"),
+    ("Faults", "faults schedule faults_on slow_node moments"),
+    ("Length and repetition", "time min_time fail_fast until_failure count jobs seed replay"),
+    ("Raft store", "bug shards relays snapshot_every lease_drift"),
+    ("Output", "json quiet results capture prove"),
+];
+
+const FIRST_FLAGS: &str =
+    "system nodes workload consistency faults time fail_fast until_failure seed replay bug json";
+
+/// Returns the whole command line, with its help.
+pub(crate) fn command() -> Command {
+    let command = Cli::command().mut_subcommand("run", group_flags);
+    let mut listing = String::new();
+    for (heading, names) in COMMANDS {
+        listing += &format!("{heading}:\n");
+        for one in names.split(' ').filter_map(|name| command.find_subcommand(name)) {
+            let about = one.get_about().map(ToString::to_string).unwrap_or_default();
+            listing += &format!("  {:<10}{about}\n", one.get_name());
+        }
+        listing += "\n";
+    }
+    command.help_template(text::TEMPLATE.replace("{all-args}", &(listing + "Options:\n{options}")))
+}
+
+fn group_flags(run: Command) -> Command {
+    let flags = RUN_FLAGS.iter().flat_map(|(heading, ids)| ids.split(' ').map(|id| (*heading, id)));
+    let run = flags.enumerate().fold(run, |run, (place, (heading, id))| {
+        run.mut_arg(id, |flag| flag.help_heading(heading).display_order(place))
+    });
+    run.mut_args(|flag| {
+        let is_first = FIRST_FLAGS.split(' ').any(|id| flag.get_id() == id);
+        flag.hide_short_help(!is_first)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::command;
+
+    #[test]
+    fn every_command_and_every_flag_of_run_is_in_a_group() {
+        let mut all = command();
+        let help = all.render_help().to_string();
+        for one in all.get_subcommands().filter(|one| !one.is_hide_set()) {
+            assert!(help.contains(&format!("\n  {} ", one.get_name())), "{one}: {help}");
+        }
+        for flag in command().find_subcommand("run").unwrap().get_arguments() {
+            assert!(flag.get_help_heading().is_some(), "{}", flag.get_id());
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! `harness check`: judges histories and run folders, and prints the verdicts.
+//!
+//! A single path gets a full summary. Several paths get a few lines each, as soon as each is
+//! judged, and then a count of the verdicts. If a path cannot be judged, the reason is printed, and
+//! the next path is judged. The exit code is that of the worst result. Only two files are ever
+//! written: the certificate if one was requested, and the verdict of a run that ended without a
+//! verdict.
+
+use crate::commands::cli::CheckArgs;
+use crate::output::terminal::files::{self, FileResult};
+use crate::output::terminal::progress::{Progress, busy};
+use crate::output::terminal::style::Style;
+use crate::output::terminal::{self, status, summary};
+use crate::records::RunFolder;
+use crate::values::exit::{Exit, Failure};
+use crate::verdicts::judging::{
+    self, CheckInput, CheckOptions, CheckOutput, ReadLimits, certificate, error_document,
+    is_finished, save,
+};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument};
+use std::path::{Path, PathBuf};
+use workloads::ExternalModel;
+
+/// Judges the histories and runs in `args` and prints the results.
+///
+/// # Errors
+/// When the arguments contradict each other, or when the only path cannot be judged.
+pub fn execute(args: &CheckArgs) -> Result<Exit, Failure> {
+    execute_with(args, None)
+}
+
+/// Like [`execute`], by the `model` if there is one.
+pub fn execute_with(
+    args: &CheckArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<Exit, Failure> {
+    match (&args.paths[..], &args.certificate) {
+        ([path], _) => one(path, args, model),
+        (paths, Some(_)) => Err(Failure::usage(format!(
+            "`--certificate` is for one history, and {} were named",
+            paths.len()
+        ))
+        .hint("check each history separately, with its own `--certificate`")),
+        (paths, None) => Ok(several(paths, args, model)),
+    }
+}
+
+fn check_options(args: &CheckArgs, has_model: bool) -> CheckOptions {
+    CheckOptions {
+        workload: args.workload.clone().or(has_model.then(|| ExternalModel::NAME.to_owned())),
+        initial: args.initial.clone(),
+        consistency: args.consistency.clone(),
+        cas_fail_observes: args.cas_fail_observes,
+        format: args.format.0,
+        independent: args.independent,
+        certify: args.certificate.is_some(),
+        prove: args.prove,
+        budget: args.budget,
+        memory_bytes: args.memory,
+        ..CheckOptions::default()
+    }
+}
+
+fn one(
+    path: &Path,
+    args: &CheckArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<Exit, Failure> {
+    if let Some(path) = &args.certificate {
+        certificate::check_writable(path)?;
+    }
+    let (CheckOutput { recorded, mut document, orders }, context) = judge(path, args, model)?;
+    let mut exit = Exit::from(document.verdict);
+    let certified =
+        args.certificate.as_ref().map(|path| certify(path, &recorded, &orders, &mut document));
+    let text = if args.output.json {
+        summary::json(&document)?
+    } else {
+        summary::render(&document, &context, &Style::stdout())
+    };
+    // The verdict is printed even if a file could not be written.
+    let problems = [terminal::to_stdout(&text).err(), certified.and_then(Result::err)];
+    for failure in problems.iter().flatten() {
+        terminal::failure(failure);
+        exit = exit.worse(failure.exit);
+    }
+    // Do not free the history: the process ends now, and freeing a million operations one by one would delay that.
+    std::mem::forget(recorded);
+    Ok(exit)
+}
+
+/// Judges several paths in order.
+fn several(paths: &[PathBuf], args: &CheckArgs, model: Option<&'static ExternalModel>) -> Exit {
+    let style = Style::stdout();
+    let mut endings = Vec::new();
+    let mut worst = Exit::Valid;
+    for path in paths {
+        let name = path.display().to_string();
+        let (ending, exit, text) = match judge(path, args, model) {
+            Ok((CheckOutput { document, .. }, context)) => {
+                let text = if args.output.json {
+                    json_line(&document)
+                } else {
+                    files::judged(&name, &context.workload, &document, &style)
+                };
+                (FileResult::Judged(document.verdict), Exit::from(document.verdict), text)
+            }
+            Err(failure) => {
+                let text = if args.output.json {
+                    terminal::failure(&failure);
+                    json_line(&error_document(&name, &failure))
+                } else {
+                    files::refused(&name, &failure, &style)
+                };
+                (FileResult::Refused, failure.exit, text)
+            }
+        };
+        endings.push(ending);
+        worst = terminal::print(&text, worst.worse(exit));
+    }
+    if args.output.json { worst } else { terminal::print(&files::totals(&endings, &style), worst) }
+}
+
+/// Returns the verdict document as one line of JSON. Serializing it cannot fail.
+fn json_line(document: &VerdictDocument) -> String {
+    summary::json_line(document).unwrap_or_default()
+}
+
+/// Judges one file or run folder, and shows the progress on stderr.
+fn judge(
+    path: &Path,
+    args: &CheckArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<(CheckOutput, summary::Context), Failure> {
+    let options = check_options(args, model.is_some());
+    let path = judging::locate(path)?;
+    tracing::debug!(?options, "judging {}", path.display());
+    let progress = Progress::start(args.output.quiet, busy("Reading", judging::input_name(&path)));
+    let (judged, mut context) = if path.is_dir() {
+        judge_and_save(&resolve_link(&path), &options, model, &progress)?
+    } else {
+        (
+            judging::read_and_judge(&path, &options, model, &|recorded| {
+                show_size(recorded, &progress)
+            })?,
+            summary::Context::default(),
+        )
+    };
+    let bug = judged.recorded.plan.as_ref().and_then(|plan| plan.bug.as_deref());
+    context.workload = summary::subject(&judged.recorded.history.header.workload, bug);
+    context.report_arguments = (path.is_file() || path.is_dir())
+        .then(|| report_arguments(&path, args) + &judging::model_flag(&judged.document));
+    Ok((judged, context))
+}
+
+/// Returns the arguments that make `harness report` read the history with the same options.
+fn report_arguments(path: &Path, args: &CheckArgs) -> String {
+    let words = [
+        args.workload.as_ref().map(|name| format!("--workload={name}")),
+        args.format.0.map(|format| format!("--format={}", format.name())),
+        args.initial.as_ref().map(|value| format!("--initial={}", history::value_text(value))),
+        args.consistency.as_ref().map(|level| format!("--consistency={level}")),
+        args.independent.then(|| "--independent".to_owned()),
+        args.cas_fail_observes.then(|| "--cas-fail-observes".to_owned()),
+    ];
+    let flags = words.iter().flatten().map(|word| format!(" {}", history::shell_word(word)));
+    crate::values::text::shell_path(&path.to_string_lossy()) + &flags.collect::<String>()
+}
+
+/// Shows how many operations are being checked.
+fn show_size(recorded: &CheckInput, progress: &Progress) {
+    let with = status::count(recorded.history.operations.len() as u64, "operation");
+    tracing::debug!(workload = recorded.history.header.workload, "read {with}");
+    progress.show(busy("Checking", with));
+}
+
+/// Writes the certificate if every key of the history is valid. Otherwise adds a warning that says why there is no
+/// certificate, and removes an older one at that path.
+fn certify(
+    path: &Path,
+    recorded: &CheckInput,
+    orders: &[checker::Order],
+    document: &mut VerdictDocument,
+) -> Result<(), Failure> {
+    let Some(check) = document.checks.first_mut() else { return Ok(()) };
+    let why = match (check.verdict, check.known_name()) {
+        (Verdict::Valid, _) if check.weaker_promise().is_some() && orders.is_empty() => {
+            "only a linearizable history has a certificate"
+        }
+        (Verdict::Valid, Some(CheckName::Linearizable)) => {
+            return certificate::write(path, &recorded.history.header, orders);
+        }
+        (Verdict::Valid, Some(CheckName::Isolation)) if !orders.is_empty() => {
+            return certificate::write(path, &recorded.history.header, orders);
+        }
+        (Verdict::Valid, _) => "this workload is not judged by an order of its operations",
+        _ => "only a valid history has a certificate",
+    };
+    let name = path.display();
+    check.warnings.push(format!("{name} was not written: {why}"));
+    certificate::remove_old(path)
+}
+
+/// Resolves a link such as `latest` to its run folder, because the next run moves the link.
+fn resolve_link(path: &Path) -> PathBuf {
+    // Strip any trailing slash, which would make `read_link` follow the link.
+    let path: PathBuf = path.components().collect();
+    match (path.read_link(), path.parent()) {
+        (Ok(to), Some(parent)) => parent.join(to),
+        _ => path,
+    }
+}
+
+fn judge_and_save(
+    path: &Path,
+    options: &CheckOptions,
+    model: Option<&'static ExternalModel>,
+    progress: &Progress,
+) -> Result<(CheckOutput, summary::Context), Failure> {
+    let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
+    let limits = ReadLimits::new(options);
+    let recorded = CheckInput::from_folder_within(&folder, &limits);
+    if let Some(output) = judging::unread(path, CheckName::History, &limits) {
+        return Ok((output, summary::Context::default()));
+    }
+    let recorded = recorded?.with_model(model);
+    show_size(&recorded, progress);
+    let mut judged = judging::judge_run(&folder, recorded, options, limits.started)?;
+    let document = &mut judged.document;
+    if !is_finished(&folder)
+        && let Err(failure) = save(&folder, &judged.recorded, document)
+    {
+        // A violation that was found is reported even if the verdict file cannot be written.
+        match document.checks.iter_mut().find(|check| check.verdict == Verdict::Invalid) {
+            Some(check) => check.warnings.push(failure.to_string()),
+            None => return Err(failure),
+        }
+    }
+    let inside = |file: PathBuf| {
+        let name = file.file_name().filter(|_| file.is_file())?;
+        Some(path.join(name).display().to_string())
+    };
+    let context = summary::Context {
+        counterexample: inside(folder.counterexample()),
+        report: inside(folder.report()),
+        replay: Some(path.display().to_string()),
+        seed: judged.recorded.plan.as_ref().map(|plan| plan.seed.to_string()),
+        ..summary::Context::default()
+    };
+    Ok((judged, context))
+}

@@ -1,0 +1,94 @@
+//! The flags of the commands that only read, and how a command line is parsed.
+
+mod parse;
+mod report;
+pub mod text;
+mod values;
+
+pub use parse::parse;
+pub use report::{ReportArgs, ReportKind};
+pub use values::budget;
+pub use values::{FormatArg, OutputArgs};
+
+use clap::Args;
+use records::plan::workload::consistency;
+use std::path::PathBuf;
+use std::time::Duration;
+use values::{bytes, format, json_value};
+
+/// The flags of a command that judges histories. The released types of the other flags cannot grow.
+#[derive(Clone, Debug, Args)]
+pub struct WithModel<A: Args> {
+    /// The other flags.
+    #[command(flatten)]
+    pub base: A,
+    /// Check by your own model, a program; `harness help own-model`
+    #[arg(long, value_name = "PATH", conflicts_with = "workload")]
+    pub model: Option<PathBuf>,
+}
+
+/// `harness check`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = text::CHECK_EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+)]
+pub struct CheckArgs {
+    /// Histories (also as .gz, or `-` for standard input) or folders of runs
+    ///
+    /// With several, each gets a few lines, followed by a summary. An unreadable one does not stop the others.
+    /// The exit code is the worst of all.
+    #[arg(value_name = "FILE|RUN", required = true)]
+    pub paths: Vec<PathBuf>,
+    /// Check as a history of this workload, whatever its header says; `harness list workloads`
+    #[arg(long, value_name = "NAME")]
+    pub workload: Option<String>,
+    /// The format of the history
+    ///
+    /// auto (look at it), jsonl (ours), edn (Jepsen's history.edn), txt (its history.txt), log (old `INFO jepsen.util`
+    /// lines), porcupine (its key-value logs), elle (elle-cli's JSON), awdit, isovista (their text of
+    /// registers)
+    #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
+    pub format: FormatArg,
+    /// Read each value as a pair of a key and a value, as Jepsen's `independent` writes them
+    #[arg(long)]
+    pub independent: bool,
+    /// The value of a key that was never written, as JSON, instead of the header's
+    #[arg(long, value_name = "VALUE", value_parser = json_value)]
+    pub initial: Option<serde_json::Value>,
+    /// What the system promises, instead of the header's, such as `serializable`
+    ///
+    /// Without it, the strictest promise of the workload is judged. `harness help models` lists the weaker promises
+    /// of keys, and leads to those of transactions and queues.
+    #[arg(long, value_name = "LEVEL", value_parser = consistency)]
+    pub consistency: Option<String>,
+    /// Treat every failed compare-and-set as a mismatch: the value was another one
+    #[arg(long)]
+    pub cas_fail_observes: bool,
+    /// Time limit for each history; keys that are undecided by then are unknown
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = budget)]
+    pub budget: Duration,
+    /// Memory limit for the whole process, the history included
+    #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = bytes)]
+    pub memory: u64,
+    /// Write a legal order of each key's operations to this file, if the history is valid
+    #[arg(long, value_name = "FILE")]
+    pub certificate: Option<PathBuf>,
+    /// If the history is valid, plant violations into copies and count how many are caught
+    #[arg(long)]
+    pub prove: bool,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// `harness help`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct HelpArgs {
+    /// A page, such as `guide`, or a command; without it, all pages are listed
+    #[arg(value_name = "TOPIC")]
+    pub topic: Option<String>,
+}

@@ -1,0 +1,114 @@
+//! Turns clap's errors into one sentence and a hint.
+
+use crate::values::exit::{Failure, nearest};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Command, FromArgMatches};
+use std::error::Error as _;
+use std::ffi::OsString;
+
+/// The hint for a word that belongs to no flag.
+const STRAY_WORD: &str = "separate the items of a list by commas, and quote a value that has \
+                          spaces; `harness --help` lists the verbs and options";
+
+/// Parses the command line. The inner `Err` is a text to print on stdout, such as help or version.
+///
+/// # Errors
+/// When the arguments are invalid.
+pub fn parse<C: FromArgMatches>(
+    command: fn() -> Command,
+    arguments: impl IntoIterator<Item = OsString>,
+) -> Result<Result<C, String>, Failure> {
+    let matches = command().try_get_matches_from(arguments);
+    match matches.and_then(|mut matches| C::from_arg_matches_mut(&mut matches)) {
+        Ok(cli) => Ok(Ok(cli)),
+        Err(error) if !error.use_stderr() => Ok(Err(error.render().to_string())),
+        Err(error) => Err(to_failure(&error, &command())),
+    }
+}
+
+fn to_failure(error: &clap::Error, command: &Command) -> Failure {
+    let argument = context(error, ContextKind::InvalidArg).map(|name| flag(&name));
+    let value = context(error, ContextKind::InvalidValue).unwrap_or_default();
+    let what = argument.clone().unwrap_or_else(|| "an argument".to_owned());
+    let failure = match error.kind() {
+        ErrorKind::UnknownArgument => {
+            let failure = Failure::unknown(&format!("argument {what}"));
+            if what.starts_with("`-") { failure } else { failure.hint(STRAY_WORD) }
+        }
+        ErrorKind::InvalidSubcommand => {
+            let verb = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
+            let verbs = verbs(command);
+            let failure = Failure::unknown(&format!("verb `{verb}`"));
+            return match nearest(&verb, &verbs.iter().map(String::as_str).collect::<Vec<_>>()) {
+                Some(near) => failure.hint(format!("did you mean `{near}`?")),
+                None => failure.hint(format!("verbs: {}", verbs.join(", "))),
+            };
+        }
+        ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            Failure::usage("say what to do").hint(format!("verbs: {}", verbs(command).join(", ")))
+        }
+        ErrorKind::ValueValidation => {
+            let why = error.source().map(ToString::to_string).unwrap_or_default();
+            let why = if why.contains('`') { why } else { format!("`{value}`: {why}") };
+            Failure::usage(format!("bad value for {what}: {why}"))
+        }
+        ErrorKind::InvalidValue if value.is_empty() => {
+            Failure::usage(format!("{what} needs a value"))
+        }
+        ErrorKind::InvalidValue => {
+            let known = context(error, ContextKind::ValidValue).unwrap_or_default();
+            Failure::usage(format!("bad value `{value}` for {what}"))
+                .hint(format!("possible: {known}"))
+        }
+        ErrorKind::MissingRequiredArgument => {
+            let usage = context(error, ContextKind::Usage).unwrap_or_default();
+            let usage = usage.trim().trim_start_matches("Usage:").trim();
+            Failure::usage(format!("{what} is missing")).hint(format!("usage: {usage}"))
+        }
+        ErrorKind::ArgumentConflict => {
+            let other =
+                context(error, ContextKind::PriorArg).map_or(String::new(), |name| flag(&name));
+            Failure::usage(format!("{what} cannot be used together with {other}"))
+        }
+        _ => Failure::usage(first_line(error)),
+    };
+    with_suggestion(failure, error)
+}
+
+fn with_suggestion(failure: Failure, error: &clap::Error) -> Failure {
+    let kinds = [ContextKind::SuggestedArg, ContextKind::SuggestedValue];
+    match kinds.iter().find_map(|kind| context(error, *kind)) {
+        Some(near) => failure.hint(format!("did you mean `{near}`?")),
+        None if failure.hints.is_empty() => {
+            failure.hint("`harness --help` lists the verbs and options")
+        }
+        None => failure,
+    }
+}
+
+/// Returns one piece of the context that clap attaches to an error, as text.
+fn context(error: &clap::Error, kind: ContextKind) -> Option<String> {
+    match error.get(kind)? {
+        ContextValue::String(text) => Some(text.clone()),
+        ContextValue::Strings(texts) => Some(texts.join(", ")),
+        ContextValue::StyledStr(text) => Some(text.to_string()),
+        _ => None,
+    }
+}
+
+/// Returns the flag in quotes, without its value name: `--time <DURATION>` becomes `` `--time` ``.
+fn flag(text: &str) -> String {
+    format!("`{}`", text.split(" <").next().unwrap_or(text))
+}
+
+fn verbs(command: &Command) -> Vec<String> {
+    let mut shown = Vec::from_iter(command.get_subcommands().filter(|verb| !verb.is_hide_set()));
+    shown.sort_by_key(|verb| verb.get_display_order());
+    shown.into_iter().map(|verb| verb.get_name().to_owned()).collect()
+}
+
+fn first_line(error: &clap::Error) -> String {
+    let text = error.render().to_string();
+    let line = text.lines().next().unwrap_or_default();
+    line.strip_prefix("error: ").unwrap_or(line).to_owned()
+}

@@ -1,0 +1,231 @@
+//! `harness help`: shows a page of `docs/` or the help of a command. The pages are embedded in the binary.
+
+use crate::commands::cli::HelpArgs;
+use crate::output::terminal;
+use crate::values::exit::{Exit, Failure};
+use clap::Command;
+
+/// One folder of the manual.
+struct Folder {
+    title: &'static str,
+    pages: &'static [Page],
+}
+
+/// One page of the manual.
+struct Page {
+    /// The path below `docs/`, without `.md`.
+    path: &'static str,
+    /// The name of the file, and then any other name.
+    names: &'static [&'static str],
+    about: &'static str,
+    text: &'static str,
+}
+
+/// Builds the list of folders from file names and short descriptions.
+macro_rules! folders {
+    ($($title:literal in $folder:literal { $($file:literal $(or $alias:literal)?: $about:literal;)+ })+) => {
+        &[$(Folder {
+            title: $title,
+            pages: &[$(Page {
+                path: concat!($folder, "/", $file),
+                names: &[$file, $($alias)?],
+                about: $about,
+                text: include_str!(concat!("../../../docs/", $folder, "/", $file, ".md")),
+            }),+],
+        }),+]
+    };
+}
+
+/// All pages, in the order of `docs/SUMMARY.md`. A page has a second name if it was once known by that name, or if a
+/// command has the name of its file.
+const FOLDERS: &[Folder] = folders! {
+    "Start" in "start" {
+        "guide": "a run, its verdict and the exit codes";
+        "choosing": "a system file, a compose file, Maelstrom, `cargo test` or a history?";
+        "walkthrough": "write a small store, find its bug, shrink the failure and fix it";
+        "real-servers" or "servers": "real servers, and the command that finds each weakness";
+        "findings": "defects that the harness found in other systems";
+        "published-bugs": "bugs in old releases, and how soon the harness finds them";
+        "comparison": "when to use Jepsen, Elle, Porcupine or another tool";
+    }
+    "Test your system" in "test" {
+        "system-file" or "systems": "describe how your servers start";
+        "compose": "test what a compose file starts, unedited";
+        "node-kinds" or "kinds": "several kinds of node, such as servers and their store";
+        "claims": "what a system claims to survive, and which faults follow from that";
+        "clients": "the client and the probe of a system of your own";
+        "protocols": "built-in clients for Redis, PostgreSQL, etcd and HTTP";
+        "own-model": "operations of your own, checked by a small program in any language";
+        "assertions" or "promises": "your own programs and assertions as the workload";
+        "upgrades": "restart the nodes as another version, under load and faults";
+        "own-faults": "commands as faults, changes of members, a lost data folder";
+        "moments": "faults at a disk operation, a log line or a connection";
+        "crash-points": "a power loss at each disk operation of one server";
+        "crash-states": "second servers on what a power loss could have left";
+        "ci": "GitHub, GitLab and cron; nights of many runs";
+        "cargo-test" or "testing": "start a run from `cargo test`";
+        "hosts": "nodes on several hosts, through ssh";
+        "etcd": "test a release of etcd";
+        "postgres": "test the isolation levels and replicas of PostgreSQL";
+        "maelstrom": "test programs that were written for Maelstrom";
+    }
+    "Understand a failure" in "debug" {
+        "report" or "reports": "read the report of a run";
+        "logs" or "causes": "from a violation to its cause, by the logs of the nodes";
+        "messages": "the messages and packets between the nodes";
+        "shrinking": "repeat a failure, and reduce it to a few faults";
+        "trouble": "why a run is unknown or refused";
+    }
+    "Reference" in "reference" {
+        "commands": "every command and flag";
+        "glossary": "the terms of these pages and of the output";
+        "support": "which fault works with which kind of system";
+        "rights": "what needs root, user namespaces or Docker";
+        "faults": "every class of faults, with its options and evidence";
+        "schedules": "write a schedule of faults";
+        "clocks": "clocks that jump or drift";
+        "disks": "what a simulated disk keeps and loses";
+        "power-loss" or "machines": "what a power loss does to connections and temporary folders";
+        "your-files": "what the harness may delete";
+        "histories": "formats, workloads and the promises that are judged";
+        "consistency" or "models": "sequential, causal and other models below linearizability";
+        "delivery": "at least or at most once, Kafka's transactions, total order";
+        "predicates": "reads by a condition, and the phantoms that they find";
+        "system-keys": "every key and placeholder of a system file";
+        "client-protocol": "the exact rules for clients and probes";
+        "limits": "limits on input";
+        "run-folder": "the files of a run";
+        "verdict": "the fields of verdict.json and of `--json`";
+    }
+    "The Raft store" in "store" {
+        "playground" or "tutorial": "three Raft nodes to play with";
+        "design" or "cluster": "the reference cluster: Raft, client protocol, disk";
+        "shards" or "scaling": "relays, shards and transactions across them";
+        "operations": "sizes, disks, members, upgrades, recovery";
+        "backups": "back up and restore the store";
+        "metrics": "metrics, readiness and alerts";
+        "scripting": "the JSON and the exit codes of `harness client`";
+    }
+    "Internals" in "internals" {
+        "results": "speed, bugs found, false alarms";
+        "architecture": "crates, data flow, and paths through the code";
+        "checker": "how a history is decided, and why to believe it";
+        "networks": "how packets and proxies connect the nodes";
+        "rounds": "how rounds of faults are drawn";
+        "decisions": "design decisions and their reasons";
+    }
+};
+
+impl Page {
+    /// Returns the names that no listed command has.
+    fn free_names(&self, cli: &Command) -> impl Iterator<Item = &'static str> {
+        self.names.iter().copied().filter(|name| commands(cli).all(|command| command != *name))
+    }
+}
+
+fn pages() -> impl Iterator<Item = &'static Page> {
+    FOLDERS.iter().flat_map(|folder| folder.pages)
+}
+
+fn commands(cli: &Command) -> impl Iterator<Item = &str> {
+    cli.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name)
+}
+
+/// Prints the page or the help that `args` names.
+pub fn execute(cli: Command, args: &HelpArgs) -> Result<Exit, Failure> {
+    terminal::to_stdout(&help(cli, args.topic.as_deref())?)?;
+    Ok(Exit::Valid)
+}
+
+/// Returns the manual page or command help named `topic`. Without a topic, returns the general help
+/// and a list of the manual's pages.
+///
+/// # Errors
+/// When there is neither a page nor a command of that name.
+pub fn help(mut cli: Command, topic: Option<&str>) -> Result<String, Failure> {
+    let Some(topic) = topic else {
+        let mut text =
+            format!("{}\nPages of the manual, for `harness help PAGE`:\n", cli.render_help());
+        for folder in FOLDERS {
+            text += &format!("\n{}:\n", folder.title);
+            for page in folder.pages {
+                let name = page.free_names(&cli).next().unwrap_or(page.path);
+                text += &format!("  {name:<17}{}\n", page.about);
+            }
+        }
+        return Ok(text);
+    };
+    let is_named =
+        |page: &&Page| page.path == topic || page.free_names(&cli).any(|name| name == topic);
+    if let Some(page) = pages().find(is_named) {
+        return Ok(page.text.to_owned());
+    }
+    // Building gives each command its full name and the global flags.
+    cli.build();
+    if let Some(command) = cli.find_subcommand_mut(topic) {
+        return Ok(command.render_long_help().to_string());
+    }
+    let mut known: Vec<&str> = pages().flat_map(|page| page.free_names(&cli)).collect();
+    known.extend(commands(&cli));
+    Err(Failure::unknown_name("topic", topic, "harness help", &known))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::Cli;
+    use clap::CommandFactory;
+    use std::fs;
+
+    fn help(topic: Option<&str>) -> Result<String, Failure> {
+        super::help(Cli::command(), topic)
+    }
+
+    #[test]
+    fn pages_and_commands_are_found_by_name() {
+        let list = help(None).unwrap();
+        for page in pages() {
+            let row = list.lines().find(|row| row.ends_with(page.about)).unwrap();
+            for topic in [row.split_whitespace().next(), Some(page.path)] {
+                assert!(help(topic).unwrap() == page.text, "{topic:?} is not {}", page.path);
+            }
+        }
+        for name in commands(&Cli::command()) {
+            assert!(
+                help(Some(name)).unwrap().contains(&format!("Usage: harness {name}")),
+                "{name}"
+            );
+        }
+        assert!(help(Some("logs")).unwrap().contains("--verbose"));
+        let failure = help(Some("system")).unwrap_err();
+        assert_eq!(failure.hints[0], "did you mean `systems`?");
+    }
+
+    #[test]
+    fn released_names_show_a_page() {
+        let released = "guide walkthrough causes messages commands ci faults histories systems compose promises servers \
+            clients claims networks testing results verdict glossary checker tutorial operations scripting cluster hosts \
+            scaling backups metrics architecture";
+        for name in released.split(' ') {
+            assert!(help(Some(name)).unwrap().starts_with("# "), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_help_and_the_site_list_every_page() {
+        let listed = Vec::from_iter(pages().map(|page| format!("{}.md", page.path)));
+        let folders = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs")).unwrap();
+        let files = folders.flatten().flat_map(|folder| fs::read_dir(folder.path())).flatten();
+        for path in files.map(|file| file.unwrap().path()) {
+            let is_page = path.extension().is_some_and(|extension| extension == "md");
+            assert!(
+                !is_page || listed.iter().any(|one| path.ends_with(one)),
+                "add {path:?} to `FOLDERS`"
+            );
+        }
+        let items =
+            include_str!("../../../docs/SUMMARY.md").lines().filter(|line| line.starts_with("- "));
+        let on_site = Vec::from_iter(items.filter_map(|item| item.rsplit(['(', ')']).nth(1)));
+        assert_eq!(on_site, listed, "docs/SUMMARY.md must list the pages of `FOLDERS`");
+    }
+}

@@ -1,0 +1,100 @@
+//! The commands that only read. Each is the module of its name, with a function `execute`.
+//!
+//! [`main`] is a program with only these commands. The crate `harness` adds the others.
+
+pub mod check;
+pub mod cli;
+pub mod help;
+pub mod logs;
+pub mod report;
+
+use crate::output::terminal;
+use crate::values::exit::{Exit, Failure};
+use clap::{CommandFactory, Parser, Subcommand};
+use cli::{CheckArgs, HelpArgs, ReportArgs, WithModel};
+use records::plan::model;
+use std::panic::UnwindSafe;
+use std::path::PathBuf;
+
+/// The commands of the whole program that this one lacks.
+const ABSENT: &str =
+    "run init list shrink nightly merge hunt simulate serve clean generate node client backup";
+
+#[derive(Debug, Parser)]
+#[command(
+    name = "harness",
+    bin_name = "harness",
+    version,
+    about = "Checks and reports recorded runs and histories. Starting a run needs the whole program, on Linux",
+    disable_help_subcommand = true
+)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+    /// Show every check, and log each step on stderr
+    #[arg(long, short, global = true, display_order = 900)]
+    verbose: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Check recorded histories, or a run again
+    Check(WithModel<CheckArgs>),
+    /// Write the page of a run or history, or export it
+    Report(WithModel<ReportArgs>),
+    /// Print the logs of a run, merged with its faults, roles and operations
+    Logs(logs::Args),
+    /// Show a page of the manual, or the help of a command
+    Help(HelpArgs),
+}
+
+/// Executes the command line of this process, and prints the failure if there is one.
+#[must_use]
+pub fn main() -> Exit {
+    let outcome = guarded(|| {
+        refuse_absent_command()?;
+        match cli::parse(Cli::command, std::env::args_os())? {
+            Ok(cli) => execute(cli),
+            Err(text) => terminal::to_stdout(&text).map(|()| Exit::Valid),
+        }
+    });
+    outcome.unwrap_or_else(|failure| failure.exit)
+}
+
+/// Prepares the terminal and calls a program. Its failure or panic is printed.
+pub fn guarded(
+    program: impl FnOnce() -> Result<Exit, Failure> + UnwindSafe,
+) -> Result<Exit, Failure> {
+    terminal::protect_colours();
+    terminal::install_panic_hook();
+    std::panic::catch_unwind(program).unwrap_or(Ok(Exit::Error)).inspect_err(terminal::failure)
+}
+
+fn refuse_absent_command() -> Result<(), Failure> {
+    let mut words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    let typed = words.find(|word| !word.starts_with('-')).unwrap_or_default();
+    if ABSENT.split(' ').all(|name| name != typed) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "`harness {typed}` needs the whole program, which runs only on Linux; this one checks and reports"
+    ))
+    .hint("in a checkout, build the Docker image: `docker build --tag harness:local .`")
+    .hint(format!(
+        "then: `docker run --rm --volume \"$PWD/results:/work/results\" harness:local {typed} …`"
+    ))
+    .hint("`harness help rights` says what each kind of fault needs in a container"))
+}
+
+fn execute(cli: Cli) -> Result<Exit, Failure> {
+    if cli.verbose {
+        terminal::show_log();
+    }
+    let load = |path: Option<PathBuf>| path.map(|path| model::load(&path, None)).transpose();
+    match cli.command {
+        Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
+        Command::Report(args) => report::execute_with(&args.base, load(args.model)?),
+        Command::Logs(args) => logs::execute(&args),
+        Command::Help(args) => help::execute(Cli::command(), &args),
+    }
+}

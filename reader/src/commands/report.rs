@@ -1,0 +1,207 @@
+//! `harness report`: writes the page of a run or history, or the same facts in a format for other programs.
+//!
+//! A run's stored verdict is reused. A history from a file, a run without a verdict, and a run that is exported as EDN
+//! are judged first. Only the requested file is written.
+
+use crate::commands::cli::{ReportArgs, ReportKind};
+use crate::output::export::{ci, edn, trace};
+use crate::output::report::{self, Inputs};
+use crate::output::terminal::progress::{Progress, busy};
+use crate::output::terminal::{self, style::Style};
+use crate::records::RunFolder;
+use crate::values::exit::{Exit, Failure};
+use crate::values::text::printable;
+use crate::verdicts::Verdict;
+use crate::verdicts::judging::{self, CheckOptions, STDIN};
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use workloads::ExternalModel;
+
+/// Writes a file for each run or history in `args`. A failure does not stop the others.
+///
+/// # Errors
+/// When the arguments contradict each other.
+pub fn execute(args: &ReportArgs) -> Result<Exit, Failure> {
+    execute_with(args, None)
+}
+
+/// Like [`execute`], but judges by the `model` if there is one.
+#[doc(hidden)]
+pub fn execute_with(
+    args: &ReportArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<Exit, Failure> {
+    if args.key.is_some() && args.kind != ReportKind::Edn {
+        return Err(Failure::usage("`--key` only applies to `--as edn`"));
+    }
+    if args.paths.len() > 1 && args.output.is_some() {
+        return Err(Failure::usage("`--output` names one file, but several inputs were given")
+            .hint("without `--output`, each input gets a file of its own"));
+    }
+    // The glob `results/*` matches the newest run twice: by name and as `latest`.
+    let mut seen = BTreeSet::new();
+    let mut exit = Exit::Valid;
+    for path in &args.paths {
+        let is_new = seen.insert(fs::canonicalize(path).unwrap_or_else(|_| path.clone()));
+        if is_new && let Err(failure) = export(path, args, model) {
+            terminal::failure(&failure);
+            exit = exit.worse(failure.exit);
+        }
+    }
+    Ok(exit)
+}
+
+fn export(
+    path: &Path,
+    args: &ReportArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<(), Failure> {
+    let path = judging::locate(path)?;
+    let target = target(&path, args)?;
+    let progress = Progress::start(false, busy("Reporting", path.display().to_string()));
+    let mut warnings = Vec::new();
+    let text = render(&load(&path, args, model)?, args, &mut warnings)?;
+    drop(progress);
+    if args.kind == ReportKind::Edn {
+        warnings.extend(beyond_history(&path));
+    }
+    for warning in warnings {
+        let label = Style::stderr().uncertain("warning:");
+        terminal::to_stderr(&format!("{label} {}\n", printable(&warning)));
+    }
+    let print =
+        if args.kind == ReportKind::Github { terminal::annotate } else { terminal::to_stdout };
+    let Some(target) = target else { return print(&text) };
+    #[expect(clippy::disallowed_methods, reason = "the user names this file")]
+    fs::write(&target, text)
+        .map_err(|error| unwritable(&target, &error).hint("`--output FILE` writes it elsewhere"))?;
+    let style = Style::stdout();
+    terminal::to_stdout(
+        &(style.labelled("Wrote", &style.path(&target.display().to_string())) + "\n"),
+    )
+}
+
+/// Returns a warning if the verdict of a run rests on more than the operations of its history.
+fn beyond_history(path: &Path) -> Option<String> {
+    let verdict = judging::read_verdict(&RunFolder::open(path).ok()?)?;
+    let (own, others) = verdict.checks.split_first()?;
+    let own = Some(own)
+        .filter(|own| own.verdict == Verdict::Unknown || own.facts.contains_key("wrong_answers"));
+    let others = others.iter().filter(|check| check.verdict != Verdict::Valid);
+    let names: Vec<&str> = own.into_iter().chain(others).map(|check| &*check.name).collect();
+    (!names.is_empty()).then(|| {
+        format!("the history alone may not show why the run did not pass: {}", names.join(", "))
+    })
+}
+
+/// Returns the file to write, or `None` for standard output.
+fn target(input: &Path, args: &ReportArgs) -> Result<Option<PathBuf>, Failure> {
+    if let Some(output) = &args.output {
+        if fs::canonicalize(output).is_ok_and(|output| fs::canonicalize(input).ok() == Some(output))
+        {
+            return Err(Failure::usage(format!(
+                "`--output` would overwrite the input {}",
+                input.display()
+            )));
+        }
+        return Ok((output != Path::new("-")).then(|| output.clone()));
+    }
+    let name = match args.kind {
+        ReportKind::Github => return Ok(None),
+        ReportKind::Html => "report.html",
+        ReportKind::Markdown => "summary.md",
+        ReportKind::Junit => "junit.xml",
+        ReportKind::Trace => "trace.json",
+        ReportKind::Edn => "history.edn",
+        ReportKind::Counterexample => "counterexample.jsonl",
+    };
+    if input.is_dir() {
+        return Ok(Some(input.join(name)));
+    }
+    let mut beside =
+        if input == Path::new(STDIN) { "stdin".into() } else { input.as_os_str().to_owned() };
+    beside.push(format!(".{name}"));
+    Ok(Some(beside.into()))
+}
+
+fn load(
+    path: &Path,
+    args: &ReportArgs,
+    model: Option<&'static ExternalModel>,
+) -> Result<Inputs, Failure> {
+    let options = CheckOptions {
+        workload: args.workload.clone().or(model.map(|_| ExternalModel::NAME.to_owned())),
+        initial: args.initial.clone(),
+        consistency: args.consistency.clone(),
+        cas_fail_observes: args.cas_fail_observes,
+        format: args.format.0,
+        independent: args.independent,
+        budget: args.budget,
+        memory_bytes: args.memory,
+        ..CheckOptions::default()
+    };
+    if !path.is_dir() {
+        return Inputs::judge_file(path, &options, model);
+    }
+    let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
+    let changes_promise = options.workload.is_some()
+        || args.initial.is_some()
+        || args.consistency.is_some()
+        || args.cas_fail_observes;
+    let has_verdict = judging::read_verdict(&folder).is_some_and(|verdict| !verdict.provisional);
+    // Only judging the run marks its final reads and the reads of replicas, which the exported history needs.
+    Ok(if has_verdict && !changes_promise && args.kind != ReportKind::Edn {
+        tracing::debug!("using the stored verdict of {}", path.display());
+        Inputs::load(&folder)
+    } else {
+        tracing::debug!(?options, "judging {}", path.display());
+        Inputs::judge_run(&folder, &options, model)
+    })
+}
+
+/// Returns the text to write, and adds to `warnings` what the format cannot say.
+fn render(
+    inputs: &Inputs,
+    args: &ReportArgs,
+    warnings: &mut Vec<String>,
+) -> Result<String, Failure> {
+    let lacks = |what| {
+        Failure::usage(format!("{} has no {what}", inputs.run)).details(inputs.notes.clone())
+    };
+    let history = || inputs.history.as_ref().ok_or_else(|| lacks("readable history"));
+    let page = || report::build(inputs);
+    Ok(match args.kind {
+        ReportKind::Html => report::html(inputs, &page()),
+        ReportKind::Markdown => report::markdown(&page()),
+        ReportKind::Junit => ci::junit(&page()),
+        ReportKind::Trace => trace::trace(&page(), history()?, inputs.clock),
+        ReportKind::Edn => {
+            let export = edn::edn(history()?, args.key.as_deref())?;
+            warnings.extend(export.warnings);
+            export.text
+        }
+        ReportKind::Counterexample => {
+            inputs.counterexample.clone().ok_or_else(|| lacks("counterexample"))?
+        }
+        ReportKind::Github => {
+            let page = page();
+            append_job_summary(&report::markdown(&page))?;
+            ci::annotations(&page)
+        }
+    })
+}
+
+fn append_job_summary(markdown: &str) -> Result<(), Failure> {
+    let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY").map(PathBuf::from) else {
+        return Ok(());
+    };
+    let file = File::options().create(true).append(true).open(&path);
+    file.and_then(|mut file| writeln!(file, "{markdown}"))
+        .map_err(|error| unwritable(&path, &error))
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    Failure::environment(format!("cannot write {}: {error}", path.display()))
+}

@@ -1,0 +1,16 @@
+//! Reads what a run has recorded, judges it and reports it. Nothing here starts a node or needs Linux.
+//!
+//! [`verdicts`] decides whether the system kept its promises, and [`output`] shows that. [`commands`] has the commands
+//! that need no more than these, and a program that consists of them.
+//!
+//! This crate is a part of the program. Other programs use its items through `harness`.
+
+#![allow(missing_docs, reason = "much is public only for the other crates of the program")]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
+
+pub mod commands;
+pub mod output;
+mod released;
+pub mod verdicts;
+
+use ::records::{self, values};

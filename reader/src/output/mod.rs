@@ -1,0 +1,22 @@
+//! Everything that people and other programs read: the terminal, the page of a run, and exports.
+//!
+//! [`terminal`] is the only module that prints. [`report`] builds the page, and `export` and `junit` write the same
+//! facts in the formats of other programs. [`drawing`] lays out a violation for both the terminal and the page.
+//! Nothing here judges: it shows verdicts that exist.
+
+pub mod drawing;
+pub(crate) mod export;
+#[doc(hidden)]
+pub mod junit;
+pub mod report;
+pub mod terminal;
+
+/// Compares `text` with `testdata/snapshots/NAME.snap`. `INSTA_UPDATE=always` rewrites that file.
+#[cfg(test)]
+fn assert_snapshot(name: &str, text: &str) {
+    insta::with_settings!({
+        snapshot_path => "../../testdata/snapshots",
+        prepend_module_to_snapshot => false,
+        omit_expression => true,
+    }, { insta::assert_snapshot!(name, text) });
+}

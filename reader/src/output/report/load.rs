@@ -1,0 +1,238 @@
+//! Loads a history file, or whichever files of a run folder exist.
+//!
+//! A report matters most when a run went wrong, so no file is required. If a file is missing or unreadable, the page
+//! says so and shows the rest.
+
+use super::clock::Clock;
+use crate::records::{Observation, ObservationHeader, RunFolder, read_lines};
+use crate::values::exit::Failure;
+use crate::verdicts::explanation::{Recording, Scene, explain, scene};
+use crate::verdicts::judging::{self, CheckInput, CheckOptions};
+use crate::verdicts::{self, Check, CheckName, Verdict, VerdictDocument};
+use faults::Receipt;
+use history::{History, NodeId, read_jsonl_parallel};
+use records::deployment::DeploymentRecord;
+use records::plan::{OwnWorkload, PlanRecord};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::path::Path;
+use workloads::ExternalModel;
+
+/// The contents of a run folder.
+#[derive(Debug, Default)]
+pub(crate) struct Inputs {
+    pub(crate) run: String,
+    /// `None` for a history from a file.
+    pub(super) folder: Option<RunFolder>,
+    pub(super) plan: Option<PlanRecord>,
+    /// The name of the system, if the deployment file has it.
+    pub(super) system: Option<String>,
+    pub(super) verdict: Option<VerdictDocument>,
+    pub(crate) history: Option<History>,
+    pub(crate) clock: Clock,
+    /// The first counterexample as a history file.
+    pub(crate) counterexample: Option<String>,
+    pub(super) receipts: Vec<Receipt>,
+    pub(super) observations: Vec<Observation>,
+    /// The files that exist, in the order in which the page lists them.
+    pub(super) files: Vec<String>,
+    /// Problems with the files, in sentences.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Inputs {
+    /// Loads all files that exist.
+    pub(crate) fn load(folder: &RunFolder) -> Self {
+        let mut inputs = Self::without_history(folder);
+        let notes = &mut inputs.notes;
+        inputs.history = open(&folder.history(), notes).and_then(|file| {
+            let read = read_jsonl_parallel(file, judging::threads());
+            note(read.map_err(|e| e.to_string()), &folder.history(), notes)
+        });
+        let saved = || std::fs::read_to_string(folder.counterexample()).ok();
+        inputs.counterexample = inputs.write_counterexample().or_else(saved);
+        inputs.explain();
+        inputs
+    }
+
+    /// Loads a run and judges it. Without a readable plan, only the history is judged, and the verdict cannot be valid.
+    pub(crate) fn judge_run(
+        folder: &RunFolder,
+        options: &CheckOptions,
+        model: Option<&'static ExternalModel>,
+    ) -> Self {
+        let judged =
+            judging::judge_folder_of(folder, OwnWorkload { model, of_test: None }, options)
+                .map(|output| (output.recorded.history, output.document));
+        let judged = judged.or_else(|failure| {
+            let (history, mut verdict) = judge_history(&folder.history(), options, model)?;
+            verdict.checks.push(Check::of(CheckName::Run, Verdict::Unknown, failure.message));
+            verdict.verdict = VerdictDocument::worst(&verdict.checks);
+            Ok::<_, Failure>((history, verdict))
+        });
+        let (mut inputs, note) = match judged {
+            Ok((history, verdict)) => (
+                Self::without_history(folder).with_verdict(history, verdict),
+                "The recorded files were judged for this report.".to_owned(),
+            ),
+            Err(failure) => (
+                Self::load(folder),
+                format!("The run could not be judged now: {}.", failure.message),
+            ),
+        };
+        inputs.notes.push(note);
+        inputs
+    }
+
+    /// Loads a history from a file and judges it.
+    pub(crate) fn judge_file(
+        path: &Path,
+        options: &CheckOptions,
+        model: Option<&'static ExternalModel>,
+    ) -> Result<Self, Failure> {
+        let (history, verdict) = judge_history(path, options, model)?;
+        let inputs =
+            Self { run: verdict.run.clone(), clock: Clock::of_file(&history), ..Self::default() };
+        Ok(inputs.with_verdict(history, verdict))
+    }
+
+    fn with_verdict(mut self, history: History, verdict: VerdictDocument) -> Self {
+        (self.history, self.verdict) = (Some(history), Some(verdict));
+        self.counterexample = self.write_counterexample();
+        self
+    }
+
+    /// Returns the first counterexample as a file, if the history has all of its operations.
+    fn write_counterexample(&self) -> Option<String> {
+        let (history, verdict) = (self.history.as_ref()?, self.verdict.as_ref()?);
+        let violation = verdict
+            .violations()
+            .next()
+            .filter(|one| !one.operations.is_empty() && !self.is_history_cut())?;
+        let mut bytes = Vec::new();
+        judging::write_counterexample(&mut bytes, history, violation).ok()?;
+        String::from_utf8(bytes).ok()
+    }
+
+    /// Returns whether the history has fewer operations than were judged.
+    pub(super) fn is_history_cut(&self) -> bool {
+        let judged = self.verdict.as_ref().map_or(0, |verdict| verdict.totals().total());
+        self.history.as_ref().is_some_and(|history| (history.operations.len() as u64) < judged)
+    }
+
+    /// Adds explanations to a verdict that an older version of the harness wrote without them.
+    fn explain(&mut self) {
+        let history = self.history.as_ref();
+        let recording = Recording {
+            workload: workloads::by_name(&self.workload()),
+            operations: history.map_or(&[], |history| &history.operations),
+            injections: &verdicts::injection::injections(
+                &self.receipts,
+                history.map_or(&[], |history| &history.nemesis),
+            ),
+            observations: &self.observations,
+            ..Recording::default()
+        };
+        for check in self.verdict.iter_mut().flat_map(|verdict| &mut verdict.checks) {
+            explain(check, &recording);
+        }
+    }
+
+    /// Returns the time and the nodes of the failure, if the run has failed.
+    pub(crate) fn scene(&self) -> Option<Scene> {
+        let nemesis = self.history.as_ref().map_or(&[][..], |history| &history.nemesis);
+        let injections = verdicts::injection::injections(&self.receipts, nemesis);
+        let kind = self.plan.as_ref().and_then(|plan| plan.main_kind());
+        scene(self.verdict.as_ref()?, &injections, &Observation::of_kind(&self.observations, kind))
+    }
+
+    pub(super) fn workload(&self) -> String {
+        let recorded = self.history.as_ref().map(|history| &history.header.workload);
+        recorded.or(self.plan.as_ref().map(|plan| &plan.workload)).cloned().unwrap_or_default()
+    }
+
+    fn without_history(folder: &RunFolder) -> Self {
+        let mut inputs =
+            Self { run: folder.name(), folder: Some(folder.clone()), ..Self::default() };
+        let notes = &mut inputs.notes;
+        inputs.plan = document(&folder.plan_json(), notes);
+        // This file is missing if the run never started its nodes.
+        inputs.system = std::fs::read(folder.deployment_json())
+            .ok()
+            .and_then(|text| serde_json::from_slice::<DeploymentRecord>(&text).ok())
+            .map(|record| record.system);
+        inputs.verdict = document(&folder.verdict(), notes).map(VerdictDocument::upgraded);
+        inputs.receipts = lines::<IgnoredAny, _>(&folder.faults(), notes);
+        inputs.observations = lines::<ObservationHeader, _>(&folder.cluster(), notes);
+        inputs.observations.sort_by_key(|observation| observation.time);
+        inputs.files = files(folder, inputs.plan.as_ref().map_or(0, |plan| plan.nodes));
+        inputs
+    }
+}
+
+fn judge_history(
+    path: &Path,
+    options: &CheckOptions,
+    model: Option<&'static ExternalModel>,
+) -> Result<(History, VerdictDocument), Failure> {
+    let recorded = CheckInput::from_file(path, options)?.with_model(model);
+    let (verdict, _) = judging::judge(&recorded, options)?;
+    Ok((recorded.history, verdict))
+}
+
+/// Opens a file. If that fails, for example because the file is missing, adds the reason to
+/// `notes`.
+fn open(path: &Path, notes: &mut Vec<String>) -> Option<File> {
+    let opened = File::open(path).map_err(|e| match e.kind() {
+        io::ErrorKind::NotFound => "there is no such file in the run folder".to_owned(),
+        _ => e.to_string(),
+    });
+    note(opened, path, notes)
+}
+
+fn document<T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Option<T> {
+    let file = open(path, notes)?;
+    note(serde_json::from_reader(BufReader::new(file)).map_err(|e| e.to_string()), path, notes)
+}
+
+fn lines<H: DeserializeOwned, T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Vec<T> {
+    let Some(file) = open(path, notes) else { return Vec::new() };
+    let read = note(read_lines::<H, T>(BufReader::new(file)), path, notes);
+    read.flatten().map_or_else(Vec::new, |(_, values)| values)
+}
+
+/// If a file could not be read, adds the reason to `notes` and returns `None`.
+fn note<T>(read: Result<T, String>, path: &Path, notes: &mut Vec<String>) -> Option<T> {
+    read.map_err(|problem| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        notes.push(format!("{name}: {problem}."));
+    })
+    .ok()
+}
+
+/// Returns the files that exist, as paths relative to the page.
+fn files(folder: &RunFolder, nodes: u16) -> Vec<String> {
+    let top = [
+        folder.history(),
+        folder.counterexample(),
+        folder.verdict(),
+        folder.plan_json(),
+        folder.deployment_json(),
+        folder.faults(),
+        folder.cluster(),
+        folder.shards(),
+        folder.revisions(),
+        folder.messages(),
+        folder.network_json(),
+        folder.capture(),
+        folder.assertions(),
+        folder.clients_log(),
+    ];
+    let logs = (1..=nodes).map(|number| folder.node_log(NodeId(number)));
+    top.into_iter()
+        .chain(logs)
+        .filter(|path| path.is_file())
+        .filter_map(|path| Some(path.strip_prefix(folder.root()).ok()?.to_str()?.to_owned()))
+        .collect()
+}

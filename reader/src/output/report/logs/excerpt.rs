@@ -1,0 +1,280 @@
+//! Chooses the lines that the page embeds, and which of those around a failure it marks and folds.
+//!
+//! Each part of the page has a budget in bytes, which the logs share. Within a log the shapes take turns, so that a
+//! flood of one message hides no other.
+
+use super::events::{EventKind, RunEvent, events, fault_text, nanos};
+use super::scan::{LINE_LIMIT_BYTES, LogScan, ShapeCount, ShapedLine};
+use super::text::{BINARY, shown, without_timestamp};
+use crate::output::report::Inputs;
+use crate::output::report::page::Page;
+use crate::records::RunFolder;
+use crate::verdicts::explanation::Scene;
+use faults::{Capability, Member, registry};
+use history::Nanos;
+use records::plan::built_in;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// The budget of the lines around a failure, and of the lines without a stamp.
+const WINDOW_BYTES: usize = 250_000;
+/// The budget of the sample of the whole run.
+const SAMPLE_BYTES: usize = 500_000;
+/// The budget of the events around a failure.
+const EVENT_BYTES: usize = 80_000;
+/// How many lines of logs around a failure are not folded.
+const OPEN_LINES: usize = 60;
+/// A shape that one log has more often than this in the window is routine.
+const ROUTINE_COUNT: u64 = 6;
+
+/// What the page shows of the logs.
+#[derive(Debug, Default)]
+pub(in crate::output::report) struct Excerpt {
+    pub(super) logs: Vec<LogSummary>,
+    pub(super) scene: Option<Scene>,
+    /// The start of the last fault before the failure, or else of the window. Earlier rows share one fold.
+    pub(super) opening: Nanos,
+    /// The faults and leaders at the opening.
+    pub(super) situation: Vec<String>,
+    /// Explains the numbers by which the logs name replaced nodes.
+    pub(super) legend: Option<String>,
+    /// The lines and events around the failure, in order.
+    pub(super) window: Vec<LogRow>,
+    /// The lines of the whole run, in order.
+    pub(super) sample: Vec<LogRow>,
+    /// The logs that cannot be read, each in a sentence.
+    pub(super) problems: Vec<String>,
+}
+
+/// A log that has lines.
+#[derive(Debug)]
+pub(super) struct LogSummary {
+    pub(super) name: String,
+    /// The path relative to the page.
+    pub(super) path: String,
+    pub(super) stamped_lines: u64,
+    pub(super) window_lines: u64,
+    /// The last lines without a stamp.
+    pub(super) unstamped: Vec<String>,
+}
+
+/// A line of a log, or an event.
+#[derive(Clone, Debug)]
+pub(super) struct LogRow {
+    pub(super) time: Nanos,
+    pub(super) source: String,
+    /// `None` for a line of a log.
+    pub(super) kind: Option<EventKind>,
+    pub(super) text: String,
+    /// Whether no log has a line of this shape outside the window.
+    pub(super) is_marked: bool,
+    pub(super) is_folded: bool,
+}
+
+impl LogRow {
+    fn of_line(source: &str, line: &ShapedLine) -> Self {
+        let (time, text) = (
+            line.line.time.unwrap_or_default(),
+            without_timestamp(&shown(&line.line, LINE_LIMIT_BYTES)),
+        );
+        Self {
+            time,
+            source: source.to_owned(),
+            kind: None,
+            text,
+            is_marked: false,
+            is_folded: true,
+        }
+    }
+
+    fn of_event(RunEvent { time, source, kind, text }: RunEvent) -> Self {
+        let is_folded = matches!(kind, EventKind::Role | EventKind::Assertion | EventKind::Program);
+        Self { time, source, kind: Some(kind), text, is_marked: false, is_folded }
+    }
+}
+
+impl Excerpt {
+    /// Reads the logs of a run. A history from a file has none.
+    pub(in crate::output::report) fn load(inputs: &Inputs, page: &Page) -> Self {
+        let Some(folder) = &inputs.folder else { return Self::default() };
+        let mut excerpt = Self { scene: inputs.scene(), ..Self::default() };
+        let window = excerpt.scene.as_ref().map(super::window);
+        let scans = excerpt.read(folder);
+        excerpt.sample = sample(&scans);
+        if let Some((scene, window)) = excerpt.scene.as_ref().zip(window) {
+            let faults = page.faults.iter().filter(|fault| fault.effective != Some(false));
+            let starts = faults.map(|fault| nanos(fault.start)).filter(|start| *start <= scene.to);
+            excerpt.opening = starts.fold(*window.start(), Ord::max);
+            excerpt.situation = situation(page, excerpt.opening);
+            excerpt.legend = legend(inputs, *window.end());
+            excerpt.window = window_lines(&scans, scene, excerpt.opening);
+            excerpt.window.extend(window_events(events(inputs, page), &window));
+            excerpt.window.sort_by_key(|row| row.time);
+        }
+        excerpt
+    }
+
+    /// Reads and lists the logs that have lines, and returns them by name, the shortest first.
+    fn read(&mut self, folder: &RunFolder) -> Vec<(String, LogScan)> {
+        let logs: Vec<_> = folder.logs().into_iter().filter(|log| log.path.is_file()).collect();
+        let mut scans = Vec::new();
+        for log in &logs {
+            let path = log.path.strip_prefix(folder.root()).unwrap_or(&log.path).display();
+            match LogScan::read(log, self.scene.as_ref()) {
+                Err(error) => self.problems.push(format!("{path} cannot be read: {error}.")),
+                Ok(scan) if scan.stamped_lines == 0 && scan.unstamped.is_empty() => {}
+                Ok(scan) => {
+                    let mut budget = WINDOW_BYTES / logs.len();
+                    let last = scan.unstamped.iter().rev().map(|one| shown(one, LINE_LIMIT_BYTES));
+                    let mut unstamped: Vec<_> =
+                        last.take_while(|text| spend(&mut budget, text)).collect();
+                    unstamped.reverse();
+                    let LogScan { stamped_lines, window_lines, .. } = scan;
+                    let (name, path) = (log.name.clone(), path.to_string());
+                    self.logs.push(LogSummary {
+                        name,
+                        path,
+                        stamped_lines,
+                        window_lines,
+                        unstamped,
+                    });
+                    scans.push((log.name.clone(), scan));
+                }
+            }
+        }
+        scans.sort_by_key(|(_, scan)| scan.stamped_lines);
+        scans
+    }
+}
+
+/// Takes the size of a row with this text from the budget. Returns false if the budget is too small.
+fn spend(budget: &mut usize, text: &str) -> bool {
+    // Markup surrounds each row, and some characters grow to six bytes.
+    let growing = text.bytes().filter(|byte| b"<>&\"\\[".contains(byte)).count();
+    let rest = budget.checked_sub(130 + text.len() + 5 * growing);
+    *budget = rest.unwrap_or(*budget);
+    rest.is_some()
+}
+
+/// Returns the rows of as many `lines` as the log's share of the budget allows, in the order of the log. The shapes
+/// take turns, and each offers its lines in the order of `lines`. `logs_left` includes this log.
+fn choose<'a>(
+    source: &str,
+    lines: Vec<&'a ShapedLine>,
+    budget: &mut usize,
+    logs_left: usize,
+) -> Vec<(&'a ShapedLine, LogRow)> {
+    let mut turns: BTreeMap<u64, usize> = BTreeMap::new();
+    let turn = |line: &&ShapedLine| *turns.entry(line.shape).and_modify(|n| *n += 1).or_default();
+    let turns: Vec<usize> = lines.iter().map(turn).collect();
+    let mut ranked: Vec<_> = turns.into_iter().zip(lines).collect();
+    ranked.sort_by_key(|(turn, _)| *turn);
+    let mut share = *budget / logs_left;
+    *budget -= share;
+    let rows = ranked.into_iter().map(|(_, line)| (line, LogRow::of_line(source, line)));
+    let mut rows: Vec<_> = rows.take_while(|(_, row)| spend(&mut share, &row.text)).collect();
+    *budget += share;
+    rows.sort_by_key(|(line, _)| line.line.number);
+    rows
+}
+
+fn sample(scans: &[(String, LogScan)]) -> Vec<LogRow> {
+    let (mut rows, mut budget) = (Vec::new(), SAMPLE_BYTES);
+    for (done, (name, scan)) in scans.iter().enumerate() {
+        // In the order of reversed bits, every prefix is spread over the whole log.
+        let mut lines: Vec<_> = scan.sample().into_iter().enumerate().collect();
+        lines.sort_by_key(|(position, _)| position.reverse_bits());
+        let lines = lines.into_iter().map(|(_, line)| line).collect();
+        let chosen = choose(name, lines, &mut budget, scans.len() - done);
+        rows.extend(chosen.into_iter().map(|(_, row)| row));
+    }
+    rows.sort_by_key(|row| row.time);
+    rows
+}
+
+/// Returns the lines of all logs in the window. Marked lines are unfolded first, then those of the nodes concerned,
+/// and among equals the rarest.
+fn window_lines(scans: &[(String, LogScan)], scene: &Scene, opening: Nanos) -> Vec<LogRow> {
+    let are_counts_exact = scans.iter().all(|(_, scan)| !scan.has_uncounted_shapes);
+    let (mut rows, mut ranks, mut budget) = (Vec::new(), Vec::new(), WINDOW_BYTES);
+    for (done, (name, scan)) in scans.iter().enumerate() {
+        let is_concerned =
+            scene.nodes.is_empty() || scene.nodes.iter().any(|node| node.to_string() == *name);
+        // Each shape offers its first line, and then those nearest to the failure.
+        let (mut lines, mut ends) = (scan.window(), BTreeMap::new());
+        for ShapedLine { line, shape } in &lines {
+            let (_, last) = ends.entry(*shape).or_insert((line.number, line.number));
+            *last = if line.time <= Some(scene.to) { line.number } else { *last };
+        }
+        let distance = |time: Option<Nanos>| time.unwrap_or_default().0.abs_diff(scene.to.0);
+        let is_end =
+            |one: &ShapedLine| <[u64; 2]>::from(ends[&one.shape]).contains(&one.line.number);
+        lines.sort_by_key(|one| (!is_end(one), distance(one.line.time)));
+        for (one, mut row) in choose(name, lines, &mut budget, scans.len() - done) {
+            let count = |scan: &LogScan| scan.shapes.get(&one.shape).copied().unwrap_or_default();
+            let all: Vec<ShapeCount> = scans.iter().map(|(_, scan)| count(scan)).collect();
+            if one.shape != BINARY && (count(scan).in_window <= ROUTINE_COUNT || is_end(one)) {
+                row.is_marked = are_counts_exact && all.iter().all(|n| n.in_run == n.in_window);
+                let in_run: u64 = all.iter().map(|count| count.in_run).sum();
+                let is_late = row.time > scene.to;
+                ranks.push((
+                    row.time < opening,
+                    !row.is_marked,
+                    is_late,
+                    !is_concerned,
+                    in_run,
+                    Reverse(row.time),
+                    rows.len(),
+                ));
+            }
+            rows.push(row);
+        }
+    }
+    ranks.sort_unstable();
+    for (.., position) in ranks.into_iter().take(OPEN_LINES) {
+        rows[position].is_folded = false;
+    }
+    rows
+}
+
+/// Returns the events in the window. If there are too many, the last of those that are not folded are preferred.
+fn window_events(events: Vec<RunEvent>, window: &RangeInclusive<Nanos>) -> Vec<LogRow> {
+    let events = events.into_iter().filter(|event| window.contains(&event.time));
+    let mut rows: Vec<_> = events.map(LogRow::of_event).enumerate().collect();
+    rows.sort_by_key(|(position, row)| (row.is_folded, Reverse(*position)));
+    let mut budget = EVENT_BYTES;
+    rows.retain(|(_, row)| spend(&mut budget, &row.text));
+    rows.sort_by_key(|(position, _)| *position);
+    rows.into_iter().map(|(_, row)| row).collect()
+}
+
+/// Explains the numbers of the nodes that were replaced before `end`, if the system logs such numbers.
+fn legend(inputs: &Inputs, end: Nanos) -> Option<String> {
+    let id = built_in::find(&inputs.plan.as_ref()?.system)?.logged_id?;
+    let last = inputs
+        .receipts
+        .iter()
+        .rfind(|one| one.injected <= end && registry::needs(&one.fault, Capability::Membership))?;
+    let node = *last.nodes.first()?;
+    let [first, second] = [1, 2].map(|life| id(Member { node, life }));
+    Some(format!(
+        "A replaced node logs under a new number: {node} as node {first}, then as {second}, and so on."
+    ))
+}
+
+/// Describes the faults that are in effect at a time, and the nodes that last said that they lead.
+fn situation(page: &Page, time: Nanos) -> Vec<String> {
+    let faults = page.faults.iter().filter(|fault| {
+        nanos(fault.start) < time && fault.end.is_none_or(|end| nanos(end) >= time)
+    });
+    let faults = faults.map(|fault| {
+        format!("{} since {} s", fault_text(fault), super::seconds(nanos(fault.start)))
+    });
+    let leaders = page.nodes.iter().filter_map(|lane| {
+        let last = lane.stretches.iter().rfind(|one| nanos(one.start) < time)?;
+        let term = if last.term == 0 { String::new() } else { format!(" in term {}", last.term) };
+        last.is_leader().then(|| format!("{} seen as leader{term}", lane.node))
+    });
+    leaders.chain(faults).collect()
+}

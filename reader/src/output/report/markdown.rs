@@ -1,0 +1,62 @@
+//! The first screen and the checks of a report as Markdown, for an issue or the summary of a CI job.
+
+use super::page::{Page, ViolationPanel};
+use crate::output::terminal::style::Style;
+use crate::output::terminal::timeline;
+use crate::values::text::printable;
+use crate::verdicts::explanation::{Origin, ShownChecks};
+
+pub(crate) fn markdown(page: &Page) -> String {
+    let mut blocks = vec![format!("### {}", escape(&page.title))];
+    blocks.extend(
+        page.promise.iter().map(|promise| format!("**Broken promise:** {}", escape(promise))),
+    );
+    let origin = Origin::lines(&page.checks);
+    blocks.extend(origin.iter().map(|(name, text)| format!("**{name}:** {}", escape(text))));
+    match page.violations.first() {
+        Some(violation) => blocks.extend(proof(violation)),
+        None => blocks.extend(page.paragraph.iter().map(|sentence| escape(sentence))),
+    }
+    let checks = ShownChecks::new(&page.checks);
+    let rows = checks
+        .rows
+        .iter()
+        .map(|check| [check.name.clone(), check.verdict.to_string(), check.message.clone()]);
+    blocks.push(table(["check", "verdict", "finding"], rows));
+    blocks.extend(checks.skipped.iter().map(|line| format!("{}.", escape(line))));
+    blocks.extend(page.notes.iter().map(|note| format!("Note: {}", escape(note))));
+    let settings: String =
+        page.facts.iter().map(|fact| format!(" · {}: {}", fact.name, fact.value)).collect();
+    blocks.push(escape(&format!("{}{settings}", page.run)));
+    blocks.retain(|block| !block.is_empty());
+    blocks.join("\n\n") + "\n"
+}
+
+fn proof(violation: &ViolationPanel) -> [String; 2] {
+    let explanation = &violation.explanation;
+    let drawing = timeline::draw(&violation.drawing, explanation, &Style::default()).join("\n");
+    let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
+    let sentences: Vec<String> =
+        sentences.map(|sentence| format!("- {}", escape(sentence))).collect();
+    // The fence is longer than any run of backticks in the drawing, so no recorded value can close it.
+    let longest = drawing.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest.max(2) + 1);
+    let drawing =
+        (!violation.operations.is_empty()).then(|| format!("{fence}text\n{drawing}\n{fence}"));
+    [drawing.unwrap_or_default(), sentences.join("\n")]
+}
+
+/// Returns a table of plain texts, or nothing if there are no rows.
+pub fn table<const N: usize>(heads: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: String =
+        rows.map(|row| format!("\n| {} |", row.map(|cell| escape(&cell)).join(" | "))).collect();
+    if rows.is_empty() {
+        return rows;
+    }
+    format!("| {} |\n|{}{rows}", heads.join(" | "), "---|".repeat(N))
+}
+
+pub fn escape(text: &str) -> String {
+    let escaped = |c| "\\`*_[]<>|&~#$".contains(c).then_some('\\').into_iter().chain([c]);
+    printable(text).chars().flat_map(escaped).collect()
+}

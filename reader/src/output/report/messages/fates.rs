@@ -1,0 +1,75 @@
+//! Pairs sent messages with the records of their arrival.
+//!
+//! Messages have no numbers, so they are paired by content and order. If some of several equal messages are lost, the
+//! records may not say which. The pairing is therefore made twice, once with the earliest possible messages and once
+//! with the latest. The latest are reported, and a fate is unsure where the two pairings differ.
+
+use crate::records::messages::Fate;
+use crate::records::messages::ring::{MessageId, Record, Step};
+use std::collections::HashMap;
+
+/// A message whose content is not decoded yet. Times are on the run's clock.
+#[derive(Clone, Debug)]
+pub(super) struct Sent {
+    pub(super) time: u64,
+    pub(super) from: u16,
+    pub(super) id: MessageId,
+    pub(super) content: Vec<u8>,
+    /// How and when the message ended, if that was recorded.
+    pub(super) end: Option<(Fate, u64)>,
+    pub(super) is_unsure: bool,
+}
+
+/// The records of all nodes.
+#[derive(Debug, Default)]
+pub(super) struct Records {
+    sent: Vec<Sent>,
+    ends: HashMap<MessageId, Vec<(Fate, u64)>>,
+}
+
+impl Records {
+    pub(super) fn add(&mut self, Record { step, from, id, time, content }: Record<'_>) {
+        let fate = match step {
+            Step::Delivered => Fate::Delivered,
+            Step::Dropped => Fate::Dropped,
+            Step::Sent => {
+                let content = content.to_vec();
+                return self.sent.push(Sent {
+                    time,
+                    from,
+                    id,
+                    content,
+                    end: None,
+                    is_unsure: false,
+                });
+            }
+        };
+        self.ends.entry(id).or_default().push((fate, time));
+    }
+
+    /// Returns the messages with their ends, in the order in which they were sent.
+    pub(super) fn pair(self) -> Vec<Sent> {
+        let Self { mut sent, ends } = self;
+        sent.sort_by_key(|one| one.time);
+        let mut equals: HashMap<MessageId, Vec<usize>> = HashMap::new();
+        sent.iter().enumerate().for_each(|(at, one)| equals.entry(one.id).or_default().push(at));
+        for (id, mut ends) in ends {
+            let Some(equal) = equals.get(&id) else { continue };
+            ends.sort_by_key(|(_, time)| *time);
+            let mut earliest = vec![None; equal.len()];
+            let mut next = 0;
+            for end in &ends {
+                if equal.get(next).is_some_and(|at| sent[*at].time <= end.1) {
+                    earliest[next] = Some(*end);
+                    next += 1;
+                }
+            }
+            for (at, earliest) in equal.iter().zip(earliest).rev() {
+                let one = &mut sent[*at];
+                one.end = ends.pop_if(|(_, time)| one.time <= *time);
+                one.is_unsure = one.end != earliest;
+            }
+        }
+        sent
+    }
+}

@@ -1,0 +1,230 @@
+//! Cuts the rings of all nodes down to the messages around the first failure.
+
+use super::choice;
+use super::fates::{Records, Sent};
+use crate::output::terminal::status::thousands;
+use crate::records::messages::ring;
+use crate::records::messages::{Content, Fate, Message, SERVICES, Window, numbers};
+use crate::records::{ResultsError, RunFolder, write_text};
+use crate::verdicts::explanation::Scene;
+use crate::verdicts::{VerdictDocument, Violation};
+use faults::Receipt;
+use history::{Nanos, NodeId};
+use serde_json::json;
+
+const MILLISECOND: u64 = 1_000_000;
+/// How much earlier than the scene the window begins, and how much later it ends.
+const MARGINS: (u64, u64) = (500 * MILLISECOND, 100 * MILLISECOND);
+/// How long before and after the window records are read, to pair messages that were long on their way.
+const SEARCH: u64 = 10_000 * MILLISECOND;
+/// A message that arrived sooner was sent after its link was released, and before the receipt says so.
+const SHORTEST_HOLD: u64 = 5 * MILLISECOND;
+/// How many messages, and how many bytes of them, are decoded.
+const DECODED: (usize, usize) = (60_000, 16 << 20);
+/// How many values are followed by default.
+const FOLLOWED: usize = 3;
+
+/// How the messages of a run were recorded.
+#[derive(Clone, Copy, Debug)]
+pub struct Recording {
+    pub nodes: u16,
+    /// The machine's time at the start of the run.
+    pub origin: u64,
+    /// The time of the run at which the rings are read.
+    pub now: Nanos,
+    pub describe: fn(&[u8]) -> Content,
+    /// How the names of nodes in messages differ from those in the report, if they do.
+    pub names: Option<&'static str>,
+}
+
+/// The time around a failure, and what a reader looks for in it.
+#[derive(Debug)]
+pub struct Focus {
+    pub(super) from: u64,
+    pub(super) failure: u64,
+    /// The sorted times of the proof's operations, the faults and the failure.
+    pub(super) anchors: Vec<u64>,
+    pub(super) values: Vec<String>,
+    pub(super) receipts: Vec<Receipt>,
+}
+
+/// Writes `messages.jsonl` from the rings.
+pub fn write_window(
+    folder: &RunFolder,
+    recording: Recording,
+    focus: &Focus,
+) -> Result<(), ResultsError> {
+    let searched = focus.from.saturating_sub(SEARCH)..=focus.to() + SEARCH;
+    let (mut records, mut gaps) = (Records::default(), Vec::new());
+    let since_start = |time: u64| time.saturating_sub(recording.origin);
+    for node in 1..=recording.nodes {
+        let missing = ring::read(&folder.node_ring(NodeId(node)), |record| {
+            let time = since_start(record.time);
+            if searched.contains(&time) {
+                records.add(ring::Record { time, ..record });
+            }
+        });
+        gaps.extend(
+            missing.into_iter().map(|(from, to)| (node, since_start(from), since_start(to))),
+        );
+    }
+    let end = recording.now.0.min(*searched.end());
+    let (window, messages) = cut(records, &gaps, end, recording, focus);
+    let lines = [json!(window)].into_iter().chain(messages.iter().map(|one| json!(one)));
+    write_text(&folder.messages(), &lines.map(|line| line.to_string() + "\n").collect::<String>())
+}
+
+impl Focus {
+    pub fn new(verdict: &VerdictDocument, scene: &Scene, receipts: Vec<Receipt>) -> Self {
+        let violation = verdict.violations().next();
+        let operations = violation.iter().flat_map(|one| &one.operations);
+        let times = operations.flat_map(|one| [Some(one.invoked), one.completed]).flatten();
+        let mut anchors: Vec<u64> = times.chain([scene.to]).map(|time| time.0).collect();
+        let from = anchors.iter().fold(scene.from.0, |a, b| a.min(*b)).saturating_sub(MARGINS.0);
+        let faults = receipts.iter().flat_map(|one| [one.in_effect, one.healed]).flatten();
+        anchors.extend(faults.map(|time| time.0).filter(|time| (from..scene.to.0).contains(time)));
+        anchors.sort_unstable();
+        let values = violation.map(proof_values).unwrap_or_default();
+        Self { from, failure: scene.to.0, anchors, values, receipts }
+    }
+
+    fn to(&self) -> u64 {
+        self.failure + MARGINS.1
+    }
+
+    /// Returns the class of the fault that held the link of a message when it was sent.
+    fn holder(&self, sent: &Sent) -> Option<String> {
+        let has_waited = sent.end.is_none_or(|(_, time)| time >= sent.time + SHORTEST_HOLD);
+        let holds = |one: &&Receipt| {
+            one.in_effect.is_some_and(|start| start.0 <= sent.time)
+                && one.healed.is_none_or(|end| sent.time < end.0)
+                && one.cut.iter().any(|link| (link.from.0, link.to.0) == (sent.from, sent.id.to))
+        };
+        self.receipts.iter().find(holds).filter(|_| has_waited).map(|one| one.fault.clone())
+    }
+}
+
+/// Returns the values that the explanation names and the operations have, or else those of the first operations.
+fn proof_values(violation: &Violation) -> Vec<String> {
+    let texts = violation.operations.iter().map(|one| one.text.as_str());
+    let headline = violation.explanation.as_ref().map_or("", |one| &one.headline);
+    let known: Vec<&str> = texts.flat_map(values_in).collect();
+    let named: Vec<&str> = values_in(headline).filter(|one| known.contains(one)).collect();
+    let mut values: Vec<String> = Vec::new();
+    for value in if named.is_empty() { known } else { named } {
+        if values.len() < FOLLOWED && !values.iter().any(|one| one == value) {
+            values.push(value.to_owned());
+        }
+    }
+    values
+}
+
+/// Returns the numbers of a text, except those that follow the word `key`.
+pub(super) fn values_in(text: &str) -> impl Iterator<Item = &str> {
+    let before = |number: &str| &text[..number.as_ptr().addr() - text.as_ptr().addr()];
+    numbers(text).filter(move |number| !before(number).ends_with("key "))
+}
+
+/// Returns the window and its messages. `gaps` are the periods for which a node lacks records, which end at `end`.
+pub(super) fn cut(
+    records: Records,
+    gaps: &[(u16, u64, u64)],
+    end: u64,
+    recording: Recording,
+    focus: &Focus,
+) -> (Window, Vec<Message>) {
+    let mut sent = records.pair();
+    sent.retain(|one| (focus.from..=focus.to()).contains(&one.time));
+    let mut messages = Vec::new();
+    let (reach, mut skipped) = (reach(&sent, &focus.anchors), 0);
+    for one in &sent {
+        if choice::distance(&focus.anchors, one.time) >= reach {
+            skipped += 1;
+            continue;
+        }
+        let mut content = (recording.describe)(&one.content);
+        choice::shorten(&mut content, &focus.values);
+        let (fate, ended) = one.end.unwrap_or_else(|| absence(one, gaps, end));
+        messages.push(Message {
+            sent: Nanos(one.time),
+            from: one.from,
+            to: one.id.to,
+            content,
+            fate,
+            ended: Nanos(ended),
+            is_unsure: one.is_unsure,
+            held: focus.holder(one),
+            skipped: std::mem::take(&mut skipped),
+        });
+    }
+    choice::connect_answers(&mut messages);
+    let messages = choice::choose(messages, &focus.values, &focus.anchors);
+    let mut notes = notes(focus, gaps, sent.len(), messages.len());
+    notes.extend(recording.names.map(|names| format!("Lanes have the report's names: {names}.")));
+    let window = Window {
+        messages: 1,
+        nodes: recording.nodes,
+        from: Nanos(focus.from),
+        to: Nanos(focus.to()),
+        failure: Nanos(focus.failure),
+        total: sent.len() as u64,
+        values: focus.values.clone(),
+        notes,
+    };
+    (window, messages)
+}
+
+/// Returns the distance from the anchors below which messages are decoded.
+fn reach(sent: &[Sent], anchors: &[u64]) -> u64 {
+    let mut sizes: Vec<(u64, usize)> =
+        sent.iter().map(|one| (choice::distance(anchors, one.time), one.content.len())).collect();
+    sizes.sort_unstable();
+    let mut bytes = 0;
+    let first_beyond = sizes.into_iter().enumerate().find(|(count, (_, size))| {
+        bytes += size;
+        *count >= DECODED.0 || bytes > DECODED.1
+    });
+    first_beyond.map_or(u64::MAX, |(_, (distance, _))| distance)
+}
+
+/// Says how long the receiver's record shows that a message did not arrive.
+fn absence(sent: &Sent, gaps: &[(u16, u64, u64)], end: u64) -> (Fate, u64) {
+    let later = gaps.iter().filter(|(node, _, to)| *node == sent.id.to && *to > sent.time);
+    let until = later.map(|(_, from, _)| *from).fold(end, u64::min);
+    if until <= sent.time || sent.id.to == SERVICES {
+        return (Fate::Unobserved, sent.time);
+    }
+    (Fate::Missing, until)
+}
+
+fn notes(focus: &Focus, gaps: &[(u16, u64, u64)], total: usize, kept: usize) -> Vec<String> {
+    let seconds = |time: u64| format!("{:.3} s", time as f64 / 1e9);
+    let mut notes = Vec::new();
+    for (node, from, to) in
+        gaps.iter().filter(|(_, from, to)| *from < focus.to() && *to > focus.from)
+    {
+        let (from, to) = (seconds(*from.max(&focus.from)), seconds(*to.min(&focus.to())));
+        notes.push(format!("The record of n{node} lacks the time from {from} to {to}."));
+    }
+    if !notes.is_empty() {
+        notes.push(
+            "The record does not cover the whole failure: only the beginning and the end of a long \
+             run are kept. With `--fail-fast`, a run ends at its first violation."
+                .to_owned(),
+        );
+    }
+    let period = format!("from {} to {}", seconds(focus.from), seconds(focus.to()));
+    notes.push(match total {
+        0 => format!("No message between nodes was recorded {period}."),
+        _ if kept == total => {
+            format!("All {} recorded messages {period} are here.", thousands(total as u64))
+        }
+        _ => format!(
+            "Of {} recorded messages {period}, {} are here: first those with a value of the proof, \
+             then those of elections and repairs, then those nearest to the operations and faults.",
+            thousands(total as u64),
+            thousands(kept as u64)
+        ),
+    });
+    notes
+}

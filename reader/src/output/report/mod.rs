@@ -1,0 +1,82 @@
+//! The HTML report: one self-contained `report.html` for a run, or for a history from a file.
+//!
+//! [`write()`] reads the files of the folder (`load`), builds one typed value from them (`page`, filled by `build`
+//! and its submodules) and renders it (`html`, with a style sheet and scripts that are embedded in the binary). Text,
+//! tables and the counterexample are plain HTML and can be read without scripts. The scripts draw everything that has
+//! a time axis. `failure` is the first screen, and `markdown` renders the same content for an issue. `logs`
+//! adds what the nodes logged, and `messages` what they said to each other.
+//!
+//! Invariants: The same files give the same bytes. The page loads nothing from the network. If something is missing,
+//! the page says so, and the report does not fail. The page does not judge anything; it shows the verdict document.
+//! For long runs it shows a sample of the operations and says so.
+
+mod build;
+mod clock;
+mod details;
+mod failure;
+mod html;
+mod load;
+pub(crate) mod logs;
+#[doc(hidden)]
+pub mod markdown;
+#[doc(hidden)]
+pub mod markup;
+mod measure;
+#[doc(hidden)]
+pub mod messages;
+mod operations;
+pub mod page;
+mod sample;
+mod timeline;
+mod violation;
+mod words;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use build::page as build;
+pub(crate) use clock::Clock;
+pub(crate) use html::html;
+pub(crate) use load::Inputs;
+pub(crate) use markdown::markdown;
+pub(crate) use operations::describe;
+
+use crate::records::RunFolder;
+use faults::disk::Confined;
+use std::io;
+use std::path::PathBuf;
+
+/// A report could not be written.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot write {}: {source}", path.display())]
+pub struct ReportError {
+    /// The path of the report.
+    path: PathBuf,
+    /// The underlying I/O error.
+    source: io::Error,
+}
+
+/// Writes the report of a run from the files in its folder, and replaces an older report.
+///
+/// # Errors
+/// When the report cannot be written. Missing or unreadable files only become notes on the page.
+pub fn write(folder: &RunFolder) -> Result<(), ReportError> {
+    let path = folder.report();
+    let failed = |source| ReportError { path: path.clone(), source };
+    let fresh = Confined::entry(&path.with_extension("html.partial"));
+    fresh.write(render(folder)).map_err(failed)?;
+    fresh.rename(&Confined::entry(&path)).map_err(failed)
+}
+
+/// Returns the contents of a run's report, before they are rendered.
+#[must_use]
+pub fn page(folder: &RunFolder) -> page::Page {
+    build(&Inputs::load(folder))
+}
+
+/// Returns the page as HTML.
+#[doc(hidden)]
+pub fn render(folder: &RunFolder) -> String {
+    let inputs = Inputs::load(folder);
+    html(&inputs, &build(&inputs))
+}

@@ -1,0 +1,57 @@
+//! The log that `--verbose` shows: the `tracing` events of this workspace, one line each on stderr.
+
+use super::style::{Style, escaped};
+use super::{Terminal, output};
+use std::fmt::{Debug, Write};
+use std::time::Instant;
+use tracing::field::Field;
+use tracing::span::{Attributes, Id, Record};
+use tracing::{Event, Metadata, Subscriber};
+
+/// The crates whose events are shown. Libraries such as `h2` log every frame.
+const CRATES: [&str; 6] = ["harness", "history", "checker", "workloads", "faults", "cluster"];
+
+/// Shows the log from now on. Its times count from this call.
+pub fn show_log() {
+    let Terminal { style, live, .. } = Terminal::new(false);
+    // This fails only if a program that embeds the harness has a subscriber, which then gets the events.
+    let _ = tracing::subscriber::set_global_default(Log { start: Instant::now(), style, live });
+}
+
+struct Log {
+    start: Instant,
+    style: Style,
+    /// Whether stderr may show a live line.
+    live: bool,
+}
+
+impl Subscriber for Log {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        let name = metadata.target().split("::").next().unwrap_or_default();
+        metadata.is_event() && CRATES.contains(&name)
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        let mut text = String::new();
+        event.record(&mut |field: &Field, value: &dyn Debug| {
+            let _ = match field.name() {
+                "message" => write!(text, " {value:?}"),
+                name => write!(text, " {name}={value:?}"),
+            };
+        });
+        let origin =
+            format!("[{:8.3}s {}]", self.start.elapsed().as_secs_f64(), event.metadata().target());
+        let line = self.style.dim(&origin) + &escaped(&text) + "\n";
+        // The line replaces the live line, which its next redraw puts below.
+        if self.live { output::overwrite_line(&line) } else { output::to_stderr(&line) }
+    }
+
+    // Spans are never enabled.
+    fn new_span(&self, _: &Attributes<'_>) -> Id {
+        Id::from_u64(1)
+    }
+    fn record(&self, _: &Id, _: &Record<'_>) {}
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+    fn enter(&self, _: &Id) {}
+    fn exit(&self, _: &Id) {}
+}

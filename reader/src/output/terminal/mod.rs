@@ -1,0 +1,204 @@
+//! All output to the terminal. No other module prints.
+//!
+//! Progress and errors go to stderr. The summary, or the verdict document with `--json`, goes to stdout. On a terminal,
+//! the live line is redrawn in place at most ten times a second. Elsewhere, each phase and fault gets one line, and
+//! there is a progress line every ten seconds. The output can be understood without colour. Pure functions ([`status`],
+//! [`summary`]) create the text, so tests can check it as a value. A closed pipe is not an error, but any other failure
+//! to write the result is. All text leaves through `output`, which escapes what a terminal or a CI runner would execute.
+
+mod counterexample;
+pub mod files;
+mod levels;
+pub mod listing;
+mod log;
+mod output;
+pub mod progress;
+pub mod status;
+pub mod style;
+pub mod summary;
+pub(crate) mod timeline;
+mod wrap;
+
+#[cfg(test)]
+mod tests;
+
+use crate::records::event::{Event, Sink};
+use crate::values::characters::Lookalike;
+use crate::values::exit::{Exit, Failure};
+use parking_lot::Mutex;
+use std::backtrace::Backtrace;
+use std::io::IsTerminal;
+use std::time::Duration;
+use style::Style;
+
+#[doc(hidden)]
+pub use log::show_log;
+pub use output::{annotate, protect_colours, to_stderr, to_stdout};
+#[doc(hidden)]
+pub use output::{print_value, stream_to_stdout};
+
+/// The minimum interval between redraws of the live line.
+const REDRAW: Duration = Duration::from_millis(100);
+/// How often to print a progress line when the terminal cannot redraw.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Shows progress on stderr.
+#[derive(Debug)]
+pub struct Terminal {
+    style: Style,
+    live: bool,
+    quiet: bool,
+    state: Mutex<ScreenState>,
+}
+
+#[derive(Debug, Default)]
+struct ScreenState {
+    /// Whether the live line is on the screen.
+    drawn: bool,
+    /// When progress was last shown, as a time since the start of the run.
+    last_progress: Option<Duration>,
+}
+
+impl Terminal {
+    /// Creates a terminal, detecting its capabilities from stderr and the environment.
+    #[must_use]
+    pub fn new(quiet: bool) -> Self {
+        let style = Style::stderr();
+        let live = std::io::stderr().is_terminal() && !style.dumb;
+        Self { style, live, quiet, state: Mutex::default() }
+    }
+
+    fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
+        let elapsed = match event {
+            Event::Progress(progress) => Some(progress.elapsed),
+            Event::Busy { elapsed, .. } => Some(*elapsed),
+            Event::Simulated { .. } => Some(at),
+            _ => None,
+        };
+        if let Some(elapsed) = elapsed {
+            let every = if self.live { REDRAW } else { PROGRESS_INTERVAL };
+            let due = state.last_progress.is_none_or(|last| at >= last + every);
+            if !due || (!self.live && elapsed < PROGRESS_INTERVAL) {
+                return None;
+            }
+            state.last_progress = Some(at);
+        }
+        if self.live { status::live(event, at) } else { None }
+            .map(|text| {
+                // The window may have been resized.
+                let style = Style { columns: style::columns(&std::io::stderr()), ..self.style };
+                state.drawn = true;
+                style.live(&text)
+            })
+            .or_else(|| {
+                let line = status::line(event, at)?;
+                state.drawn = false;
+                Some(self.style.status(&line) + "\n")
+            })
+    }
+
+    /// Removes the live line, so that further output starts on an empty line.
+    pub fn finish(&self) {
+        let mut state = self.state.lock();
+        if std::mem::take(&mut state.drawn) {
+            output::overwrite_line("");
+        }
+    }
+}
+
+impl Sink for Terminal {
+    fn emit(&self, at: Duration, event: Event) {
+        // The user must learn that nodes can reach real services.
+        if self.quiet && !matches!(event, Event::SharedNetwork(_)) {
+            return;
+        }
+        let mut state = self.state.lock();
+        let was_drawn = state.drawn;
+        match self.show(&mut state, at, &event) {
+            Some(text) if was_drawn || state.drawn => output::overwrite_line(&text),
+            Some(text) => to_stderr(&text),
+            None => {}
+        }
+    }
+}
+
+/// Prints to stdout and returns the exit code. If printing fails, reports the error and returns the worse of the two
+/// exit codes.
+pub fn print(text: &str, exit: Exit) -> Exit {
+    match to_stdout(text) {
+        Ok(()) => exit,
+        Err(failure) => {
+            self::failure(&failure);
+            exit.worse(failure.exit)
+        }
+    }
+}
+
+/// Prints a status line on stderr, unless `quiet` is set.
+#[doc(hidden)]
+pub fn announce(quiet: bool, word: &str, text: &str) {
+    if !quiet {
+        let line = format!("{word:>12} {}", crate::values::text::printable(text));
+        to_stderr(&(Style::stderr().unbroken_in_pipes().status(&line) + "\n"));
+    }
+}
+
+/// Says that runs in child processes, whose output is not shown, will share this machine's network.
+#[doc(hidden)]
+pub fn announce_shared_network(why: String) {
+    Terminal::new(true).emit(Duration::ZERO, Event::SharedNetwork(why));
+}
+
+/// Prints an expected error: one sentence, its details and its hints.
+pub fn failure(failure: &Failure) {
+    to_stderr(&render_failure(failure, &Style::stderr()));
+}
+
+fn render_failure(failure: &Failure, style: &Style) -> String {
+    let style = style.unbroken_in_pipes();
+    let paragraph = |prefix: &str, text: &str| style.hanging(prefix, text) + "\n";
+    let mut text = paragraph(&format!("{} ", style.bad("error:")), &failure.message);
+    for line in detail_lines(failure) {
+        text.push_str(&paragraph("  ", &style.dim(&line)));
+    }
+    let hints = Vec::from_iter(lookalike_hint(failure).into_iter().chain(failure.hints.clone()));
+    if !hints.is_empty() {
+        text.push('\n');
+    }
+    for hint in &hints {
+        text.push_str(&paragraph(&format!("  {} ", style.path("hint:")), hint));
+    }
+    text
+}
+
+/// Names a character that makes a wrong word in the error look right.
+fn lookalike_hint(failure: &Failure) -> Option<String> {
+    let mut lines = std::iter::once(&failure.message).chain(&failure.details);
+    let found = Lookalike::quoted_in(&failure.message);
+    let found = found.or_else(|| lines.find_map(|line| Lookalike::hidden_in(line)))?;
+    let (name, remedy) = (found.name(), found.remedy());
+    Some(format!("the text above has {name}; if it comes from your file or command, {remedy}"))
+}
+
+/// Returns the details of an error line by line. Stack traces in logs are often indented with tabs.
+fn detail_lines(failure: &Failure) -> impl Iterator<Item = String> {
+    let lines = failure.details.iter().flat_map(|detail| detail.split('\n'));
+    lines.map(|line| line.trim_end_matches('\r').replace('\t', "    "))
+}
+
+/// Makes panics print one sentence. With `RUST_BACKTRACE` set, a backtrace is printed too.
+pub fn install_panic_hook() {
+    std::panic::set_hook(Box::new(|panic| {
+        let payload = panic.payload();
+        let said = payload
+            .downcast_ref::<&str>()
+            .copied()
+            .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
+            .unwrap_or("no message");
+        let place = panic.location().map_or(String::new(), |at| format!(" at {at}"));
+        to_stderr(&format!("error: internal error{place}: {said}; please report it\n"));
+        if std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0") {
+            to_stderr(&format!("stack backtrace:\n{}", Backtrace::force_capture()));
+        }
+    }));
+}

@@ -1,0 +1,149 @@
+//! The only code that writes to standard output and standard error.
+//!
+//! Messages quote histories, file names and logs. So everything passes through [`inert`], which leaves nothing for a
+//! terminal or a CI runner to execute. Its escapes are those of JSON and EDN, so documents in these formats keep their
+//! meaning.
+//!
+//! A node's log may use the same colours as the harness. The harness's own colour codes therefore carry a random
+//! key until they are described, and only codes with that key stay colours.
+
+use crate::values::exit::Failure;
+use crate::values::text::Controls;
+use std::fmt::Write as _;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{ErrorKind, IsTerminal, Write};
+use std::sync::OnceLock;
+use unicode_width::UnicodeWidthChar;
+
+/// The parameters of all colour codes that `Style` uses.
+const COLOURS: [&str; 6] = ["0", "2", "36", "31;1", "32;1", "33;1"];
+
+static COLOUR_KEY: OnceLock<String> = OnceLock::new();
+
+/// Makes the colours of `Style` differ from all colours in quoted text. From then on, coloured text must be printed
+/// through this module.
+pub fn protect_colours() {
+    COLOUR_KEY.get_or_init(|| RandomState::new().hash_one(0).to_string());
+}
+
+fn colour_key() -> &'static str {
+    COLOUR_KEY.get().map_or("", String::as_str)
+}
+
+/// Returns the code that switches to a colour.
+pub(super) fn colour_code(colour: &str) -> String {
+    format!("\x1b{}[{colour}m", colour_key())
+}
+
+/// If the text starts with a code from [`colour_code`], returns its colour and the rest of the text.
+pub(super) fn split_colour(text: &str) -> Option<(&'static str, &str)> {
+    let code = text.strip_prefix('\x1b')?.strip_prefix(colour_key())?.strip_prefix('[')?;
+    COLOURS.iter().find_map(|colour| Some((*colour, code.strip_prefix(colour)?.strip_prefix('m')?)))
+}
+
+/// Escapes control characters other than newlines and tabs, and both forms of GitHub's workflow commands: `::` at the
+/// start of a line, and `##[` anywhere.
+fn inert(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    let (mut controls, mut is_line_start) = (Controls::default(), true);
+    let mut rest = text;
+    while let Some(c) = rest.chars().next() {
+        if let Some((colour, after)) = split_colour(rest) {
+            let _ = write!(out, "\x1b[{colour}m");
+            rest = after;
+            continue;
+        }
+        if (controls.is_unsafe(c) && !matches!(c, '\n' | '\t')) || (c == '[' && out.ends_with("##"))
+        {
+            let _ = write!(out, "\\u{:04x}", u32::from(c));
+        } else {
+            out.extend((is_line_start && rest.starts_with("::")).then_some('\\'));
+            out.push(c);
+        }
+        // The runner skips white space, and its comparison may ignore invisible characters.
+        is_line_start = c == '\n' || (is_line_start && (c.is_whitespace() || c.width() == Some(0)));
+        rest = &rest[c.len_utf8()..];
+    }
+    out
+}
+
+/// Prints to stdout, with control characters and workflow commands escaped. A closed pipe is not an error.
+///
+/// # Errors
+/// When the text cannot be written, for example because the disk is full.
+pub fn to_stdout(text: &str) -> Result<(), Failure> {
+    write_stdout(&inert(text))
+}
+
+/// Like [`to_stdout`], for one part of a long output. Returns false once the pipe is closed.
+pub fn stream_to_stdout(text: &str) -> Result<bool, Failure> {
+    write_if_open(&inert(text))
+}
+
+/// Prints workflow commands for GitHub's runner. The caller escapes the text inside them.
+///
+/// # Errors
+/// As [`to_stdout`].
+pub fn annotate(commands: &str) -> Result<(), Failure> {
+    write_stdout(commands)
+}
+
+/// Prints a stored value that the user asked for. A pipe or a file gets it unchanged.
+pub fn print_value(value: &str) -> Result<(), Failure> {
+    if std::io::stdout().is_terminal() { to_stdout(value) } else { write_stdout(value) }
+}
+
+fn write_stdout(text: &str) -> Result<(), Failure> {
+    write_if_open(text).map(drop)
+}
+
+fn write_if_open(text: &str) -> Result<bool, Failure> {
+    let mut out = std::io::stdout().lock();
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Err(e) if e.kind() != ErrorKind::BrokenPipe => {
+            Err(Failure::environment(format!("cannot write to standard output: {e}")))
+        }
+        written => Ok(written.is_ok()),
+    }
+}
+
+/// Prints to stderr, with control characters and workflow commands escaped. Ignores errors.
+pub fn to_stderr(text: &str) {
+    write_stderr(&inert(text));
+}
+
+/// Prints to stderr in place of the live line.
+pub(super) fn overwrite_line(text: &str) {
+    write_stderr(&format!("\r\x1b[2K{}", inert(text)));
+}
+
+fn write_stderr(text: &str) {
+    let _ = std::io::stderr().lock().write_all(text.as_bytes());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::inert;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn nothing_is_left_to_execute() {
+        for (text, printed) in [
+            ("a\x1b]0;b\x07\r\u{9b}\u{202e}", r"a\u001b]0;b\u0007\u000d\u009b\u202e"),
+            ("::a\n \t\u{a0}\u{200b}::b::\n", "\\::a\n \t\u{a0}\u{200b}\\::b::\n"),
+            ("at [::1]:80 ###[error]", r"at [::1]:80 ###\u005berror]"),
+            ("\x1b[2m::a\x1b[0m\x1b[8m", "\x1b[2m\\::a\x1b[0m\\u001b[8m"),
+            ("\u{200e}א \u{200e}→", "\\u200eא \u{200e}→"),
+        ] {
+            assert_eq!(inert(text), printed);
+        }
+    }
+
+    #[test]
+    fn json_keeps_its_meaning() {
+        let value = json!({"##[a]": ["::b", "\\\u{7f}\u{85}\u{2028}\u{202e}\x1b[0m"]});
+        let printed = inert(&format!("{value:#}"));
+        assert!(printed.is_ascii() && !printed.contains("##["), "{printed}");
+        assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), value);
+    }
+}

@@ -1,0 +1,194 @@
+//! Formats each event as one line: a status word, right-aligned in twelve columns, then the facts
+//! and the time since the start of the run.
+
+use crate::records::event::{Event, Phase, WorkProgress};
+use crate::values::duration::short;
+use history::NodeId;
+use std::time::Duration;
+
+/// The width of the text between the status word and the time, in columns.
+const FACTS_WIDTH: usize = 55;
+/// The width of the progress bar, in columns.
+const BAR_WIDTH: usize = 12;
+
+/// Names the leader. A probe that knows no terms reports term 0.
+fn leading(leader: NodeId, term: u64) -> String {
+    if term == 0 { format!("{leader} leads") } else { format!("{leader} leads term {term}") }
+}
+
+/// Returns the permanent line of an event, or `None` if the event is only shown live.
+#[must_use]
+pub fn line(event: &Event, at: Duration) -> Option<String> {
+    let (word, facts, timed) = match event {
+        Event::Planned { workload, system, nodes, clients, seed } => (
+            "Planning",
+            format!(
+                "{workload} on {system} · {} · {} · seed {seed}",
+                count(u64::from(*nodes), "node"),
+                count(*clients as u64, "client")
+            ),
+            false,
+        ),
+        Event::SeededBug(bug) => {
+            ("Seeding", format!("bug {bug} in every node, which the checks should find"), false)
+        }
+        Event::SharedNetwork(why) => (
+            "Sharing",
+            format!(
+                "this machine's network, so nodes and clients are not confined, and can reach whatever the machine can: {why}"
+            ),
+            false,
+        ),
+        Event::NodeNames(how) => ("Naming", how.clone(), false),
+        Event::Omitted { fault, reason } => ("Omitting", format!("{fault}: {reason}"), false),
+        Event::Started(_) => return None,
+        Event::Deployed { nodes, links } => {
+            ("Deploying", format!("{} · {}", names(nodes), count(*links as u64, "link")), true)
+        }
+        Event::Elected { leader, term } => ("Electing", leading(*leader, *term), true),
+        Event::Working { faults } if faults.is_empty() => {
+            ("Working", "no faults".to_owned(), false)
+        }
+        Event::Working { faults } => ("Working", faults.join(", "), false),
+        Event::Injected { fault, detail } => ("Fault", format!("{fault:<10} {detail}"), true),
+        Event::Healed { fault, detail } => ("Healed", format!("{fault:<10} {detail}"), true),
+        Event::Progress(progress) => ("Working", progress_text(progress), false),
+        Event::Simulated { simulated, total, clusters } => {
+            ("Simulating", simulated_text(*simulated, *total, *clusters), true)
+        }
+        Event::Busy { word, with, elapsed } => return Some(timed_line(word, with, *elapsed)),
+        Event::Warning(text) => ("Warning", text.clone(), false),
+        Event::AllHealed { first_ok: None } => ("Healing", "all faults healed".to_owned(), true),
+        Event::AllHealed { first_ok: Some(took) } => {
+            ("Healing", format!("all faults healed, first ok after {}", short(*took)), true)
+        }
+        Event::FinalReads { ok, asked } => (
+            "Reading",
+            format!(
+                "final reads through every node, {} of {} ok",
+                thousands(*ok),
+                thousands(*asked)
+            ),
+            true,
+        ),
+        Event::Stopping => (
+            "Stopping",
+            "healing faults, then checking what was recorded (again to leave at once)".to_owned(),
+            false,
+        ),
+        Event::Checking { .. } => return None,
+        Event::Checked { took, operations, keys } => {
+            return Some(timed_line("Checking", &history_size(*operations, *keys), *took));
+        }
+    };
+    Some(if timed { timed_line(word, &facts, at) } else { format!("{word:>12} {facts}") })
+}
+
+fn timed_line(word: &str, facts: &str, time: Duration) -> String {
+    format!("{word:>12} {facts:<FACTS_WIDTH$} {:>8}", short(time))
+}
+
+/// Returns the live line of an event, which is shown until the next event.
+#[must_use]
+pub fn live(event: &Event, at: Duration) -> Option<String> {
+    match event {
+        Event::Started(phase) => {
+            let word = match phase {
+                Phase::Deploy => "Deploying",
+                Phase::Elect => "Electing",
+                Phase::Work => return None,
+                Phase::Heal => "Healing",
+                Phase::Settle => "Settling",
+                Phase::FinalReads => "Reading",
+                Phase::Stop => "Stopping",
+                Phase::Check => "Checking",
+                Phase::Report => "Reporting",
+            };
+            Some(timed_line(word, "…", at))
+        }
+        Event::Checking { operations, keys } => {
+            Some(format!("{:>12} {} …", "Checking", history_size(*operations, *keys)))
+        }
+        Event::Progress(progress) => Some(format!(
+            "  {}  {}",
+            bar(progress.elapsed, progress.total),
+            progress_text(progress)
+        )),
+        Event::Simulated { simulated, total, clusters } => Some(format!(
+            "  {}  {}  {}",
+            bar(*simulated, *total),
+            simulated_text(*simulated, *total, *clusters),
+            short(at)
+        )),
+        Event::Busy { word, with, elapsed } => {
+            Some(timed_line(word, &format!("{with} …"), *elapsed))
+        }
+        _ => None,
+    }
+}
+
+fn simulated_text(simulated: Duration, total: Duration, clusters: u64) -> String {
+    let (simulated, total) = (thousands(simulated.as_secs()), thousands(total.as_secs()));
+    format!("{simulated} of {total} simulated seconds, {}", count(clusters, "cluster"))
+}
+
+fn bar(done: Duration, total: Duration) -> String {
+    let share = done.as_secs_f64() / total.as_secs_f64().max(0.001);
+    // The value is between 0 and `BAR_WIDTH`, so the cast is exact.
+    let full = (share.clamp(0.0, 1.0) * BAR_WIDTH as f64) as usize;
+    let head = if full < BAR_WIDTH { "╸" } else { "" };
+    format!("{}{head}{}", "━".repeat(full), "─".repeat((BAR_WIDTH - full).saturating_sub(1)))
+}
+
+fn progress_text(progress: &WorkProgress) -> String {
+    let mut text = format!(
+        "{:.0} s / {:.0} s   {} op/s",
+        progress.elapsed.as_secs_f64(),
+        progress.total.as_secs_f64(),
+        thousands(progress.rate_per_second.round() as u64),
+    );
+    if let Some(p99) = progress.p99 {
+        text.push_str(&format!("   p99 {}", short(p99)));
+    }
+    match progress.leader {
+        Some(leader) => text.push_str(&format!("   {}", leading(leader, progress.term))),
+        None => text.push_str("   no leader known"),
+    }
+    if !progress.faults.is_empty() {
+        text.push_str(&format!("   fault: {}", progress.faults.join(", ")));
+    }
+    text
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the size of a history, such as `73,110 operations · 64 keys`. If the history has no
+/// keys, returns only the number of operations.
+#[doc(hidden)]
+pub fn history_size(operations: u64, keys: u64) -> String {
+    let operations = count(operations, "operation");
+    if keys == 0 { operations } else { format!("{operations} · {}", count(keys, "key")) }
+}
+
+/// Formats a number with its noun: `1 key`, `64 keys`, `73,110 operations`.
+#[must_use]
+pub fn count(number: u64, noun: &str) -> String {
+    let plural = if number == 1 { "" } else { "s" };
+    format!("{} {noun}{plural}", thousands(number))
+}
+
+/// Formats a number with thousands separators: `73,110`.
+#[must_use]
+pub fn thousands(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}

@@ -1,0 +1,129 @@
+//! Reads what earlier releases said only in sentences. The phrases here are theirs, and never change.
+
+use crate::values::text::without_more;
+use crate::verdicts::facts::Injection;
+use crate::verdicts::{
+    Check, CheckName, OperationRow, Overlap, Reason, Verdict, VerdictDocument, Violation,
+};
+use faults::{Link, PartitionShape};
+use history::NodeId;
+use workloads::Rule;
+
+impl VerdictDocument {
+    /// Adds the reasons that a document from a file may lack.
+    pub fn upgraded(mut self) -> Self {
+        self.checks.iter_mut().for_each(Check::upgrade);
+        self
+    }
+}
+
+impl Check {
+    /// Returns the reason, also of a check that a program of an earlier release has built.
+    pub(crate) fn released_reason(&self) -> Option<Reason> {
+        self.reason().or_else(|| reason(self))
+    }
+
+    /// Returns the nodes of a failure whose record has only a sentence.
+    pub(crate) fn released_nodes(&self) -> Vec<NodeId> {
+        named_nodes(&self.message)
+    }
+
+    /// Returns the part of the message by which earlier releases told failures apart.
+    pub fn released_symptom(&self) -> &str {
+        use CheckName::{Assertions, Crashes, Programs};
+        match self.known_name() {
+            Some(Assertions | Programs | Crashes) => without_more(&self.message),
+            _ => self.message.split([':', ';']).next().unwrap_or_default(),
+        }
+    }
+
+    fn upgrade(&mut self) {
+        if self.is(CheckName::Isolation) {
+            self.message = with_plain_names(&self.message);
+        }
+        if self.verdict == Verdict::Valid || self.code().is_some() {
+            return;
+        }
+        self.set_reason(reason(self));
+        if self.other_warnings().count() == self.warnings.len() {
+            for warning in std::mem::take(&mut self.warnings) {
+                match warning.contains("`--time`") {
+                    true => self.warn_of_time(warning),
+                    false => self.warnings.push(warning),
+                }
+            }
+        }
+    }
+}
+
+fn reason(check: &Check) -> Option<Reason> {
+    use CheckName::{Coverage, Isolation, Linearizable, Power, Recovery, Replicas};
+    let (says, first) = (|phrase| check.message.contains(phrase), check.violations.first());
+    let has_cycle = first.is_some_and(|first| !first.cycle.is_empty());
+    let is_disordered = says("incompatible-order") && !check.facts.contains_key("lost_writes");
+    Some(match check.known_name()? {
+        Linearizable if says("ended before its time") => Reason::Broken(Rule::LeaseEndedEarly),
+        Linearizable if says("released twice") => Reason::Broken(Rule::ReleasedTwice),
+        Linearizable if says("token") && says("become invalid") => {
+            Reason::Broken(Rule::TokenRevived)
+        }
+        Linearizable if says("gave a wrong answer to") && first.is_none() => Reason::WrongAnswer,
+        Linearizable => first?.order_reason()?,
+        Isolation if has_cycle || is_disordered => Reason::Broken(Rule::DependencyCycle),
+        Recovery if says("catch up") => Reason::NodeBehind,
+        Recovery if says("replaced") => Reason::StuckChange,
+        Replicas if says("but holds other") => Reason::DifferentStates,
+        Coverage if says("the run ended before its final") => Reason::EndedEarly,
+        Power if says("answers did not match their requests") => Reason::UnmatchedAnswers,
+        _ => return None,
+    })
+}
+
+impl Violation {
+    /// Returns how many sentences precede the checker's proof.
+    pub(crate) fn released_preamble(&self) -> usize {
+        let openings =
+            [" had finished ", "The outcome of ", " legal order ", "Nothing can come first"];
+        let is_proof = |one: &String| openings.iter().any(|words| one.contains(words));
+        self.sentences.iter().take_while(|one| !is_proof(one)).count()
+    }
+
+    /// Implements [`workloads::Culprit::Contradicting`], which no built-in workload uses.
+    pub(crate) fn contradicts(&self, row: &OperationRow) -> bool {
+        let named = format!("{} ({}", row.text, row.process);
+        self.sentences.iter().any(|one| one.starts_with("But ") && one.contains(&named))
+    }
+}
+
+impl Overlap {
+    /// Reads the values in a detail: `n2`, `one-way-in n2`, `n1 ┃ n2 n3` or `n1 ┃ n3 bridged by n2`.
+    pub(crate) fn released_injection(&self) -> Injection {
+        let Self { fault, detail, start, end } = self.clone();
+        let (sides, nodes, shape) = match detail.split_once(" bridged by ") {
+            Some((sides, nodes)) => (sides, nodes, Some("bridge")),
+            None if detail.contains('┃') => (&*detail, "", None),
+            None => ("", &*detail, detail.split(' ').next()),
+        };
+        let shape = PartitionShape::ALL.into_iter().find(|one| Some(one.name()) == shape);
+        let (nodes, all, mut cut) = (named_nodes(nodes), named_nodes(sides), Vec::new());
+        for side in sides.split('┃').map(named_nodes) {
+            for to in all.iter().filter(|node| !side.contains(node)) {
+                cut.extend(side.iter().map(|from| Link::new(*from, *to)));
+            }
+        }
+        Injection { fault, nodes, cut, shape, detail, start, end, ..Injection::default() }
+    }
+}
+
+fn named_nodes(text: &str) -> Vec<NodeId> {
+    text.split(|c: char| !c.is_alphanumeric()).flat_map(str::parse::<NodeId>).collect()
+}
+
+/// Puts plain words before each bare name of an anomaly that ends a clause, as in `not serializable: G1a`.
+fn with_plain_names(text: &str) -> String {
+    let clause = |clause: &str| {
+        let (before, name) = clause.split_at(clause.rfind(": ").map_or(0, |colon| colon + 2));
+        format!("{before}{}", workloads::anomaly_in_words(name))
+    };
+    text.split("; ").map(clause).collect::<Vec<_>>().join("; ")
+}

@@ -1,0 +1,416 @@
+//! The check `coverage`: a run has tested only what could have failed.
+//!
+//! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
+//! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
+
+mod conditions;
+pub(super) mod outages;
+#[cfg(test)]
+mod tests;
+pub(super) mod unreached;
+mod writes;
+
+pub(super) use conditions::Conditions;
+pub use conditions::needs_surviving_writes;
+
+use super::causes::advice;
+use super::facts::{Facts, Injection, completed, ok_operations};
+use super::judging::shortfall::{Remedy, Shortfall};
+use super::{Check, CheckName, Coverage, FaultCoverage, Mark, Reason, Verdict};
+use crate::records::Counters;
+use crate::records::Observed;
+use crate::records::event::Phase;
+use crate::records::recovery::{WaitRecord, time_between};
+use history::{Nanos, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A round may wait this long for the cluster, however short the run is.
+pub(super) const USUAL_WAIT: Duration = Duration::from_secs(5);
+
+/// Judges how much a run tested. The verdict is unknown if a requested fault class never had an effect, or if no
+/// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
+/// only cause a warning.
+#[must_use]
+pub(crate) fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
+    let (mut check, coverage) =
+        coverage_of(&Conditions::new(facts, &[], None, facts.properties(), false));
+    warn_of_one_leader(&mut check, facts);
+    (check, coverage)
+}
+
+/// Like [`coverage`], for a workload that need not be built in.
+pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
+    let facts = conditions.facts;
+    let coverage = measure(facts, conditions.properties.reads);
+    let mut missing = texts(facts, lacks(facts, &coverage, Some(conditions)));
+    if facts.last_heal().is_some() && coverage.ok_after_heal == 0 {
+        missing.push("no operation succeeded after the last heal".to_owned());
+    }
+    missing.extend(missing_part(facts).map(str::to_owned));
+    let work = format!("{} ok during faults", coverage.ok_during_faults);
+    let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
+    if check.verdict == Verdict::Valid {
+        conditions.untested_classes().into_iter().for_each(|lack| check.warn_of_time(lack.text));
+    } else if check.hints.is_empty() && facts.phase(Phase::Settle).is_some() {
+        check.hints.extend(conditions.shortfalls().first().map(|_| advice::MORE_WORK.to_owned()));
+    }
+    let has_ended_early =
+        !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
+    check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
+    (check, coverage)
+}
+
+/// Like [`coverage`], for a run without operations. `missing` says what its work lacks, and `work` describes it.
+pub(super) fn coverage_of_faults(
+    facts: &Facts<'_>,
+    missing: &[&str],
+    work: &str,
+) -> (Check, Coverage) {
+    let coverage = measure(facts, &[]);
+    let mut all = texts(facts, lacks(facts, &coverage, None));
+    let are_classes_tested = all.is_empty();
+    all.extend(missing.iter().map(|text| (*text).to_owned()));
+    let (mut check, coverage) = conclude(facts, coverage, &all, work);
+    // The advice is about faults and operations.
+    check.hints.retain(|_| !are_classes_tested);
+    (check, coverage)
+}
+
+/// Returns what the faults of a run in progress have yet to test. A run without operations has no `conditions`.
+pub(super) fn shortfalls(facts: &Facts<'_>, conditions: Option<&Conditions<'_>>) -> Vec<Shortfall> {
+    lacks(facts, &measure(facts, &[]), conditions)
+}
+
+fn lacks(
+    facts: &Facts<'_>,
+    coverage: &Coverage,
+    conditions: Option<&Conditions<'_>>,
+) -> Vec<Shortfall> {
+    let untested = |class: &String| match coverage.faults.get(class) {
+        Some(one) if one.effective > 0 => None,
+        Some(one) if one.injected > 0 => failed_command(facts, class).or_else(|| {
+            let why = one.ineffective.first().map_or(String::new(), |why| format!(" ({why})"));
+            Some(format!("no {class} had an effect{why}"))
+        }),
+        _ => Some(format!("no {class} was injected")),
+    };
+    let of_class = |class: &String| {
+        Some(Shortfall { text: untested(class)?, remedy: Remedy::Round(Some(class.clone())) })
+    };
+    let mut lacks = Vec::from_iter(facts.requested.iter().filter_map(of_class));
+    let Some(conditions) = conditions else { return lacks };
+    let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
+    // A single node serves nothing while it is down, and a cluster nothing while a majority is.
+    let could_serve =
+        effective.any(|one| conditions.crashed_at_once(one) * 2 <= usize::from(facts.nodes));
+    if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
+        let text = "no operation succeeded during a fault".to_owned();
+        lacks.push(Shortfall { remedy: Remedy::Round(None), text });
+    }
+    if lacks.is_empty() { conditions.shortfalls() } else { lacks }
+}
+
+/// Quotes the first command of a class that failed.
+fn failed_command(facts: &Facts<'_>, class: &str) -> Option<String> {
+    let mut faults = facts.injections.iter().filter(|one| one.fault == class);
+    let failure = faults.find_map(|one| one.command_failure.as_ref())?;
+    Some(format!("a command of {class} failed: {failure}"))
+}
+
+/// No fault follows one that could not be healed, so that alone explains what is missing.
+fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
+    let Some(Injection { fault, ineffective, .. }) =
+        facts.injections.iter().find(|one| one.end.is_none())
+    else {
+        return lacks.into_iter().map(|lack| lack.text).collect();
+    };
+    let article = if fault.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
+    let why = ineffective.as_deref().and_then(|why| why.lines().next());
+    let why = why.map_or(String::new(), |why| format!(" ({why})"));
+    vec![format!("the faults ended with {article} {fault} that was not healed{why}")]
+}
+
+fn conclude(
+    facts: &Facts<'_>,
+    coverage: Coverage,
+    missing: &[String],
+    work: &str,
+) -> (Check, Coverage) {
+    let check = if missing.is_empty() {
+        Check::of(CheckName::Coverage, Verdict::Valid, describe(facts, &coverage, work))
+    } else {
+        let mut check = Check::of(CheckName::Coverage, Verdict::Unknown, missing.join(", "));
+        check.hints = advice::for_coverage(facts, &coverage);
+        check
+    };
+    (with_warnings(check, facts), coverage)
+}
+
+/// Returns which part of the run is missing if the run ended early. Returns `None` for a history
+/// from a file, because it has no phases.
+fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
+    if facts.observations.is_empty() {
+        return None;
+    }
+    let Some(reads) = facts.phase(Phase::FinalReads) else {
+        return Some("the run ended before its final reads");
+    };
+    if facts.phase(Phase::Stop).is_none() {
+        return Some("the run ended in its final reads");
+    }
+    let answered = ok_operations(&facts.history.operations).filter(|(op, _)| op.invoked >= reads);
+    let answered: BTreeSet<_> = answered.map(|(op, _)| op.key.as_deref()).collect();
+    if answered.is_empty() {
+        return Some("no final read was answered");
+    }
+    // A system that has lost a whole key may answer only with errors.
+    let mut asked = facts.history.operations.iter().filter(|op| op.invoked >= reads);
+    asked
+        .any(|op| !answered.contains(&op.key.as_deref()))
+        .then_some("no node answered the final reads of some key, so its data may be lost")
+}
+
+/// Warns if nodes claimed to lead, but the faults never made another one take over.
+pub(super) fn warn_of_one_leader(check: &mut Check, facts: &Facts<'_>) {
+    let changed = facts.nodes < 2 || !facts.leader_changes().is_empty();
+    if !facts.requested.is_empty() && facts.has_leaders() && !changed {
+        check.warn_of_time(
+            "no change of leader was observed; a longer `--time` or other faults would show more"
+                .to_owned(),
+        );
+    }
+}
+
+fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
+    let has_leaders = facts.has_leaders();
+    never_killed(facts)
+        .into_iter()
+        .filter(|_| !has_leaders)
+        .for_each(|one| check.warn_of_time(one));
+    let notes = facts.observations.iter().filter_map(|observation| match &observation.what {
+        Observed::Note { text } => Some(text.clone()),
+        _ => None,
+    });
+    check.warnings.extend(notes);
+    let effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
+    let classes = BTreeSet::from_iter(effective.map(|one| one.fault.as_str()));
+    check.warnings.extend(classes.into_iter().filter_map(|class| failed_command(facts, class)));
+    check
+}
+
+/// Sets the `coverage` verdict to unknown if the next round kept waiting for the cluster to recover, so that most of
+/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time. Returns whether it did.
+pub(super) fn note_stalled_rounds(
+    check: &mut Check,
+    facts: &Facts<'_>,
+    rounds: &[faults::Round],
+    planned: Duration,
+) -> bool {
+    let longest = rounds.iter().map(faults::Round::length).max();
+    let waiting_since = |wait: &WaitRecord| match wait {
+        WaitRecord::Round { from } => Some(*from),
+        WaitRecord::Machine(_) => None,
+    };
+    let (since, usual) = match facts.waits {
+        Some(waits) => {
+            (facts.last_heal().and(waits.iter().find_map(waiting_since)), Some(USUAL_WAIT))
+        }
+        // Earlier releases did not record the wait. Their last round may only have been too long to fit.
+        None => (facts.last_heal(), longest.map(|longest| longest + USUAL_WAIT)),
+    };
+    let (Some(usual), [Some(start), Some(since), Some(end)]) =
+        (usual, [facts.phase(Phase::Work), since, facts.phase(Phase::Heal)])
+    else {
+        return false;
+    };
+    let is_mostly_idle = time_between(since, end) > time_between(start, since).max(usual);
+    // A violation or a signal also ends the work early, but then the run does not settle.
+    let has_ended_early =
+        facts.phase(Phase::Settle).is_some() && time_between(start, end) < planned;
+    let healed = since.as_seconds();
+    if is_mostly_idle || has_ended_early {
+        check.set_reason(None);
+        check.verdict = Verdict::Unknown;
+        check.message = format!(
+            "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
+        );
+    }
+    is_mostly_idle || has_ended_early
+}
+
+/// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
+fn never_killed(facts: &Facts<'_>) -> Option<String> {
+    let kills = facts.injections.iter().filter(|one| {
+        faults::registry::by_name(&one.fault).is_some_and(faults::Fault::tests_crashes)
+    });
+    let killed: Vec<&NodeId> = kills.flat_map(|one| &one.nodes).collect();
+    let spared = (1..=facts.nodes).map(NodeId).filter(|node| !killed.contains(&node));
+    let spared: Vec<String> = spared.map(|node| node.to_string()).collect();
+    (!killed.is_empty() && !spared.is_empty()).then(|| {
+        format!("no kill hit {}; a longer `--time` reaches more nodes", spared.join(" or "))
+    })
+}
+
+/// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 ok during faults`.
+fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
+    if facts.injections.is_empty() {
+        return "no faults were asked for".to_owned();
+    }
+    let classes: Vec<String> = coverage
+        .faults
+        .iter()
+        .map(|(class, one)| match one.effective {
+            1 => format!("1 {class}"),
+            n if class.ends_with(['s', 'h']) => format!("{n} {class}es"),
+            n => format!("{n} {class}s"),
+        })
+        .collect();
+    let changes = match coverage.leader_changes {
+        1 => "1 leader change".to_owned(),
+        n => format!("{n} leader changes"),
+    };
+    let changes = facts.has_leaders().then_some(changes);
+    let counts = [
+        (coverage.log_truncations, ["log truncation", "log truncations"]),
+        (coverage.snapshots_installed, ["snapshot installed", "snapshots installed"]),
+        (
+            coverage.elections_without_winner,
+            ["election without winner", "elections without winner"],
+        ),
+    ];
+    let counts = counts.into_iter().filter_map(|(count, [one, many])| match count? {
+        0 => None,
+        1 => Some(format!("1 {one}")),
+        n => Some(format!("{n} {many}")),
+    });
+    let parts =
+        std::iter::once(classes.join(", ")).chain(changes).chain(counts).chain([work.to_owned()]);
+    parts.collect::<Vec<_>>().join(" · ")
+}
+
+fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
+    let operations = &facts.history.operations;
+    let during = ok_operations(operations).filter(|(op, time)| {
+        let bit = |one: &Injection| one.ineffective.is_none();
+        facts.injections.iter().any(|one| bit(one) && one.overlaps(op.invoked, *time))
+    });
+    let after =
+        |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
+    let changes = facts.leader_changes();
+    let across = ok_operations(operations).filter(|(op, time)| {
+        reads.contains(&op.f.as_str())
+            && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
+    });
+    let totals = counter_totals(facts);
+    Coverage {
+        faults: by_class(facts),
+        log_truncations: totals.map(|totals| totals.truncations),
+        snapshots_installed: totals.map(|totals| totals.snapshots_installed),
+        elections_without_winner: totals.map(|totals| totals.leaderless_elections),
+        ok_during_faults: during.count() as u64,
+        ok_after_heal: facts.last_heal().map_or(0, after) as u64,
+        leader_changes: changes.len() as u64,
+        reads_across_leader_change: across.count() as u64,
+        marks: marks(facts),
+    }
+}
+
+fn by_class(facts: &Facts<'_>) -> BTreeMap<String, FaultCoverage> {
+    let mut classes: BTreeMap<String, FaultCoverage> =
+        facts.requested.iter().map(|class| (class.clone(), FaultCoverage::default())).collect();
+    for one in facts.injections {
+        let class = classes.entry(one.fault.clone()).or_default();
+        class.injected += 1;
+        class.healed += u64::from(one.end.is_some());
+        match &one.ineffective {
+            None => class.effective += 1,
+            Some(why) if !class.ineffective.contains(why) => class.ineffective.push(why.clone()),
+            Some(_) => {}
+        }
+    }
+    for (name, class) in &mut classes {
+        let bit = |one: &&Injection| one.fault == *name && one.ineffective.is_none();
+        let spans = merged_spans(facts.injections.iter().filter(bit));
+        let overlapped = ok_operations(&facts.history.operations)
+            .filter(|(op, time)| overlaps_any(&spans, op.invoked, *time));
+        class.overlapped = overlapped.count() as u64;
+    }
+    classes
+}
+
+/// Merges the active periods of the injections into sorted, disjoint intervals.
+fn merged_spans<'a>(injections: impl Iterator<Item = &'a Injection>) -> Vec<(Nanos, Nanos)> {
+    let mut all: Vec<(Nanos, Nanos)> =
+        injections.map(|one| (one.start, one.end.unwrap_or(Nanos(u64::MAX)))).collect();
+    all.sort_unstable();
+    let mut apart: Vec<(Nanos, Nanos)> = Vec::new();
+    for (start, end) in all {
+        match apart.last_mut() {
+            Some(last) if start <= last.1 => last.1 = last.1.max(end),
+            _ => apart.push((start, end)),
+        }
+    }
+    apart
+}
+
+/// Returns whether any of the spans overlaps the time from `from` to `to`.
+fn overlaps_any(spans: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> bool {
+    let first = spans.partition_point(|(_, end)| *end < from);
+    spans.get(first).is_some_and(|(start, _)| *start <= to)
+}
+
+/// Returns the sums of the counters that the nodes reported, or `None` if no node reports counters. A node's counters
+/// reset when it restarts.
+fn counter_totals(facts: &Facts<'_>) -> Option<Counters> {
+    let mut nodes: BTreeMap<NodeId, Counters> = BTreeMap::new();
+    let mut sum = Counters::default();
+    let mut any = false;
+    let mut add = |one: Counters| {
+        sum.truncations += one.truncations;
+        sum.snapshots_installed += one.snapshots_installed;
+        sum.leaderless_elections += one.leaderless_elections;
+    };
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Status { node, counters: Some(counters), .. } => {
+                any = true;
+                nodes.insert(*node, *counters);
+            }
+            Observed::Ready { node } | Observed::Exit { node, .. } => {
+                if let Some(counters) = nodes.remove(node) {
+                    add(counters);
+                }
+            }
+            _ => {}
+        }
+    }
+    nodes.into_values().for_each(add);
+    any.then_some(sum)
+}
+
+/// Returns the last counters of each seeded bug, summed over all nodes.
+fn marks(facts: &Facts<'_>) -> BTreeMap<String, Mark> {
+    let mut last = BTreeMap::new();
+    for observation in facts.observations {
+        if let Observed::Mark { node, bug, reached, triggered } = &observation.what {
+            last.insert((bug.clone(), *node), Mark { reached: *reached, triggered: *triggered });
+        }
+    }
+    let mut sums: BTreeMap<String, Mark> = BTreeMap::new();
+    for ((bug, _), mark) in last {
+        let sum = sums.entry(bug).or_default();
+        sum.reached += mark.reached;
+        sum.triggered += mark.triggered;
+    }
+    sums
+}
+
+/// Returns the faults that were in effect during these operations.
+#[must_use]
+pub(super) fn overlapping(facts: &Facts<'_>, operations: &[u64]) -> Vec<super::Overlap> {
+    let among = || facts.history.operations.iter().filter(|op| operations.contains(&op.index));
+    let Some(from) = among().map(|op| op.invoked).min() else { return Vec::new() };
+    let to = among().map(|op| completed(op).unwrap_or(op.invoked)).max().unwrap_or(from);
+    facts.injections.iter().filter(|one| one.overlaps(from, to)).map(super::Overlap::from).collect()
+}

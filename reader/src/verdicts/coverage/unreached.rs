@@ -1,0 +1,131 @@
+//! Names the rare states that a run with drawn faults was never seen to reach, each with what would reach it.
+//!
+//! Most bugs of mature systems hide in such states, so a pass without them says less than it seems to.
+
+use crate::records::{RunFolder, moments};
+use crate::verdicts::{Check, CheckName, Coverage, Verdict, VerdictDocument};
+use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round, Snapshot, registry};
+use records::plan::PlanRecord;
+use serde_json::json;
+
+/// The fact of the check `coverage` that lists the states.
+const FACT: &str = "not_reached";
+/// How many states people are shown.
+const SHOWN_LIMIT: usize = 3;
+
+/// A state and its remedy. Together they fit one line of a terminal.
+type Gap = Option<(&'static str, &'static str)>;
+
+impl Check {
+    /// Returns a line for each of the most valuable states that a pass has not reached.
+    pub(crate) fn unreached(&self) -> impl Iterator<Item = &str> {
+        let all = self.facts.get(FACT).and_then(|all| all.as_array()).into_iter().flatten();
+        all.filter_map(|one| one["text"].as_str()).take(SHOWN_LIMIT)
+    }
+}
+
+/// Adds the states to a valid verdict, the most valuable first. A written schedule aims at states of its own.
+pub(in crate::verdicts) fn note(
+    document: &mut VerdictDocument,
+    plan: &PlanRecord,
+    folder: Option<&RunFolder>,
+) {
+    if document.verdict != Verdict::Valid
+        || plan.rounds.iter().all(|round| round.name == Round::WRITTEN)
+    {
+        return;
+    }
+    let log = folder.and_then(|folder| moments::read(folder).ok()?).unwrap_or_default();
+    for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Coverage)) {
+        for (code, text) in find(plan, &document.coverage, &log) {
+            check.push_fact(FACT, json!({ "code": code, "text": text }));
+        }
+    }
+}
+
+pub(super) fn find(
+    plan: &PlanRecord,
+    coverage: &Coverage,
+    log: &MomentLog,
+) -> Vec<(&'static str, String)> {
+    let gaps = [
+        ("catch-up", catch_up(plan, coverage, log)),
+        ("maintenance", maintenance(plan, coverage, log)),
+        ("rotation", rotation(log)),
+        ("membership", membership(plan, coverage)),
+        ("moments", disk_moments(log)),
+    ];
+    let line = |(code, gap): (&'static str, Gap)| {
+        gap.map(|(state, remedy)| (code, format!("{state}: {remedy}")))
+    };
+    gaps.into_iter().filter_map(line).collect()
+}
+
+fn catch_up(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
+    let lagged = log.exploration.as_ref().filter(|one| one.lags > 0);
+    let is_reached = coverage.snapshots_installed > Some(0)
+        || lagged.is_some_and(|one| one.different_returns > 0);
+    let remedy = match lagged {
+        _ if is_reached || plan.nodes < 2 => return None,
+        None if coverage.snapshots_installed.is_none() => {
+            return Some(("a follower far behind", more_time(log)));
+        }
+        Some(_) if plan.pacing.keeps_rate => "leave out `--rate`",
+        _ if plan.snapshot_every.is_some() => "lower `--snapshot-every`",
+        _ => "let the server keep a shorter log",
+    };
+    Some(("a catch-up by snapshot", remedy))
+}
+
+fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
+    let is_maintenance = |class: &str| {
+        class == Snapshot.name()
+            || class != OwnClass::WIPE && registry::all().iter().all(|one| one.name() != class)
+    };
+    let has_run =
+        coverage.faults.iter().any(|(class, one)| is_maintenance(class) && one.effective > 0);
+    let remedy = match &log.exploration {
+        Some(one) if !one.maintenance.is_empty() => {
+            let is_unstruck = one.maintenance.values().all(|strikes| *strikes == 0);
+            return is_unstruck.then_some(("a crash during maintenance", more_time(log)));
+        }
+        _ if has_run => return None,
+        _ if plan.faults.iter().any(|class| is_maintenance(class)) => "a longer `--time`",
+        _ if plan.has_client_program() => "an own fault for it, named in `--faults`",
+        _ if plan.pacing.fits_classes && !plan.pacing.may_omit => "`--faults all`",
+        _ => return None,
+    };
+    Some(("maintenance under load", remedy))
+}
+
+fn rotation(log: &MomentLog) -> Gap {
+    let running =
+        || log.catalog.iter().filter(|(_, record)| record.seen > 0).map(|(moment, _)| moment);
+    let changes_names = |moment: &Moment| {
+        let Moment::Between(_, operation) = moment else { return false };
+        matches!(operation.split_once(' '), Some(("create" | "rename" | "remove", _)))
+    };
+    (running().any(Moment::is_on_disk) && !running().any(changes_names))
+        .then_some(("a new or removed data file", "let the server use smaller files"))
+}
+
+fn membership(plan: &PlanRecord, coverage: &Coverage) -> Gap {
+    let has_run = |class: &str| coverage.faults.get(class).is_some_and(|one| one.effective > 0);
+    let is_possible = plan.nodes > 2 && plan.has_client_program() && plan.containers.is_none();
+    (is_possible && !has_run(Membership.name()) && !has_run(OwnClass::WIPE))
+        .then_some(("a replaced node", "the own fault `membership` or `wipe`"))
+}
+
+fn disk_moments(log: &MomentLog) -> Gap {
+    let is_left =
+        log.catalog.iter().any(|(moment, record)| moment.is_on_disk() && record.struck.is_empty());
+    is_left.then_some(("a crash at every disk operation", "`--count 10` tries more"))
+}
+
+fn more_time(log: &MomentLog) -> &'static str {
+    if log.exploration.is_some() {
+        "`--faults all`, a longer `--time`"
+    } else {
+        "`--faults all --time 3m`"
+    }
+}

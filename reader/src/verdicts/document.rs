@@ -1,0 +1,599 @@
+//! The verdict document: the contents of `verdict.json` and the output of `--json`.
+
+use crate::values::verdict::Verdict;
+use history::{Nanos, NodeId};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use workloads::Rule;
+
+/// The fact of a check that has the time of each of its violations, if they have no operations.
+const MOMENTS: &str = "moments";
+/// The fact of a check that has the code of its [`Reason`].
+const REASON: &str = "reason";
+/// The fact of a check that has the positions of the warnings that only say that the run was short.
+const TIME_WARNINGS: &str = "time_warnings";
+/// The fact of a check that has the nodes of its first failure, if that has no operations.
+const NODES: &str = "nodes";
+/// The fact of a check that tells its first failure from others, if no [`Reason`] does.
+const SYMPTOM: &str = "symptom";
+
+/// The checks that the harness makes or treats specially. A workload may give its check another name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CheckName {
+    Linearizable,
+    Isolation,
+    Watches,
+    Assertions,
+    Programs,
+    Crashes,
+    Recovery,
+    Coverage,
+    Power,
+    Replicas,
+    Restores,
+    States,
+    Clients,
+    Protocol,
+    Revisions,
+    Planted,
+    Messages,
+    Shards,
+    Promises,
+    History,
+    Run,
+}
+
+/// Why a check did not pass. Code decides by the reason, and never by the message. `docs/reference/verdict.md` explains each
+/// reason under its code, which never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reason {
+    RefusedChange,
+    UnwrittenState,
+    ContradictedChange,
+    IllegalOrder,
+    WrongAnswer,
+    NodeBehind,
+    StuckChange,
+    StuckKey,
+    StuckTransaction,
+    StuckHandover,
+    StuckShard,
+    NotServed,
+    DifferentStates,
+    EndedEarly,
+    UnmatchedAnswers,
+    #[serde(skip)]
+    Broken(Rule),
+}
+
+/// The result of judging a run or history.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct VerdictDocument {
+    /// The format version of this document, 1.
+    pub format: u32,
+    /// The worst of the checks.
+    pub verdict: Verdict,
+    /// Whether the run is still in progress, or its harness was killed before the verdict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub provisional: bool,
+    /// All checks, starting with the workload's.
+    pub checks: Vec<Check>,
+    /// The outcomes of operations, by function.
+    pub counts: BTreeMap<String, OutcomeCounts>,
+    /// How much the run tested.
+    pub coverage: Coverage,
+    /// The delays of the harness and the load of its machine.
+    pub harness: HarnessFacts,
+    /// The durations of the run and its parts.
+    pub seconds: Seconds,
+    /// The name of the run folder or of the history file.
+    pub run: String,
+}
+
+impl VerdictDocument {
+    /// The format version that this version of the harness writes.
+    pub const FORMAT: u32 = 1;
+
+    /// Returns the provisional document of a run in progress. It remains on disk if the harness is killed.
+    #[must_use]
+    pub fn provisional(run: &str) -> Self {
+        Self {
+            format: Self::FORMAT,
+            verdict: Verdict::Unknown,
+            provisional: true,
+            checks: Vec::new(),
+            counts: BTreeMap::new(),
+            coverage: Coverage::default(),
+            harness: HarnessFacts::default(),
+            seconds: Seconds::default(),
+            run: run.to_owned(),
+        }
+    }
+
+    /// Returns the final document with these checks, and without figures.
+    #[doc(hidden)]
+    pub fn of(run: &str, checks: Vec<Check>) -> Self {
+        Self { verdict: Self::worst(&checks), provisional: false, checks, ..Self::provisional(run) }
+    }
+
+    /// Returns the worst verdict of the checks, or unknown if there are no checks.
+    #[must_use]
+    pub fn worst(checks: &[Check]) -> Verdict {
+        checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown)
+    }
+
+    /// Returns the violations of all checks, in the order in which they should be shown.
+    pub fn violations(&self) -> impl Iterator<Item = &Violation> {
+        self.checks.iter().flat_map(|check| &check.violations)
+    }
+
+    /// Returns the outcome counts, summed over all functions.
+    #[must_use]
+    pub fn totals(&self) -> OutcomeCounts {
+        let mut total = OutcomeCounts::default();
+        for count in self.counts.values() {
+            total.ok += count.ok;
+            total.fail += count.fail;
+            total.info += count.info;
+        }
+        total
+    }
+}
+
+/// The result of one check.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Check {
+    /// The name: `linearizable`, `crashes`, `recovery`, `coverage`, `power`, …
+    pub name: String,
+    /// The verdict of this check.
+    pub verdict: Verdict,
+    /// The reason in one line.
+    pub message: String,
+    /// Reasons why a valid verdict is weaker than it looks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// Suggestions for the user, each a sentence that names a flag.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hints: Vec<String>,
+    /// Keys that the search could not decide.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<UnknownKey>,
+    /// The violations, each with its counterexample.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub violations: Vec<Violation>,
+    /// Further facts about this check.
+    #[serde(flatten)]
+    pub facts: Map<String, Value>,
+}
+
+impl Check {
+    /// Returns the model that the check `linearizable` has judged in place of linearizability.
+    pub(crate) fn weaker_promise(&self) -> Option<&str> {
+        self.facts.get("promise")?.as_str().filter(|_| self.is(CheckName::Linearizable))
+    }
+
+    /// Returns the name that people are shown. Programs find the check by `name` under every promise.
+    pub(crate) fn title(&self) -> &str {
+        self.weaker_promise().map_or(&self.name, |_| "consistency")
+    }
+
+    /// Creates a check without warnings, hints, violations or facts.
+    #[must_use]
+    pub fn new(name: &str, verdict: Verdict, message: impl Into<String>) -> Self {
+        Self {
+            name: name.to_owned(),
+            verdict,
+            message: message.into(),
+            warnings: Vec::new(),
+            hints: Vec::new(),
+            unknown: Vec::new(),
+            violations: Vec::new(),
+            facts: Map::new(),
+        }
+    }
+
+    /// Adds a fact.
+    #[must_use]
+    pub fn fact(mut self, name: &str, value: impl Into<Value>) -> Self {
+        self.facts.insert(name.to_owned(), value.into());
+        self
+    }
+
+    /// Like [`Self::new`], for a check that the harness knows.
+    #[doc(hidden)]
+    pub fn of(name: CheckName, verdict: Verdict, message: impl Into<String>) -> Self {
+        Self::new(json!(name).as_str().unwrap_or_default(), verdict, message)
+    }
+
+    /// Returns the name, if the harness knows it.
+    #[doc(hidden)]
+    pub fn known_name(&self) -> Option<CheckName> {
+        CheckName::deserialize(json!(self.name)).ok()
+    }
+
+    #[doc(hidden)]
+    pub fn is(&self, name: CheckName) -> bool {
+        self.known_name() == Some(name)
+    }
+
+    /// Replaces the reason.
+    #[doc(hidden)]
+    pub fn set_reason(&mut self, reason: Option<Reason>) {
+        match reason {
+            Some(Reason::Broken(rule)) => self.facts.insert(REASON.to_owned(), rule.code().into()),
+            Some(reason) => self.facts.insert(REASON.to_owned(), json!(reason)),
+            None => self.facts.remove(REASON),
+        };
+    }
+
+    /// Returns the code of the reason, which a later version may have written.
+    #[doc(hidden)]
+    pub fn code(&self) -> Option<&str> {
+        self.facts.get(REASON)?.as_str()
+    }
+
+    pub fn reason(&self) -> Option<Reason> {
+        let rule = Rule::from_code(self.code()?).map(Reason::Broken);
+        rule.or_else(|| Reason::deserialize(&self.facts[REASON]).ok())
+    }
+
+    /// Records the nodes at which the first failure showed, if the check is invalid.
+    pub(crate) fn at_nodes(self, nodes: &[NodeId]) -> Self {
+        if self.verdict == Verdict::Invalid { self.fact(NODES, json!(nodes)) } else { self }
+    }
+
+    pub(crate) fn failed_nodes(&self) -> Vec<NodeId> {
+        let nodes = self.facts.get(NODES).and_then(|nodes| Vec::deserialize(nodes).ok());
+        nodes.unwrap_or_else(|| self.released_nodes())
+    }
+
+    /// Records what the first failure was, if there is one.
+    pub(crate) fn with_symptom(self, symptom: Option<String>) -> Self {
+        symptom.into_iter().fold(self, |check, symptom| check.fact(SYMPTOM, symptom))
+    }
+
+    #[doc(hidden)]
+    pub fn symptom(&self) -> &str {
+        self.facts.get(SYMPTOM).and_then(Value::as_str).unwrap_or_else(|| self.released_symptom())
+    }
+
+    /// Adds a warning that only says that the run was short.
+    pub(crate) fn warn_of_time(&mut self, warning: String) {
+        self.push_fact(TIME_WARNINGS, self.warnings.len() as u64);
+        self.warnings.push(warning);
+    }
+
+    /// Returns the warnings that do not come from [`Self::warn_of_time`].
+    pub(crate) fn other_warnings(&self) -> impl Iterator<Item = &String> {
+        let of_time = self.facts.get(TIME_WARNINGS).and_then(Value::as_array);
+        let is_other = move |at: &usize| of_time.is_none_or(|all| !all.contains(&json!(at)));
+        (0..self.warnings.len()).filter(is_other).map(|at| &self.warnings[at])
+    }
+
+    /// Removes the warnings that come from [`Self::warn_of_time`].
+    pub(crate) fn drop_time_warnings(&mut self) {
+        self.warnings = self.other_warnings().cloned().collect();
+        self.facts.remove(TIME_WARNINGS);
+    }
+
+    /// Adds an item to a fact that is a list.
+    pub(super) fn push_fact(&mut self, name: &str, item: impl Into<Value>) {
+        let list = self.facts.entry(name).or_insert(json!([])).as_array_mut();
+        if let Some(list) = list {
+            list.push(item.into());
+        }
+    }
+
+    /// Adds a violation that has no operations, but happened at `time`. A check has only such violations, or none.
+    pub(crate) fn add_violation_at(&mut self, time: Nanos, violation: Violation) {
+        self.violations.push(violation);
+        self.push_fact(MOMENTS, time.0);
+    }
+
+    /// Returns when a violation without operations happened.
+    #[doc(hidden)]
+    pub fn moment(&self, violation: usize) -> Option<Nanos> {
+        self.facts.get(MOMENTS)?.get(violation)?.as_u64().map(Nanos)
+    }
+}
+
+/// A key that the search could not decide.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct UnknownKey {
+    /// The key; `None` if the history has no keys.
+    pub key: Option<String>,
+    /// The reason why the search stopped.
+    pub reason: String,
+    /// How many states the search visited.
+    pub explored: u64,
+    /// How far the search got, in words.
+    pub reached: String,
+}
+
+/// Something that no correct system could have done, with its counterexample.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Violation {
+    /// The key; `None` if the history has no keys.
+    pub key: Option<String>,
+    /// Whether the counterexample is known to be minimal.
+    pub exact: bool,
+    /// The operations of the counterexample, in the order of their invocations.
+    pub operations: Vec<OperationRow>,
+    /// A summary of earlier operations that are left out; `None` if the counterexample starts at the beginning of the
+    /// history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<Earlier>,
+    /// The longest legal order of the operations in the counterexample.
+    pub steps: Vec<Step>,
+    /// The operations that cannot come next after `steps`.
+    pub blocked: Vec<Blocked>,
+    /// The dependency cycle among the operations. Empty if the violation is not a cycle.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cycle: Vec<Dependency>,
+    /// An explanation of the violation, in sentences.
+    pub sentences: Vec<String>,
+    /// Faults that were in effect during the operations of the counterexample.
+    pub faults: Vec<Overlap>,
+    /// The violation in the user's terms. Only the first violations of a check are explained. Old documents lack this
+    /// field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<Explanation>,
+}
+
+impl Violation {
+    /// Classifies a violation of linearizability that has blocked operations. The reason does not depend on which
+    /// operation observed the wrong state, because that is a matter of chance.
+    pub(crate) fn order_reason(&self) -> Option<Reason> {
+        let mut failed = self.operations.iter().filter(|row| row.outcome == OutcomeKind::Fail);
+        let is_refused = failed.any(|row| row.error.as_deref() != Some(workloads::MISMATCH));
+        self.blocked.first().map(|_| match (&self.operations[..], &self.earlier) {
+            _ if is_refused => Reason::RefusedChange,
+            ([_], None) => Reason::UnwrittenState,
+            _ => Reason::ContradictedChange,
+        })
+    }
+}
+
+/// A violation as the terminal and the report present it. Long keys and values are shortened.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Explanation {
+    /// What went wrong, such as `n2 returned 41 for k7 after 69 had been acknowledged`.
+    pub headline: String,
+    /// The promise that the system broke.
+    pub promise: String,
+    /// The operation whose answer shows the violation, by the index of its invocation.
+    pub culprit: Option<u64>,
+    /// The operation that the culprit contradicts. It completed before the culprit was invoked.
+    pub contradicted: Option<u64>,
+    /// What is wrong with the culprit's answer, in a few words.
+    pub objection: String,
+    /// The proof, in sentences.
+    pub reasons: Vec<String>,
+    /// The roles of the nodes that answered, as far as they are known.
+    pub roles: Vec<NodeRole>,
+    /// Descriptions of the faults and deposed leaders at the time. They are not part of the proof.
+    pub circumstances: Vec<String>,
+}
+
+/// The role of a node when it answered an operation, according to polls of its status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeRole {
+    /// The index of the operation's invocation.
+    pub operation: u64,
+    /// The role and the term, such as `leader, term 3`.
+    pub text: String,
+    /// Whether the node was a deposed leader: it last reported itself as leader, but another node led a later term.
+    pub is_deposed: bool,
+}
+
+/// A summary of the operations before a counterexample.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Earlier {
+    /// The number of operations before the counterexample.
+    pub operations: u64,
+    /// The state in which the counterexample starts, such as `25000`.
+    pub state: String,
+}
+
+/// An operation of a counterexample.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct OperationRow {
+    /// The index of the operation's invocation in the history.
+    pub operation: u64,
+    /// The process, such as `c5`.
+    pub process: String,
+    /// The node that answered, or that was asked last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeId>,
+    /// The operation, such as `write 3`.
+    pub text: String,
+    /// `ok`, `fail` or `info`.
+    pub outcome: OutcomeKind,
+    /// When the operation was invoked.
+    pub invoked: Nanos,
+    /// When the operation completed; `None` if it never did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completed: Option<Nanos>,
+    /// The error code of a fail or info.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The positions of the operation, if the history has only an order of events and no clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<EventPositions>,
+}
+
+/// The positions of an operation in the sequence of all events, counted from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventPositions {
+    /// The position of the operation's invocation.
+    pub start: u64,
+    /// The position of the operation's completion; `None` if the outcome is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<u64>,
+}
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum OutcomeKind {
+    /// The operation happened.
+    Ok,
+    /// The operation certainly did not happen.
+    Fail,
+    /// The operation may or may not have happened.
+    Info,
+}
+
+/// A dependency edge between two operations of a counterexample.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Dependency {
+    /// The earlier operation, by the index of its invocation.
+    pub from: u64,
+    /// The later operation.
+    pub to: u64,
+    /// The kind of the dependency, such as `rw x`.
+    pub why: String,
+}
+
+/// A step of a legal order.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Step {
+    /// The index of the operation's invocation.
+    pub operation: u64,
+    /// The operation.
+    pub text: String,
+    /// The state before the step.
+    pub before: String,
+    /// The state after the step.
+    pub after: String,
+}
+
+/// An operation of a counterexample that cannot come next after the longest legal order.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Blocked {
+    /// The index of the operation's invocation.
+    pub operation: u64,
+    /// The operation.
+    pub text: String,
+    /// Why the operation cannot come next.
+    pub why: String,
+}
+
+/// A fault in effect during a violation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Overlap {
+    /// The fault's class.
+    pub fault: String,
+    /// The affected nodes: `n2`, or for a partition its sides, such as `n1 n3 | n2 n4 n5`.
+    pub detail: String,
+    /// When the fault took effect.
+    pub start: Nanos,
+    /// When the fault was healed; `None` if it never was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<Nanos>,
+}
+
+/// The outcomes of the operations of one function.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutcomeCounts {
+    /// Operations that happened.
+    pub ok: u64,
+    /// Operations that certainly did not happen.
+    pub fail: u64,
+    /// Operations that may or may not have happened.
+    pub info: u64,
+}
+
+impl OutcomeCounts {
+    /// Returns the total number of operations.
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+}
+
+/// Facts that show how much a run tested.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// The results of each class of faults.
+    pub faults: BTreeMap<String, FaultCoverage>,
+    /// Ok operations that overlapped a fault.
+    pub ok_during_faults: u64,
+    /// Ok operations invoked after the last heal.
+    pub ok_after_heal: u64,
+    /// Observed changes of leader. The first leader does not count.
+    pub leader_changes: u64,
+    /// Ok reads that overlapped an observed change of leader.
+    pub reads_across_leader_change: u64,
+    /// How often nodes truncated their logs; `None` if the system does not report it. This is a lower bound, because a
+    /// node that is killed cannot report its last truncations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_truncations: Option<u64>,
+    /// How often nodes installed a snapshot from another node; `None` if the system does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshots_installed: Option<u64>,
+    /// Elections that had a candidate but no known winner; `None` if the system does not report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub elections_without_winner: Option<u64>,
+    /// The counters of seeded bugs. No check reads them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub marks: BTreeMap<String, Mark>,
+}
+
+/// The results of one class of faults.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct FaultCoverage {
+    /// How many faults were injected.
+    pub injected: u64,
+    /// How many of the injected faults had a proven effect.
+    pub effective: u64,
+    /// How many of the injected faults were healed.
+    pub healed: u64,
+    /// Ok operations that overlapped a fault with an effect.
+    #[serde(default)]
+    pub overlapped: u64,
+    /// Why some of the injected faults had no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ineffective: Vec<String>,
+}
+
+/// The counters of one seeded bug, summed over all nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mark {
+    /// How often the code of the bug ran.
+    pub reached: u64,
+    /// How often the bug changed the behaviour.
+    pub triggered: u64,
+}
+
+/// The delays of the harness and the load of its machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct HarnessFacts {
+    /// The 99th percentile of timer delays in milliseconds; the worst of all samples.
+    pub stall_p99_ms: f64,
+    /// The longest timer delay, in milliseconds.
+    pub stall_max_ms: f64,
+    /// The lowest CPU idle fraction in any sample, 0 to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_idle_least: Option<f64>,
+    /// The highest CPU steal fraction in any sample, 0 to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_steal_most: Option<f64>,
+    /// Whether the machine was ever so busy that a slow cluster proves nothing.
+    pub starved: bool,
+}
+
+/// Durations in seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Seconds {
+    /// The time from the start to the last event of the history.
+    pub run: f64,
+    /// The length of the work phase.
+    pub work: f64,
+    /// The duration of the search.
+    pub check: f64,
+}

@@ -1,0 +1,237 @@
+//! Explains violations to a reader who does not know the checker.
+//!
+//! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
+//! `other_key` recognise common violations by their operations, and `transactions` asks the workload. Any other violation
+//! is explained by the checker's own sentences. `circumstances` adds the roles of the nodes and the faults, and
+//! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, `origin` puts that
+//! into words, and `checks` says which checks are worth a row. Nothing here changes a verdict or guesses a cause.
+
+mod checks;
+mod circumstances;
+mod collections;
+mod levels;
+mod origin;
+mod other_key;
+mod promise;
+mod proof;
+mod register;
+mod scene;
+mod shards;
+mod transactions;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use checks::ShownChecks;
+pub(super) use circumstances::circumstances_at;
+pub(crate) use levels::LevelTable;
+pub(crate) use origin::Origin;
+pub use promise::promise;
+pub use scene::{Scene, scene};
+pub(super) use shards::add_shards;
+
+use super::Verdict;
+use super::document::{Check, CheckName, Explanation, OutcomeKind, VerdictDocument, Violation};
+use super::facts::Injection;
+use crate::records::Observation;
+use crate::values::text::{capitalized, label, printable};
+use circumstances::leaders_between;
+use history::Operation;
+use proof::{Diagnosis, Proof};
+use serde::Deserialize;
+use workloads::{AnomalySummary, Culprit, Object, Properties, Workload};
+
+/// How many violations of a check are explained and drawn.
+pub(crate) const EXPLAINED: usize = 20;
+/// The maximum length of a headline, in characters.
+const HEADLINE_LIMIT: usize = 200;
+/// The fact of a check that lists the violations whose explanation has a shorter proof than their sentences.
+const SHORTER_PROOFS: &str = "shorter_proofs";
+/// The fact of a check that describes the last faults of each explained violation.
+const FAULT_CAPTIONS: &str = "fault_captions";
+
+/// The recorded data that explanations use. Any part may be empty.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Recording<'a> {
+    pub(crate) workload: Option<&'a dyn Workload>,
+    pub(crate) operations: &'a [Operation],
+    pub(crate) injections: &'a [Injection],
+    pub(crate) observations: &'a [Observation],
+    /// What the workload says about each violation among transactions.
+    pub(crate) summaries: &'a [Option<&'a AnomalySummary>],
+    /// For each violation, how many of its first sentences are the workload's own, such as advice about a mistake
+    /// in the recording.
+    pub(crate) advice: &'a [usize],
+}
+
+/// Adds an explanation to each of the first violations of a check, keeping any existing explanation.
+pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
+    let is_new = check.violations.first().is_some_and(|first| first.explanation.is_none());
+    for number in 0..check.violations.len().min(EXPLAINED) {
+        check.violations[number].explanation = Some(explanation(check, number, recording));
+    }
+    let summaries = recording.summaries.iter().take(EXPLAINED).enumerate();
+    let shorter = summaries.filter(|(_, one)| one.is_some_and(|one| !one.reasons.is_empty()));
+    let shorter: Vec<usize> = shorter.map(|(number, _)| number).collect();
+    if is_new && !shorter.is_empty() {
+        check.facts.insert(SHORTER_PROOFS.to_owned(), serde_json::json!(shorter));
+    }
+    if is_new && !recording.injections.is_empty() {
+        let explained = check.violations.iter().take(EXPLAINED);
+        let captions = explained.map(|one| circumstances::captions(one, recording.injections));
+        check.facts.insert(FAULT_CAPTIONS.to_owned(), captions.collect());
+    }
+    if is_new && !recording.observations.is_empty() {
+        let first = &check.violations[0];
+        let is_register =
+            recording.workload.is_some_and(|one| one.properties().object == Object::Register);
+        let keys = match recording.summaries.first() {
+            Some(Some(summary)) => summary.keys.clone(),
+            _ => Vec::from_iter(first.key.clone().filter(|_| is_register)),
+        };
+        Origin::new(first, keys, recording.observations).store(check);
+    }
+}
+
+/// Returns whether the explanation of a violation tells a missed write in place of the checker's proof.
+pub(crate) fn has_shorter_proof(check: &Check, number: usize) -> bool {
+    let numbers = check.facts.get(SHORTER_PROOFS).and_then(|fact| fact.as_array());
+    numbers.is_some_and(|numbers| numbers.iter().any(|one| *one == number))
+}
+
+/// Describes the last faults of a violation, such as `n2 killed`.
+pub(crate) fn fault_captions(check: &Check, number: usize) -> Vec<String> {
+    let stored =
+        check.facts.get(FAULT_CAPTIONS).and_then(|all| Vec::deserialize(&all[number]).ok());
+    stored.unwrap_or_else(|| circumstances::captions(&check.violations[number], &[]))
+}
+
+/// Returns the first check that has violations, with the explanation of the first one.
+pub(crate) fn first(document: &VerdictDocument) -> Option<(&Check, Explanation)> {
+    let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
+    Some((check, explanation(check, 0, &Recording::default())))
+}
+
+/// Says in one line what went wrong, or why there is no decision.
+pub fn headline(document: &VerdictDocument) -> String {
+    if let Some((_, explanation)) = first(document) {
+        return explanation.headline;
+    }
+    match document.checks.iter().find(|check| check.verdict == document.verdict) {
+        Some(check) if check.verdict == Verdict::Valid => "No violation was found".to_owned(),
+        Some(check) => capitalized(&label(&check.message, HEADLINE_LIMIT)),
+        None => "The run has not been judged".to_owned(),
+    }
+}
+
+fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Explanation {
+    let violation = &check.violations[number];
+    if let Some(explanation) = &violation.explanation {
+        return explanation.clone();
+    }
+    let properties = recording.workload.map_or(Properties::DEFAULT, Workload::properties);
+    let summary = recording.summaries.get(number).copied().flatten();
+    let culprit = summary
+        .map_or_else(|| culprit(violation, properties.culprit, recording), |one| one.culprit);
+    let proof = culprit.and_then(|index| Proof::new(violation, index, recording.operations));
+    let is_register = properties.object == Object::Register;
+    let diagnosis = transactions::diagnose(violation, summary).or_else(|| {
+        let proof = proof.as_ref()?;
+        match properties.object {
+            Object::Register => other_key::diagnose(proof, recording.operations)
+                .or_else(|| register::diagnose(proof)),
+            object
+            @ (Object::Set | Object::GrowingSet | Object::Queue | Object::UnorderedQueue) => {
+                other_key::diagnose(proof, recording.operations)
+                    .or_else(|| collections::diagnose(proof, object))
+            }
+            object => collections::diagnose(proof, object),
+        }
+    });
+    let diagnosis = diagnosis.unwrap_or_else(|| general(check, number, proof.as_ref()));
+    let mut reasons =
+        reasons(violation, &diagnosis, summary.map_or(recording.advice.get(number), |_| Some(&0)));
+    let register = proof.filter(|_| is_register && summary.is_none());
+    reasons.extend(register.and_then(|proof| register::latest_value(&proof, recording.operations)));
+    let (roles, circumstances) =
+        circumstances::describe(violation, recording.injections, recording.observations);
+    Explanation {
+        headline: label(diagnosis.headline.trim_end_matches('.'), HEADLINE_LIMIT),
+        promise: promise(check, recording.workload),
+        culprit,
+        contradicted: diagnosis.contradicted,
+        objection: label(
+            &diagnosis.objection.unwrap_or_else(|| objection(violation, culprit)),
+            200,
+        ),
+        reasons: reasons.iter().map(|reason| printable(reason)).collect(),
+        roles,
+        circumstances,
+    }
+}
+
+/// Returns the operation whose answer shows the violation, if the workload has not named it.
+fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> Option<u64> {
+    let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
+    let blocked = &violation.blocked;
+    let all = recording.operations;
+    let recorded = |index: u64| all.get(all.binary_search_by_key(&index, |one| one.index).ok()?);
+    let row = match rule {
+        _ if !violation.cycle.is_empty() => None,
+        _ if !blocked.is_empty() => {
+            answered.find(|row| blocked.iter().any(|one| one.operation == row.operation))
+        }
+        Culprit::Contradicting => answered.rfind(|row| violation.contradicts(row)),
+        Culprit::LastOf(f) => {
+            answered.rfind(|row| recorded(row.operation).is_some_and(|one| one.f.as_str() == f))
+        }
+        Culprit::Last => answered.next_back(),
+        _ => {
+            let shown = violation.operations.iter().filter_map(|row| recorded(row.operation));
+            return recording.workload?.culprit(&Vec::from_iter(shown));
+        }
+    };
+    row.map(|row| row.operation)
+}
+
+/// Chooses the headline of a violation that no module recognises.
+fn general(check: &Check, number: usize, proof: Option<&Proof<'_>>) -> Diagnosis {
+    let violation = &check.violations[number];
+    // A check's message describes only its first violation. For transactions, the message just names the anomaly.
+    let has_message = number == 0 && !check.is(CheckName::Isolation);
+    let row = |index| violation.operations.iter().find(|row| row.operation == index);
+    Diagnosis::new(match (proof, &violation.sentences[..]) {
+        _ if has_message && check.is(CheckName::Watches) => capitalized(&check.message),
+        (_, [only]) => only.clone(),
+        (Some(proof), _) if !violation.blocked.is_empty() => format!(
+            "{} answered {}{}, which no order of the operations explains",
+            proof.node(),
+            row(proof.culprit.index).map_or(String::new(), |row| label(&row.text, 60)),
+            proof.key(" for ")
+        ),
+        (_, [first, ..]) if !has_message => first.clone(),
+        _ => capitalized(&check.message),
+    })
+}
+
+fn objection(violation: &Violation, culprit: Option<u64>) -> String {
+    match violation.blocked.iter().find(|blocked| Some(blocked.operation) == culprit) {
+        Some(blocked) => format!("counting only these operations, it {}", blocked.why),
+        None => culprit.map_or("", |_| "this answer breaks the promise").to_owned(),
+    }
+}
+
+/// Returns the sentences of the proof: those of the diagnosis, or the checker's if the diagnosis has none.
+fn reasons(violation: &Violation, diagnosis: &Diagnosis, advice: Option<&usize>) -> Vec<String> {
+    let headline = diagnosis.headline.trim_end_matches('.');
+    let sentences =
+        violation.sentences.iter().filter(|one| one.trim_end_matches('.') != headline).cloned();
+    if diagnosis.reasons.is_empty() {
+        let scope = "These states count only the operations shown; the whole history may have others in between.";
+        return sentences.chain((!violation.steps.is_empty()).then(|| scope.to_owned())).collect();
+    }
+    // The advice stays, and so does the checker's first sentence if it says which operations are left out.
+    let kept = advice.map(|advice| advice + usize::from(violation.earlier.is_some()));
+    let kept = sentences.take(kept.unwrap_or_else(|| violation.released_preamble()));
+    kept.chain(diagnosis.reasons.iter().cloned()).collect()
+}

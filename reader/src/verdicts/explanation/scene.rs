@@ -1,0 +1,78 @@
+//! Finds when and where a run failed, so that logs and messages can be narrowed to that.
+
+use super::leaders_between;
+use crate::records::{ExitCause, Observation, Observed};
+use crate::verdicts::facts::Injection;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use history::{Nanos, NodeId};
+
+/// The length of a scene that neither a fault nor an operation begins.
+const DEFAULT_NANOS: u64 = 2_000_000_000;
+/// The maximum length of a scene.
+const LONGEST_NANOS: u64 = 30_000_000_000;
+
+/// The time and the nodes of a failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scene {
+    /// The start of the last fault before the failure, or of the proof's first operation if that is earlier.
+    pub(crate) from: Nanos,
+    /// When the failure showed: the wrong answer, the crash, the assertion or the comparison of replicas.
+    pub(crate) to: Nanos,
+    /// The node at which the failure showed, then the other nodes of the proof, the leaders and the targets of faults.
+    /// Empty if unknown.
+    pub(crate) nodes: Vec<NodeId>,
+    /// The key of the violation.
+    pub(crate) key: Option<String>,
+}
+
+/// Returns the scene of the failure that the headline names. `None` if nothing failed, or if its time is unknown.
+pub fn scene(
+    document: &VerdictDocument,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> Option<Scene> {
+    let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    let check = failed.clone().find(|check| !check.violations.is_empty()).or(failed.next())?;
+    let Scene { from, to, mut nodes, key } =
+        of_operations(check).or_else(|| of_moment(check, observations))?;
+    let fault = injections.iter().map(|one| one.start).filter(|start| *start <= to).max();
+    let from = match fault.map_or(from, |fault| fault.min(from)) {
+        from if from == to => Nanos(to.0.saturating_sub(DEFAULT_NANOS)),
+        from => from.max(Nanos(to.0.saturating_sub(LONGEST_NANOS))),
+    };
+    nodes.extend(leaders_between(from, to, observations));
+    nodes.extend(
+        injections.iter().filter(|one| one.overlaps(from, to)).flat_map(Injection::targets),
+    );
+    let mut seen = std::collections::BTreeSet::new();
+    nodes.retain(|node| seen.insert(*node));
+    Some(Scene { from, to, nodes, key })
+}
+
+fn of_operations(check: &Check) -> Option<Scene> {
+    let violation = check.violations.first()?;
+    let rows = violation.operations.iter().filter(|row| row.place.is_none());
+    let culprit = violation.explanation.as_ref().and_then(|explanation| explanation.culprit);
+    let last = rows.clone().max_by_key(|row| (Some(row.operation) == culprit, row.completed))?;
+    Some(Scene {
+        from: rows.clone().map(|row| row.invoked).min()?,
+        to: last.completed.unwrap_or(last.invoked),
+        nodes: last.node.into_iter().chain(rows.filter_map(|row| row.node)).collect(),
+        key: violation.key.clone(),
+    })
+}
+
+/// Returns the moment of a failure that has no operations, with its nodes.
+fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
+    let shows_failure = |one: &&Observation| match &one.what {
+        Observed::Exit { cause: ExitCause::Unexplained | ExitCause::NotReady, .. } => {
+            check.is(CheckName::Crashes)
+        }
+        Observed::Unsafe { .. } | Observed::Replica { .. } => check.is(CheckName::Replicas),
+        Observed::Finding { .. } => check.is(CheckName::Clients),
+        _ => false,
+    };
+    let observed = observations.iter().find(shows_failure);
+    let time = check.moment(0).or(observed.map(|one| one.time))?;
+    Some(Scene { from: time, to: time, nodes: check.failed_nodes(), key: None })
+}

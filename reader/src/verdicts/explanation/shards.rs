@@ -1,0 +1,140 @@
+//! Describes the groups of a cluster with shards during a violation: their handovers and their new leaders.
+
+use super::Origin;
+use super::circumstances::FAULTS_LIMIT;
+use crate::records::shards::{GroupHistory, ShardRecord, groups};
+use crate::values::shard_keys::stored_key;
+use crate::values::text::printable;
+use crate::verdicts::{Check, Violation};
+use history::Nanos;
+
+/// The maximum number of handovers, and of new leaders, to name. The latest ones are named.
+const NAMED_LIMIT: usize = 3;
+
+/// Replaces what the explanations say about leaders. That describes the group that keeps the map, which serves no keys.
+pub(in crate::verdicts) fn add_shards(checks: &mut [Check], records: &[ShardRecord]) {
+    let groups: Vec<GroupHistory> = groups(records).into_values().collect();
+    for violation in checks.iter_mut().flat_map(|check| &mut check.violations) {
+        let from = violation.operations.iter().map(|row| row.invoked).min();
+        let to = violation.operations.iter().filter_map(|row| row.completed).max();
+        let (Some(explanation), Some((from, to))) = (&mut violation.explanation, from.zip(to))
+        else {
+            continue;
+        };
+        explanation.roles.clear();
+        // The first sentence is about faults, unless the drawing shows them all.
+        let is_drawn = (1..=FAULTS_LIMIT).contains(&violation.faults.len());
+        explanation.circumstances.truncate(usize::from(!is_drawn));
+        explanation.circumstances.extend(sentences(&groups, from, to));
+    }
+    for check in checks {
+        let Some(first) = check.violations.first() else { continue };
+        let mut origin = Origin::new(first, Origin::of(check).keys, &[]);
+        let keys = origin.keys.iter().take(NAMED_LIMIT);
+        let (holders, homes): (Vec<_>, Vec<_>) =
+            keys.filter_map(|key| home(key, &groups, answer_time(first)?)).unzip();
+        (origin.groups, origin.shard) = (holders, homes.join(" "));
+        origin.nodes.clear();
+        let culprit = first.explanation.as_ref().and_then(|one| one.culprit);
+        let row = first.operations.iter().find(|row| Some(row.operation) == culprit);
+        if let Some(asked) = row.and_then(|row| row.node) {
+            origin.node = format!(
+                "The client asked {asked}, which passes requests on to the group that holds the key."
+            );
+        }
+        origin.store(check);
+    }
+}
+
+/// Returns the time of the wrong answer, or else that of the last one.
+fn answer_time(violation: &Violation) -> Option<Nanos> {
+    let culprit = violation.explanation.as_ref()?.culprit;
+    violation.operations.iter().map(|row| (Some(row.operation) == culprit, row.completed)).max()?.1
+}
+
+/// Returns the group that held a key at a time, and a sentence that also says from which group the key had come.
+fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)> {
+    let (stored, key) =
+        (String::from_utf8_lossy(&stored_key(key.as_bytes())).into_owned(), printable(key));
+    let since = |group: &GroupHistory| group.handover.map(|one| one.start);
+    let holders =
+        groups.iter().filter(|one| one.shard.contains(&stored) && since(one) <= Some(time));
+    let holder = holders.max_by_key(|one| since(one))?;
+    let name = |group: &GroupHistory, time| {
+        let leader = group.leaders.iter().rfind(|(seen, ..)| *seen <= time);
+        let leader = leader.map(|(_, node, _)| format!(" (leader {node})"));
+        format!("{}{}", group.shard, leader.unwrap_or_default())
+    };
+    let to = name(holder, time);
+    let Some(handover) = holder.handover else {
+        return Some((holder.shard.group, format!("Key {key} was in {to}.")));
+    };
+    let end = handover.end.filter(|end| *end <= time);
+    let from =
+        name(groups.iter().find(|one| one.shard.group == handover.source)?, end.unwrap_or(time));
+    let (verb, start) = (handover.verb(), handover.start.as_seconds());
+    let sentence = match end.map(|end| end.as_seconds()) {
+        Some(end) => {
+            format!("Key {key} was {verb} from {from} to {to} between {start:.2} s and {end:.2} s.")
+        }
+        None => format!("Key {key} was being {verb} from {from} to {to} since {start:.2} s."),
+    };
+    Some((holder.shard.group, sentence))
+}
+
+fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
+    let (mut handovers, mut leaders) = (Vec::new(), Vec::new());
+    for GroupHistory { shard, handover, leaders: terms } in groups {
+        let overlaps =
+            handover.filter(|one| one.start <= to && one.end.is_none_or(|end| end >= from));
+        handovers.extend(overlaps.map(|one| {
+            let (verb, source) = (one.verb(), one.source);
+            (one.start, format!("keys {verb} from group {source} to {shard}"))
+        }));
+        for ((_, old, _), (time, new, _)) in terms.iter().zip(terms.iter().skip(1)) {
+            if old != new && (from..=to).contains(time) {
+                leaders.push((*time, format!("{new} followed {old} in group {}", shard.group)));
+            }
+        }
+    }
+    let sentence = |(opening, mut events): (&str, Vec<(Nanos, String)>)| {
+        events.sort();
+        let earlier = events.len().saturating_sub(NAMED_LIMIT);
+        let mut named: Vec<String> = events.drain(earlier..).map(|(_, text)| text).collect();
+        named.extend((earlier > 0).then(|| format!("{earlier} earlier")));
+        (!named.is_empty()).then(|| format!("{opening} meanwhile: {}.", named.join("; ")))
+    };
+    [("Handovers", handovers), ("New leaders", leaders)].into_iter().filter_map(sentence).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::shards::samples::{split, timed};
+
+    #[test]
+    fn a_key_is_tied_to_the_handover_of_its_range() {
+        let groups: Vec<GroupHistory> = groups(&timed(split())).into_values().collect();
+        let at = |key, seconds: u64| home(key, &groups, Nanos(seconds * 1_000_000_000)).unwrap().1;
+        assert_eq!(at("1", 9), "Key 1 was in group 1 on n1 n2 n3 (leader n2).");
+        assert_eq!(at("2", 1), "Key 2 was in group 1 on n1 n2 n3 (leader n1).");
+        let way =
+            "split off from group 1 on n1 n2 n3 (leader n2) to group 2 on n1 n2 n3 (leader n3)";
+        assert_eq!(at("2", 4), format!("Key 2 was being {way} since 3.00 s."));
+        assert_eq!(at("2", 9), format!("Key 2 was {way} between 3.00 s and 6.00 s."));
+    }
+
+    #[test]
+    fn only_what_happened_during_the_operations_is_named() {
+        let groups: Vec<GroupHistory> = groups(&timed(split())).into_values().collect();
+        let during = |from: u64, to: u64| {
+            sentences(&groups, Nanos(from * 1_000_000_000), Nanos(to * 1_000_000_000)).join(" ")
+        };
+        assert_eq!(during(0, 2), "New leaders meanwhile: n2 followed n1 in group 1.");
+        assert_eq!(
+            during(4, 5),
+            "Handovers meanwhile: keys split off from group 1 to group 2 on n1 n2 n3."
+        );
+        assert_eq!(during(7, 9), "");
+    }
+}

@@ -1,0 +1,204 @@
+//! The check `states`: a server must recover from every crash state that the run has tried.
+
+use super::{CheckInput, CheckOptions, check_workload};
+use crate::records::RunFolder;
+use crate::records::crash_states::{
+    self, CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult,
+};
+use crate::values::text::{and_more, label, printable};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, CheckName, Explanation, Verdict, Violation, explanation};
+use faults::disk::Confined;
+use history::History;
+use records::plan::PlanRecord;
+use std::collections::BTreeSet;
+use std::io::BufWriter;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+use workloads::Workload;
+
+/// How long the checker may take for one state.
+const BUDGET: Duration = Duration::from_secs(5);
+
+/// Judges the history of one trial. An invalid history is written to `file`.
+pub fn judge_answers(
+    plan: &PlanRecord,
+    workload: &dyn Workload,
+    history: History,
+    file: &Confined,
+    cancelled: &Arc<AtomicBool>,
+) -> TrialResult {
+    let (input, functions) =
+        (CheckInput::of_history(String::new(), history), plan.functions(workload));
+    let own_clients = !plan.has_client_program();
+    let facts = Facts { nodes: 1, own_clients, ..input.facts(&[], &functions, &[]) };
+    let options = CheckOptions {
+        budget: BUDGET,
+        cancelled: Arc::clone(cancelled),
+        ..CheckOptions::default()
+    };
+    let check = match check_workload(workload, &facts, &options, Instant::now(), "") {
+        Ok((check, _)) if check.verdict == Verdict::Valid => return TrialResult::Valid,
+        Ok((check, _)) if check.verdict == Verdict::Invalid => check,
+        Ok((check, _)) => return TrialResult::Unknown(check.message),
+        Err(failure) => return TrialResult::Unknown(failure.message),
+    };
+    let written = file.create().and_then(|file| {
+        let mut writer = history::Writer::new(BufWriter::new(file), &input.history.header)?;
+        input.history.events().iter().try_for_each(|event| writer.append(event))?;
+        writer.flush()
+    });
+    let proof = check.violations.into_iter().find_map(|violation| violation.explanation);
+    let (what, mut details) =
+        proof.map_or((check.message, Vec::new()), |one| (one.headline, one.reasons));
+    details.extend(written.err().map(|error| format!("The history was not written: {error}.")));
+    TrialResult::Invalid(StateFailure { kind: StateFailureKind::WrongAnswer, what, details })
+}
+
+/// Adds the check to those of a run. If no state was judged, `coverage` gets a warning instead.
+pub(super) fn add(checks: &mut Vec<Check>, recorded: &CheckInput, folder: &RunFolder) {
+    let model = &recorded.history.header.consistency;
+    let has_own_model = recorded.plan.as_ref().is_some_and(|plan| plan.consistency == *model);
+    match crash_states::read(folder) {
+        Ok(Some(records)) => add_records(checks, &records, has_own_model),
+        Ok(None) => {}
+        Err(why) => checks.push(Check::of(CheckName::States, Verdict::Unknown, why)),
+    }
+}
+
+fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: bool) {
+    let (mut started, mut read, mut failed, mut unconfirmed) = (0_u64, 0_u64, None, None);
+    let (mut moments, mut unknown, mut given_up) = (BTreeSet::new(), Vec::new(), None);
+    for record in records {
+        match record {
+            StateRecord::GivenUp { why } => given_up = given_up.or(Some(why.as_str())),
+            StateRecord::Trial { result: TrialResult::Unknown(why), .. } => unknown.push(why),
+            StateRecord::Trial { result: TrialResult::Unconfirmed(why), .. } => {
+                unconfirmed = unconfirmed.or(Some(why));
+                unknown.push(why);
+            }
+            StateRecord::Trial { state, result: TrialResult::Invalid(why) } => {
+                failed = Some((state, why))
+            }
+            StateRecord::Trial { state, result } => {
+                started += 1;
+                read += u64::from(*result == TrialResult::Valid);
+                moments.insert(&state.moment);
+            }
+        }
+    }
+    let doubts = unknown
+        .first()
+        .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
+    if started == 0 && failed.is_none() {
+        let why = given_up.unwrap_or("no trial had a result before the run ended");
+        if let Some(coverage) = checks.iter_mut().find(|check| check.is(CheckName::Coverage)) {
+            coverage
+                .warnings
+                .extend([format!("no crash states were judged: {why}")].into_iter().chain(doubts));
+        }
+        return;
+    }
+    let data = match read {
+        0 => "their data was not judged".to_owned(),
+        _ => format!("the data of {read} was read and is right"),
+    };
+    let message =
+        format!("a server started on {started} crash states of {} moments; {data}", moments.len());
+    let mut check = Check::of(CheckName::States, Verdict::Valid, message)
+        .fact("started", started)
+        .fact("read", read)
+        .fact("undecided", unknown.len());
+    if let Some((state, failure)) = failed {
+        check.message = format!("on the files in crash-state/, {}", failure.what);
+        let is_answer = failure.kind == StateFailureKind::WrongAnswer;
+        if is_answer && !has_own_model {
+            let hint = "the run judged that by its own model; check crash-state/trial.jsonl too";
+            (check.verdict, check.hints) = (Verdict::Unknown, vec![hint.to_owned()]);
+        } else {
+            check.verdict = Verdict::Invalid;
+            let symptom = if is_answer { "a crash state has wrong data" } else { &failure.what };
+            check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
+            // A failure of the live run keeps the headline, because the report can show more of it.
+            if checks.iter().all(|other| other.verdict != Verdict::Invalid) {
+                let promise = explanation::promise(&check, None);
+                check.violations.push(violation(state, failure, promise));
+            }
+        }
+    } else if let Some(why) = unconfirmed {
+        (check.verdict, check.message) = (Verdict::Unknown, format!("on a crash state, {why}"));
+    } else {
+        check.warnings.extend(doubts);
+    }
+    check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
+    checks.push(check);
+}
+
+fn violation(state: &CrashState, failure: &StateFailure, promise: String) -> Violation {
+    let CrashState { node, time, moment, survived, .. } = state;
+    let mut reasons = vec![format!(
+        "At {:.3} s, {}, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
+        time.as_seconds(),
+        moment.describe()
+    )];
+    let is_answer = failure.kind == StateFailureKind::WrongAnswer;
+    let prefix = if is_answer { "" } else { "Its log: " };
+    reasons.extend(failure.details.iter().map(|line| format!("{prefix}{line}")));
+    reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
+    let history = if is_answer {
+        " `harness check crash-state/trial.jsonl` draws the operations."
+    } else {
+        ""
+    };
+    reasons.push(format!(
+        "In the run's folder, crash-state/nodes/{node}/data has the files, and crash-state/command starts the server on them.{history}"
+    ));
+    let sentences = Vec::from_iter(reasons.iter().map(|reason| printable(reason)));
+    let headline = label(&format!("Started on what a power loss can leave, {}", failure.what), 300);
+    let explanation =
+        Explanation { headline, promise, reasons: sentences.clone(), ..Explanation::default() };
+    Violation { exact: true, sentences, explanation: Some(explanation), ..Violation::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Nanos, NodeId};
+
+    fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
+        let (moment, survived) = (faults::Moment::DuringWrite("a".to_owned()), String::new());
+        let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form: 0, survived };
+        let records =
+            results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
+        let mut checks = vec![Check::of(CheckName::Coverage, Verdict::Valid, "")];
+        add_records(&mut checks, &Vec::from_iter(records), has_own_model);
+        checks.pop().unwrap()
+    }
+
+    #[test]
+    fn states_that_prove_nothing_neither_pass_nor_accuse() {
+        let unknown = || TrialResult::Unknown("no peers".to_owned());
+        let check = last_check(vec![unknown()], true);
+        assert!(
+            check.is(CheckName::Coverage) && check.warnings[1].ends_with("no peers"),
+            "{check:?}"
+        );
+        let check = last_check(vec![unknown(), TrialResult::Started], true);
+        assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 1));
+        assert!(check.facts["started"] == 1 && check.facts["read"] == 0, "{check:?}");
+        let results = vec![TrialResult::Valid, TrialResult::Unconfirmed(String::new())];
+        assert_eq!(last_check(results, true).verdict, Verdict::Unknown);
+    }
+
+    #[test]
+    fn a_wrong_answer_accuses_only_under_the_model_that_judged_it() {
+        let verdict = |kind, has_own_model| {
+            let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
+            last_check(vec![TrialResult::Invalid(failure)], has_own_model).verdict
+        };
+        assert_eq!(verdict(StateFailureKind::WrongAnswer, true), Verdict::Invalid);
+        assert_eq!(verdict(StateFailureKind::WrongAnswer, false), Verdict::Unknown);
+        assert_eq!(verdict(StateFailureKind::Exit, false), Verdict::Invalid);
+    }
+}

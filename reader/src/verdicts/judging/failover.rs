@@ -1,0 +1,251 @@
+//! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
+//! test what happens when they do.
+
+use crate::values::duration::{short, text};
+use crate::verdicts::coverage::warn_of_one_leader;
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, Verdict, VerdictDocument};
+use faults::Receipt;
+use records::plan::PlanRecord;
+use std::time::Duration;
+
+/// The fact of the check `coverage` that is false if no node ever claimed to lead.
+const LEADERS_OBSERVED: &str = "leaders_observed";
+/// The field in the evidence of a receipt that holds the failover time measured during its fault.
+pub const FAILOVER_EVIDENCE: &str = "failover_ms";
+
+impl VerdictDocument {
+    /// Returns the number of leader changes, or `None` if it cannot be known.
+    #[doc(hidden)]
+    pub fn leader_changes(&self) -> Option<u64> {
+        let is_blind =
+            |check: &Check| check.facts.get(LEADERS_OBSERVED).is_some_and(|fact| *fact == false);
+        (!self.checks.iter().any(is_blind)).then_some(self.coverage.leader_changes)
+    }
+}
+
+/// Returns the classes that the run had to test, and those for which it had no time.
+///
+/// How many faults fit into rounds depends on how fast the system is. If the user did not name the classes, a
+/// class is left out if the run ended before its turn, or before a fault without an effect could be repeated. A command
+/// that failed has had its turn.
+pub(in crate::verdicts) fn required_classes(
+    plan: &PlanRecord,
+    injections: &[Injection],
+) -> [Vec<String>; 2] {
+    let may_omit = plan.pacing.may_omit && injections.iter().any(|one| one.ineffective.is_none());
+    let had_its_turn = |class: &String| {
+        let faults = || injections.iter().filter(|one| one.fault == *class);
+        let is_settled =
+            |one: &Injection| one.ineffective.is_none() || one.command_failure.is_some();
+        !may_omit || faults().count() > 1 || faults().any(is_settled)
+    };
+    let (required, omitted) = plan.faults.iter().cloned().partition(had_its_turn);
+    [required, omitted]
+}
+
+/// Adds the failovers of the run to the check `coverage`. It becomes unknown if the system is known to fail over, and no
+/// partition lasted that long.
+pub(super) fn add_to_coverage(
+    check: &mut Check,
+    facts: &Facts<'_>,
+    plan: &PlanRecord,
+    receipts: &[Receipt],
+) {
+    let [_, omitted] = required_classes(plan, facts.injections);
+    if !omitted.is_empty() {
+        check.warn_of_time(format!(
+            "the run had no time to test {}; name them in `--faults`, or give a longer `--time`",
+            omitted.join(", ")
+        ));
+    }
+    if !facts.has_leaders() {
+        check.facts.insert(LEADERS_OBSERVED.to_owned(), false.into());
+    }
+    let mut times: Vec<Duration> = receipts.iter().filter_map(measured).collect();
+    times.sort_unstable();
+    let median = times.get(times.len() / 2).copied();
+    if let Some(median) = median {
+        check.facts.insert("failovers".to_owned(), times.len().into());
+        check.facts.insert("failover_ms".to_owned(), (median.as_millis() as u64).into());
+    }
+    let changes = facts.leader_changes();
+    if plan.pacing.is_leaderless {
+        let warning = "the leader changed, although the system states that it has no failover; \
+            faults last until a new leader is elected only without that statement";
+        return check.warnings.extend((!changes.is_empty()).then(|| warning.to_owned()));
+    }
+    warn_of_one_leader(check, facts);
+    let Some(longest) = partitions(facts).map(length).max() else { return };
+    if check.verdict != Verdict::Valid {
+        return;
+    }
+    let known = plan.pacing.failover.or(median);
+    let has_failovers = known.is_some() || plan.pacing.scales_rounds && !changes.is_empty();
+    let has_outlasted = known.is_some_and(|time| longest >= time)
+        || receipts
+            .iter()
+            .any(|receipt| is_partition(&receipt.fault) && measured(receipt).is_some())
+        || partitions(facts).any(|one| changes.iter().any(|(at, ..)| one.overlaps(*at, *at)));
+    if has_failovers && !has_outlasted {
+        let time = known.map_or(String::new(), |time| format!(" of {}", short(time)));
+        check.verdict = Verdict::Unknown;
+        check.message =
+            format!("no partition outlasted a failover{time}; the longest took {}", short(longest));
+        check.hints.push(hint(plan, known));
+    } else if let Some(median) = median {
+        let plural = if times.len() == 1 { "" } else { "s" };
+        check.message += &format!(" · {} failover{plural} of {}", times.len(), short(median));
+    } else if !facts.has_leaders() {
+        check.message += &format!(" · no failover seen in up to {}", short(longest));
+    }
+}
+
+fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
+    match failover {
+        _ if !plan.pacing.scales_rounds => {
+            "let a partition of the `--schedule` last longer".to_owned()
+        }
+        Some(time) if plan.time < time * 4 => {
+            format!(
+                "`--time {}` leaves room for one",
+                text(Duration::from_secs((time * 4).as_secs() + 1))
+            )
+        }
+        _ => "a longer `--time` allows longer partitions".to_owned(),
+    }
+}
+
+/// Returns the failover time that was measured during a fault.
+pub fn measured(receipt: &Receipt) -> Option<Duration> {
+    receipt.evidence.get(FAILOVER_EVIDENCE)?.as_u64().map(Duration::from_millis)
+}
+
+fn is_partition(class: &str) -> bool {
+    class == "partition"
+}
+
+fn partitions<'a>(facts: &Facts<'a>) -> impl Iterator<Item = &'a Injection> + use<'a> {
+    facts.injections.iter().filter(|one| is_partition(&one.fault) && one.ineffective.is_none())
+}
+
+fn length(injection: &Injection) -> Duration {
+    Duration::from_nanos(injection.end.map_or(0, |end| end.0.saturating_sub(injection.start.0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::Observation;
+    use history::{Header, History, Order};
+    use records::plan::Pacing;
+    use serde_json::json;
+
+    fn plan(pacing: Pacing) -> PlanRecord {
+        let text = include_str!("../../../testdata/report/valid/plan.json");
+        let faults = ["kill", "partition", "slow"].map(str::to_owned).to_vec();
+        PlanRecord { pacing, faults, ..serde_json::from_str(text).unwrap() }
+    }
+
+    fn receipt(id: u64, class: &str, seconds: u64, failover_ms: Option<u64>) -> Receipt {
+        let receipt = json!({
+            "id": id, "fault": class, "target": "one", "nodes": ["n2"], "injected": 0, "in_effect": 0,
+            "healed": seconds * 1_000_000_000, "evidence": { "failover_ms": failover_ms },
+            "effective": seconds > 0, "reason": "",
+        });
+        serde_json::from_value(receipt).unwrap()
+    }
+
+    fn judged(stated: Option<u64>, receipts: &[Receipt]) -> Check {
+        let failover = stated.map(Duration::from_secs);
+        judged_with(Pacing { failover, scales_rounds: true, ..Pacing::default() }, &[], receipts)
+    }
+
+    fn judged_with(pacing: Pacing, observations: &[Observation], receipts: &[Receipt]) -> Check {
+        let plan = plan(pacing);
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let facts = Facts {
+            requested: &plan.faults,
+            nodes: 3,
+            recovery_claimed: false,
+            injections: &crate::verdicts::injection::injections(receipts, &[]),
+            observations,
+            ..Facts::of(&history)
+        };
+        let mut check = Check::new("coverage", Verdict::Valid, "faults");
+        add_to_coverage(&mut check, &facts, &plan, receipts);
+        check
+    }
+
+    #[test]
+    fn partitions_must_outlast_a_failover_that_is_stated_or_seen() {
+        let (brief, killed) = (receipt(1, "partition", 2, None), receipt(2, "kill", 9, Some(4000)));
+        for (stated, receipts, verdict, part) in [
+            (
+                Some(5),
+                vec![brief.clone()],
+                Verdict::Unknown,
+                "no partition outlasted a failover of 5",
+            ),
+            (None, vec![brief.clone(), killed.clone()], Verdict::Unknown, "a failover of 4"),
+            (Some(5), vec![receipt(1, "partition", 6, None)], Verdict::Valid, "faults"),
+            (
+                Some(5),
+                vec![receipt(1, "partition", 2, Some(1500))],
+                Verdict::Valid,
+                "1 failover of 1.5",
+            ),
+            (Some(5), vec![killed], Verdict::Valid, "faults"),
+            (None, vec![brief], Verdict::Valid, "no failover seen in up to 2"),
+        ] {
+            let check = judged(stated, &receipts);
+            assert!(check.verdict == verdict && check.message.contains(part), "{check:?}");
+        }
+    }
+
+    #[test]
+    fn a_system_without_a_failover_need_not_show_one() {
+        let leads = |node: &str, seconds: u64| {
+            let status = json!({"time": seconds * 1_000_000_000, "type": "status", "node": node,
+                "role": "leader", "term": seconds, "commit": 0, "last": 0});
+            serde_json::from_value::<Observation>(status).unwrap()
+        };
+        let (leaders, receipts) =
+            ([leads("n1", 1), leads("n2", 5)], [receipt(1, "partition", 2, None)]);
+        let judged = |is_leaderless, leaders: &[Observation]| {
+            let pacing = Pacing { is_leaderless, scales_rounds: true, ..Pacing::default() };
+            let check = judged_with(pacing, leaders, &receipts);
+            (check.verdict, check.warnings.len())
+        };
+        assert_eq!(judged(false, &leaders[..1]), (Verdict::Valid, 1));
+        assert_eq!(judged(true, &leaders[..1]), (Verdict::Valid, 0));
+        assert_eq!(judged(false, &leaders), (Verdict::Unknown, 0));
+        assert_eq!(judged(true, &leaders), (Verdict::Valid, 1), "the statement is false");
+    }
+
+    #[test]
+    fn leader_changes_are_unknown_if_no_node_ever_led() {
+        let mut document = VerdictDocument::provisional("run");
+        assert_eq!(document.leader_changes(), Some(0));
+        document.checks.push(judged(None, &[]));
+        assert_eq!(document.leader_changes(), None);
+    }
+
+    #[test]
+    fn only_a_class_that_was_not_named_and_had_no_fair_turn_is_left_out() {
+        let receipts = [
+            receipt(1, "partition", 2, None),
+            receipt(2, "slow", 0, None),
+            receipt(3, "slow", 0, None),
+        ];
+        let omitted = |may_omit, receipts: &[Receipt]| {
+            let plan = plan(Pacing { may_omit, ..Pacing::default() });
+            required_classes(&plan, &crate::verdicts::injection::injections(receipts, &[]))[1]
+                .join(" ")
+        };
+        assert_eq!(omitted(true, &receipts), "kill");
+        assert_eq!(omitted(true, &receipts[..2]), "kill slow");
+        assert_eq!(omitted(true, &receipts[1..]), "", "nothing was tested at all");
+        assert_eq!(omitted(false, &receipts), "");
+    }
+}

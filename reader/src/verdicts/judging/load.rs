@@ -1,0 +1,308 @@
+//! Loads histories and run folders from disk.
+
+use super::CheckOptions;
+use super::input::{self, malformed};
+use super::limited::{LimitedReader, ReadLimits};
+use crate::records::event::Phase;
+use crate::records::recovery::WaitRecord;
+use crate::records::{
+    Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, Stated,
+    Statement, read_lines,
+};
+use crate::values::exit::{Exit, Failure};
+use crate::verdicts::facts::{Facts, Injection};
+use faults::Receipt;
+use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
+use records::deployment::DeploymentRecord;
+use records::plan::PlanRecord;
+use records::plan::built_in;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use std::fs::File;
+use std::io::{BufReader, ErrorKind};
+use std::path::{Path, PathBuf};
+
+/// The input of the checks: what was recorded about one run, or a history from a file.
+#[derive(Debug)]
+pub struct CheckInput {
+    /// The name of the run folder or of the file.
+    pub name: String,
+    /// The plan of the run; `None` for a history from a file.
+    pub plan: Option<PlanRecord>,
+    /// What the clients saw.
+    pub history: History,
+    /// The receipts of the faults.
+    pub receipts: Vec<Receipt>,
+    /// Observations of the nodes and of the harness, up to the start of the check.
+    pub observations: Vec<Observation>,
+    /// The store revisions that came with answers; `None` if the system has no revisions.
+    pub revisions: Option<Vec<Revision>>,
+    /// What nodes and the user's programs have stated.
+    pub statements: Vec<Statement>,
+    /// The lines of `waits.jsonl`, if it exists and can be read.
+    pub waits: Option<Vec<WaitRecord>>,
+    /// The model that the command line names. It replaces the recorded workload.
+    pub model: Option<&'static workloads::ExternalModel>,
+    /// Warnings about the files.
+    pub notes: Vec<String>,
+}
+
+impl CheckInput {
+    /// Loads a history without a run folder.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is not a history. The exit code is unknown if reading reaches the time or memory
+    /// limit.
+    pub fn from_file(path: &Path, options: &CheckOptions) -> Result<Self, Failure> {
+        let limits = ReadLimits::new(options);
+        let history = input::read(path, &limits);
+        if let Some(halt) = limits.halt() {
+            // Other commands than `check` take the same flags.
+            let (message, hint) = super::why_unread(options, halt, "");
+            let failure = Failure::usage(message).within(&input::name(path)).hint(hint);
+            return Err(Failure { exit: Exit::Unknown, ..failure });
+        }
+        Ok(Self::of_history(input::name(path), history?))
+    }
+
+    /// Returns a history without a run folder.
+    pub fn of_history(name: String, history: History) -> Self {
+        Self {
+            name,
+            plan: None,
+            notes: history.warnings.clone(),
+            history,
+            receipts: Vec::new(),
+            observations: Vec::new(),
+            revisions: None,
+            statements: Vec::new(),
+            waits: None,
+            model: None,
+        }
+    }
+
+    /// Returns the input of the checks, given what was derived from the files.
+    pub(super) fn facts<'a>(
+        &'a self,
+        requested: &'a [String],
+        functions: &'a [&'static str],
+        injections: &'a [Injection],
+    ) -> Facts<'a> {
+        let plan = self.plan.as_ref();
+        Facts {
+            requested,
+            nodes: plan.map_or(0, |plan| plan.nodes),
+            own_clients: plan.is_some_and(|plan| !plan.has_client_program()),
+            recovery_claimed: plan.is_none_or(|plan| !plan.recovery_unclaimed),
+            recovery_limit: plan.map(|plan| plan.recovery_limit).unwrap_or_default(),
+            functions,
+            history: &self.history,
+            injections,
+            observations: &self.observations,
+            waits: self.waits.as_deref(),
+        }
+    }
+
+    /// Loads a run folder. The run may be unfinished.
+    ///
+    /// # Errors
+    /// When a file exists and cannot be parsed.
+    pub fn from_folder(folder: &RunFolder) -> Result<Self, Failure> {
+        Self::from_folder_within(folder, &ReadLimits::new(&CheckOptions::unlimited()))
+    }
+
+    /// Like [`Self::from_folder`], but also fails when reading the history reaches a limit.
+    pub(crate) fn from_folder_within(
+        folder: &RunFolder,
+        limits: &ReadLimits<'_>,
+    ) -> Result<Self, Failure> {
+        let plan: PlanRecord = read_plan_to_judge(folder)?;
+        let nothing = || {
+            History::from_events(Header::new(&plan.workload), Vec::new(), Order::Time)
+                .map_err(|error| malformed(&folder.history(), &error))
+        };
+        let history = if folder.history().exists() {
+            match open_history(&folder.history(), limits)? {
+                Err(HistoryError::Empty) => nothing()?,
+                other => other.map_err(|error| malformed(&folder.history(), &error))?,
+            }
+        } else {
+            nothing()?
+        };
+        let mut notes: Vec<String> =
+            plan.warning.iter().chain(&history.warnings).cloned().collect();
+        let has_revisions = folder.revisions().exists()
+            || built_in::find(plan.adapter()).is_some_and(|one| one.has_revisions);
+        Ok(Self {
+            revisions: has_revisions
+                .then(|| lines::<RevisionHeader, _>(&folder.revisions(), &mut notes)),
+            name: folder.name(),
+            history,
+            receipts: lines::<IgnoredAny, _>(&folder.faults(), &mut notes),
+            observations: until_check(lines::<ObservationHeader, _>(&folder.cluster(), &mut notes)),
+            statements: statements(folder),
+            waits: waits(folder, &mut notes),
+            model: None,
+            plan: Some(plan),
+            notes,
+        })
+    }
+}
+
+fn waits(folder: &RunFolder, notes: &mut Vec<String>) -> Option<Vec<WaitRecord>> {
+    let problems = notes.len();
+    let waits = lines::<IgnoredAny, _>(&folder.waits(), notes);
+    (folder.waits().exists() && notes.len() == problems).then_some(waits)
+}
+
+/// Reads what was stated. A file that cannot be read may hide a violation, so it counts as a gap.
+fn statements(folder: &RunFolder) -> Vec<Statement> {
+    let mut problems = Vec::new();
+    let read = lines::<IgnoredAny, Statement>(&folder.assertions(), &mut problems);
+    let gap = |text| Statement {
+        time: history::Nanos(0),
+        source: folder.name(),
+        node: None,
+        what: Stated::Gap { text },
+    };
+    read.into_iter().chain(problems.into_iter().map(gap)).collect()
+}
+
+/// Drops the observations after the start of the check. The run's own verdict could not see them, and judging the
+/// folder again must give the same verdict.
+fn until_check(mut observations: Vec<Observation>) -> Vec<Observation> {
+    let check = Observed::Phase { phase: Phase::Check };
+    if let Some(position) = observations.iter().position(|observation| observation.what == check) {
+        observations.truncate(position + 1);
+    }
+    // A panic is recorded after the stop, with the time of its line in the log.
+    observations.sort_by_key(|observation| observation.time);
+    observations
+}
+
+/// Reads the receipts and observations of a run without its history. An unreadable file counts as empty.
+pub fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Observation>) {
+    let notes = &mut Vec::new();
+    (
+        lines::<IgnoredAny, _>(&folder.faults(), notes),
+        lines::<ObservationHeader, _>(&folder.cluster(), notes),
+    )
+}
+
+/// The history files that Jepsen and Maelstrom write, most precise first.
+const JEPSEN_HISTORIES: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
+
+/// Resolves a command-line path to a run folder or history file.
+pub fn locate(path: &Path) -> Result<PathBuf, Failure> {
+    find_history_file(find_run(path))
+}
+
+/// Returns the path itself if it exists, or else the run of that name in `results`.
+fn find_run(path: &Path) -> PathBuf {
+    let among = Path::new("results").join(path);
+    let is_file = path.exists() || path == Path::new(input::STDIN);
+    if !is_file && among.is_dir() { among } else { path.to_owned() }
+}
+
+/// Returns the history file in the folder of a Jepsen run. Any other path is returned unchanged.
+///
+/// # Errors
+/// When the folder holds no history.
+fn find_history_file(path: PathBuf) -> Result<PathBuf, Failure> {
+    if !path.is_dir() || RunFolder::is_run(&path) {
+        return Ok(path);
+    }
+    // A Jepsen run that was killed leaves empty files.
+    let has_text =
+        |path: &PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
+    let found = JEPSEN_HISTORIES.iter().map(|name| path.join(name)).find(has_text);
+    found.ok_or_else(|| {
+        let looked_for = JEPSEN_HISTORIES.join(", ");
+        Failure::usage(format!("{} is not a run folder and holds no history", path.display()))
+            .hint(format!("a run folder has a plan, and a folder of Jepsen one of {looked_for}"))
+    })
+}
+
+/// Reads the plan of a run for a replay.
+///
+/// # Errors
+/// When the plan is missing, malformed, or of a format version that would give a different run.
+pub fn read_plan(folder: &RunFolder) -> Result<PlanRecord, Failure> {
+    let (version, value) = plan_value(folder)?;
+    let (oldest, newest) = (PlanRecord::OLDEST_REPLAYABLE_VERSION, PlanRecord::FORMAT);
+    if !(u64::from(oldest)..=u64::from(newest)).contains(&version) {
+        let message = format!(
+            "its format version is {version}, and this version of harness plays versions {oldest} to {newest}"
+        );
+        return Err(unreadable(folder, message).hint(
+            "`harness check RUN` still judges the run; to play it, use the version of harness that wrote it",
+        ));
+    }
+    serde_json::from_value(value).map_err(|e| unreadable(folder, e.to_string()))
+}
+
+/// Returns the original run's working directory, against which the plan's relative paths resolve. Returns `None` if
+/// that directory no longer exists or is the current one.
+#[must_use]
+pub fn original_directory(folder: &RunFolder) -> Option<PathBuf> {
+    let text = std::fs::read(folder.deployment_json()).ok()?;
+    let record: DeploymentRecord = serde_json::from_slice(&text).ok()?;
+    let here = std::env::current_dir().ok();
+    record.directory.filter(|directory| directory.is_dir() && here.as_ref() != Some(directory))
+}
+
+/// Reads the plan of a run for judging. Upgrades a version 1 plan, whose fault budget was a node count.
+fn read_plan_to_judge(folder: &RunFolder) -> Result<PlanRecord, Failure> {
+    let (version, mut value) = plan_value(folder)?;
+    if version == 1 {
+        let (down, nodes) = (value["fault_budget"].take(), value["nodes"].clone());
+        value["fault_budget"] = serde_json::json!({"down": down, "crash": nodes});
+    } else if !(1..=u64::from(PlanRecord::FORMAT)).contains(&version) {
+        let known = PlanRecord::FORMAT;
+        let message = format!("its format version is {version}, known are 1 to {known}");
+        return Err(unreadable(folder, message));
+    }
+    serde_json::from_value(value).map_err(|e| unreadable(folder, e.to_string()))
+}
+
+fn unreadable(folder: &RunFolder, why: String) -> Failure {
+    Failure::usage(format!("cannot read the plan {}: {why}", folder.plan_json().display()))
+}
+
+fn plan_value(folder: &RunFolder) -> Result<(u64, serde_json::Value), Failure> {
+    // A plan may have been edited for a replay, and saved in another encoding.
+    let bytes = std::fs::read(folder.plan_json()).map_err(|e| unreadable(folder, e.to_string()))?;
+    let text = history::to_plain(&bytes).map_err(|e| unreadable(folder, e.to_string()))?;
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
+    let value: serde_json::Value =
+        serde_json::from_slice(text).map_err(|e| unreadable(folder, e.to_string()))?;
+    let version = value.get("plan").and_then(serde_json::Value::as_u64);
+    let version =
+        version.ok_or_else(|| unreadable(folder, "it states no format version".to_owned()))?;
+    Ok((version, value))
+}
+
+fn open_history(
+    path: &Path,
+    limits: &ReadLimits<'_>,
+) -> Result<Result<History, HistoryError>, Failure> {
+    let file = File::open(path).map_err(|e| input::unreadable(path, &e))?;
+    Ok(read_jsonl_parallel(LimitedReader::new(file, limits), crate::verdicts::judging::threads()))
+}
+
+/// Reads the lines of a file that may be missing because the run ended early. If the file is malformed, adds a
+/// warning to `notes`.
+fn lines<H: DeserializeOwned, T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Vec<T> {
+    let read = match File::open(path) {
+        Ok(file) => read_lines::<H, T>(BufReader::new(file)),
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
+        Err(e) => Err(e.to_string()),
+    };
+    match read {
+        Ok(found) => found.map_or_else(Vec::new, |(_, values)| values),
+        Err(problem) => {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            notes.push(format!("{name} was not used: {problem}"));
+            Vec::new()
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Tells the check of transactions what only the run folder knows: which reads are final, which ran on replicas,
+//! and which operations belong to one session.
+//!
+//! The marks are added to the history in memory. A counterexample keeps them, and `history.jsonl` stays as recorded.
+
+mod sessions;
+
+use super::{CheckInput, CheckOptions};
+use crate::records::Observed;
+use crate::records::event::Phase;
+use crate::verdicts;
+use history::Nanos;
+use records::plan::built_in;
+
+/// Marks the reads of a run.
+pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
+    let settled = settled_since(recorded);
+    let Some(plan) = &recorded.plan else { return };
+    let Some(workload) = plan.workload() else { return };
+    let history = &mut recorded.history;
+    let model = workloads::register_model(workload, plan.consistency.as_deref());
+    if plan.has_client_program() && (!workload.is_key_value() || model.is_some()) {
+        sessions::separate(history);
+    }
+    // Only a run that promised convergence has waited for it.
+    let is_hasty = options.consistency.as_deref() == Some("eventual")
+        && plan.consistency != options.consistency;
+    if let Some(from) = settled.filter(|_| !is_hasty) {
+        workload.mark_final_reads(history, from, plan.serving_count());
+    }
+    // A level on the command line applies to all nodes alike.
+    let primary = built_in::find(plan.adapter()).and_then(|system| (system.primary)(plan));
+    if let (Some(primary), None) = (primary, &options.consistency) {
+        workload.mark_replica_reads(history, primary.node);
+        history.header.consistency = Some(primary.level.to_owned());
+    }
+}
+
+/// Returns when the final reads began, if every fault had been healed by then.
+fn settled_since(recorded: &CheckInput) -> Option<Nanos> {
+    let final_reads = Observed::Phase { phase: Phase::FinalReads };
+    let from = recorded.observations.iter().find(|one| one.what == final_reads)?.time;
+    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
+    injections.iter().all(|fault| fault.end.is_some_and(|end| end <= from)).then_some(from)
+}

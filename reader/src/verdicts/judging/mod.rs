@@ -1,0 +1,576 @@
+//! Judges a run folder or a history from a file.
+//!
+//! `harness run` judges the run with this module at its end, and `harness check` can do so again at any time with the
+//! same result. This module reads the files and passes their contents to the pure checks of [`crate::verdicts`]. The
+//! clock is only used for the time limit of the search. Reaching the limit can only change the verdict to unknown.
+//!
+//! If the harness was killed, the folder is judged by what it contains. Complete lines count, a torn last line does
+//! not, and if a file is missing, its check is unknown.
+
+pub mod certificate;
+pub mod crash_states;
+pub mod failover;
+mod figures;
+mod input;
+mod kinds;
+mod limited;
+mod load;
+mod marks;
+mod memory;
+mod model;
+mod moments;
+mod open;
+pub mod shortfall;
+mod streamed;
+pub(crate) mod upgrades;
+
+pub(crate) use figures::counts;
+pub use input::STDIN;
+pub(crate) use input::name as input_name;
+pub(crate) use limited::ReadLimits;
+pub use load::{CheckInput, original_directory, read_plan};
+pub use load::{locate, read_cluster_events};
+pub use memory::resident as resident_bytes;
+pub use model::{model_flag, try_model};
+
+use super::causes::{advice, limits};
+use super::coverage::{Conditions, coverage_of, note_stalled_rounds, outages, unreached};
+use super::power::note_unseen_answers;
+use super::{clients::clients, crashes::crashes, protocol::protocol};
+use super::{explanation::add_shards, promises, recovery};
+use super::{replicas::shards, workload::restores::restores};
+use crate::records::{self, Observed, RunFolder, write_json};
+use crate::values::duration;
+use crate::values::exit::Failure;
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{
+    self, Check, CheckName, Coverage, Seconds, Verdict, VerdictDocument, Violation,
+};
+use checker::{Halt, Limits, Order};
+use faults::disk::Confined;
+use figures::{harness_facts, seconds};
+use history::{Format, Header, History};
+use records::plan::built_in::{self, KnownBug};
+use records::plan::{self, OwnWorkload};
+use serde_json::Value;
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use workloads::{DecodeError, ExternalModel, JudgeOptions, Workload};
+
+/// Above this many operations, a separate thread counts them while the history is judged. For a smaller history,
+/// starting the thread would take longer than counting.
+const MANY_OPERATIONS: usize = 100_000;
+
+/// The options for judging a run or history.
+#[derive(Clone, Debug)]
+pub struct CheckOptions {
+    /// Overrides the workload in the header.
+    pub workload: Option<String>,
+    /// Overrides the initial value of keys in the header.
+    pub initial: Option<Value>,
+    /// Overrides the promised consistency model in the header.
+    pub consistency: Option<String>,
+    /// Whether every failed compare-and-set counts as a mismatch.
+    pub cas_fail_observes: bool,
+    /// The format of a history file; `None` to detect it.
+    pub format: Option<Format>,
+    /// Whether each value of a foreign history is a pair of a key and a value.
+    pub independent: bool,
+    /// Whether to return a legal order of the operations of each valid key.
+    pub certify: bool,
+    /// Whether to plant violations into copies of a valid history. This step gets a separate time limit of `budget`.
+    pub prove: bool,
+    /// The time limit of reading a file and of the search. The verdict is unknown for keys that are undecided by then.
+    pub budget: Duration,
+    /// The memory limit of the whole process, including the history, in bytes.
+    pub memory_bytes: u64,
+    /// Set to true to stop the search early, for example after a signal. Undecided keys then stay unknown.
+    pub cancelled: Arc<AtomicBool>,
+}
+
+impl Default for CheckOptions {
+    fn default() -> Self {
+        Self {
+            workload: None,
+            initial: None,
+            consistency: None,
+            cas_fail_observes: false,
+            format: None,
+            independent: false,
+            certify: false,
+            prove: false,
+            budget: Duration::from_secs(60),
+            memory_bytes: 2 << 30,
+            cancelled: Arc::default(),
+        }
+    }
+}
+
+impl CheckOptions {
+    fn unlimited() -> Self {
+        Self { budget: Duration::MAX, memory_bytes: u64::MAX, ..Self::default() }
+    }
+}
+
+/// The contents of a run or history, and its verdict.
+#[derive(Debug)]
+pub struct CheckOutput {
+    /// The files that were judged.
+    pub recorded: CheckInput,
+    /// The verdict.
+    pub document: VerdictDocument,
+    /// A legal order of the operations of each valid key, if requested.
+    pub orders: Vec<Order>,
+}
+
+/// Judges a history file with the workload's check only. The other checks need a run folder.
+///
+/// # Errors
+/// When the file cannot be read, or is not a history of a known workload.
+pub fn judge_file(path: &Path, options: &CheckOptions) -> Result<CheckOutput, Failure> {
+    read_and_judge(path, options, None, &|_| ())
+}
+
+/// Judges a file. If the general reader is needed, calls `on_read` between reading and judging.
+pub(crate) fn read_and_judge(
+    path: &Path,
+    options: &CheckOptions,
+    model: Option<&'static ExternalModel>,
+    on_read: &dyn Fn(&CheckInput),
+) -> Result<CheckOutput, Failure> {
+    let limits = ReadLimits::new(options);
+    if let Some(output) = model.is_none().then(|| streamed::judge(path, &limits)).flatten() {
+        return Ok(output);
+    }
+    let history = input::read(path, &limits);
+    if let Some(output) = unread(path, CheckName::History, &limits) {
+        return Ok(output);
+    }
+    let recorded = CheckInput::of_history(input::name(path), history?).with_model(model);
+    on_read(&recorded);
+    let (document, orders) = judge_since(&recorded, None, options, limits.started)?;
+    Ok(CheckOutput { recorded, document, orders })
+}
+
+/// Returns an unknown verdict if reading was cut short by the time or memory limit.
+pub(crate) fn unread(path: &Path, name: CheckName, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
+    let (message, hint) = why_unread(limits.options, limits.halt()?, "harness check … ");
+    let check = Check { hints: vec![hint], ..Check::of(name, Verdict::Unknown, message) };
+    let name = input::name(path);
+    let document = VerdictDocument::of(&name, vec![check]);
+    let history =
+        History::from_events(Header::new("unread"), Vec::new(), history::Order::Time).ok()?;
+    Some(CheckOutput {
+        recorded: CheckInput::of_history(name, history),
+        document,
+        orders: Vec::new(),
+    })
+}
+
+/// Returns the message and the hint for a file whose reading was cut short. `command` precedes the flag in the hint.
+fn why_unread(options: &CheckOptions, halt: Halt, command: &str) -> (String, String) {
+    let (reason, hint) = match halt {
+        Halt::Bytes => (
+            format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
+            format!("allow more memory: `{command}--memory 8GiB`"),
+        ),
+        _ => (stop_reason(options), format!("allow more time: `{command}--budget 10m`")),
+    };
+    (format!("{reason} before the whole file was read"), hint)
+}
+
+/// Judges a run folder with all checks. If the folder says that the run failed, its files may be incomplete. The
+/// verdict is then an error, unless there is a violation.
+///
+/// # Errors
+/// When the folder does not contain a run, or when an operation does not belong to the workload.
+pub fn judge_folder(folder: &RunFolder, options: &CheckOptions) -> Result<CheckOutput, Failure> {
+    judge_folder_of(folder, OwnWorkload::default(), options)
+}
+
+/// Like [`judge_folder`], for a run whose workload cannot be found by the name in the folder.
+pub fn judge_folder_of(
+    folder: &RunFolder,
+    own: OwnWorkload,
+    options: &CheckOptions,
+) -> Result<CheckOutput, Failure> {
+    let mut recorded = CheckInput::from_folder(folder)?.with_model(own.model);
+    if let Some(plan) = &mut recorded.plan {
+        plan.own_workload = own;
+    }
+    judge_run(folder, recorded, options, Instant::now())
+}
+
+/// Judges a run whose files have been read. The time limit counts from `since`.
+pub(crate) fn judge_run(
+    folder: &RunFolder,
+    mut recorded: CheckInput,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<CheckOutput, Failure> {
+    if let Some(document) = unjudgeable(&recorded) {
+        return Ok(CheckOutput { recorded, document, orders: Vec::new() });
+    }
+    marks::add(&mut recorded, options);
+    input::override_with(&mut recorded.history, options);
+    let (document, orders) = judge_since(&recorded, Some(folder), options, since)?;
+    Ok(CheckOutput { recorded, document, orders })
+}
+
+/// Returns an error document if the run must not be judged: nodes bypassed the proxies, or the audit could not rule
+/// that out. Even a violation in such a run proves nothing.
+fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
+    let seen = recorded.observations.iter().find_map(|observation| match &observation.what {
+        Observed::Unaudited { text } => Some(text),
+        _ => None,
+    })?;
+    Some(error_document(&recorded.name, &Failure::environment(seen.clone())))
+}
+
+/// Returns the verdict document of a run that failed before anything was judged.
+#[must_use]
+pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
+    VerdictDocument::of(run, vec![Check::of(CheckName::Run, Verdict::Error, &failure.message)])
+}
+
+/// Writes the verdict and its counterexample to the run folder. If there is no counterexample, removes any that an
+/// earlier verdict left.
+///
+/// # Errors
+/// When a file cannot be written.
+pub fn save(
+    folder: &RunFolder,
+    recorded: &CheckInput,
+    document: &VerdictDocument,
+) -> Result<(), Failure> {
+    let path = folder.counterexample();
+    let written = match document.violations().next().filter(|one| !one.operations.is_empty()) {
+        Some(violation) => Confined::entry(&path).create().and_then(|file| {
+            let workload = own_workload(recorded);
+            write_counterexample_of(file, workload, &recorded.history, violation)
+        }),
+        None => Confined::entry(&path).remove(),
+    };
+    written.map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
+    write_json(&folder.verdict(), document).map_err(|e| Failure::environment(e.to_string()))
+}
+
+/// Writes the operations of a violation as a history. If earlier operations are left out, the
+/// history starts with the state after them.
+pub(crate) fn write_counterexample(
+    file: impl io::Write,
+    history: &History,
+    violation: &Violation,
+) -> io::Result<()> {
+    write_counterexample_of(file, None, history, violation)
+}
+
+/// Like [`write_counterexample`], but `workload` replaces the one that the history names.
+fn write_counterexample_of(
+    file: impl io::Write,
+    workload: Option<&dyn Workload>,
+    history: &History,
+    violation: &Violation,
+) -> io::Result<()> {
+    let operations = violation.operations.iter().map(|row| row.operation).collect();
+    let workload = workload.or_else(|| workloads::by_name(&history.header.workload));
+    if let Some(part) = workload.and_then(|workload| workload.excerpt(history, &operations)) {
+        return history::write_counterexample(file, &part, &operations).map(drop);
+    }
+    let Some(earlier) = &violation.earlier else {
+        return history::write_counterexample(file, history, &operations).map(drop);
+    };
+    let earlier = checker::Earlier { operations: earlier.operations, state: earlier.state.clone() };
+    let header =
+        workloads::counterexample_header(&history.header, violation.key.as_deref(), &earlier);
+    let part = History::from_events(header, history.select(&operations), history.order);
+    let part = part.map_err(io::Error::other)?;
+    history::write_counterexample(file, &part, &operations).map(drop)
+}
+
+/// Judges the contents of a run or history.
+///
+/// # Errors
+/// When the workload is unknown, or when an operation does not belong to it.
+pub fn judge(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+) -> Result<(VerdictDocument, Vec<Order>), Failure> {
+    judge_since(recorded, None, options, Instant::now())
+}
+
+/// Like [`judge`], but the time limit counts from `since`. Some checks need the `folder` of the run.
+fn judge_since(
+    recorded: &CheckInput,
+    folder: Option<&RunFolder>,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<(VerdictDocument, Vec<Order>), Failure> {
+    let model = recorded.history.header.consistency.as_deref();
+    let workload = workloads::under_model(find_workload(recorded, options)?, model);
+    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
+    let requested = requested_classes(recorded, &injections);
+    let functions = match &recorded.plan {
+        Some(plan) => plan.functions(workload),
+        None => workload.functions().to_vec(),
+    };
+    let facts = recorded.facts(&requested, &functions, &injections);
+    let has_operations = recorded.plan.as_ref().is_none_or(|plan| !plan.has_only_programs());
+    let started = Instant::now();
+    let main_kind = recorded.plan.as_ref().and_then(|plan| plan.main_kind());
+    let observations = &records::Observation::of_kind(facts.observations, main_kind);
+    let of_main = Facts { observations, ..facts };
+    let judged = || {
+        has_operations.then(|| check_workload(workload, &of_main, options, since, &recorded.name))
+    };
+    let counted = || (counts(&facts.history.operations), seconds(&facts));
+    let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
+        (judged(), counted())
+    } else {
+        std::thread::scope(|scope| {
+            let counted = scope.spawn(counted);
+            (judged(), counted.join().expect("to count cannot panic"))
+        })
+    };
+    let (mut own, orders) = judged.transpose()?.unzip();
+    own.iter_mut().for_each(|check| model::review(check, recorded, options));
+    let is_valid = own.as_ref().is_some_and(|check| check.verdict == Verdict::Valid);
+    let planted = (options.prove && is_valid).then(|| {
+        let stop = stop(options, Instant::now());
+        verdicts::planted(workload, facts.history, &judge_options(options, &stop))
+    });
+    if let Some(own) = &mut own {
+        own.warnings.extend(verdicts::power::unsuccessful(&facts, &counts));
+        note_unseen_answers(own, workload.properties().needed_answers, facts.history, &counts);
+    }
+    let (mut checks, coverage) = list_checks(recorded, folder, &facts, workload, own, planted);
+    checks[0].warnings.extend(recorded.notes.iter().cloned());
+    name_known_bugs(&mut checks, recorded, &facts);
+    let check = if has_operations { started.elapsed().as_secs_f64() } else { 0.0 };
+    let mut document = VerdictDocument {
+        counts,
+        coverage,
+        harness: harness_facts(&facts),
+        seconds: Seconds { check, ..seconds },
+        ..VerdictDocument::of(&recorded.name, checks)
+    };
+    recorded.plan.iter().for_each(|plan| unreached::note(&mut document, plan, folder));
+    moments::name_last_strike(&mut document, &facts, &recorded.receipts);
+    Ok((document, orders.unwrap_or_default()))
+}
+
+/// Returns all checks of a run or history, in the order in which they are shown. `own` is the workload's check, or `None`
+/// if only the user's programs worked, so that there are no operations.
+fn list_checks(
+    recorded: &CheckInput,
+    folder: Option<&RunFolder>,
+    facts: &Facts<'_>,
+    workload: &dyn Workload,
+    own: Option<Check>,
+    planted: Option<Check>,
+) -> (Vec<Check>, Coverage) {
+    let CheckInput { plan, receipts, statements, revisions, history, .. } = recorded;
+    let (has_operations, properties) = (own.is_some(), workload.properties());
+    let (mut checks, mut figures) = (Vec::from_iter(own), Coverage::default());
+    let sharded = plan.as_ref().filter(|plan| plan.shards.is_some());
+    let sharded = sharded.zip(folder).map(|(plan, folder)| (plan, records::shards::read(folder)));
+    let shard_records = sharded.as_ref().and_then(|(_, records)| records.as_deref().ok());
+    let shard_records = shard_records.unwrap_or_default();
+    let disks = folder.and_then(records::disks::read);
+    if let Some(plan) = plan {
+        let observations = &records::Observation::of_kind(facts.observations, plan.watched_kind());
+        let watched = &Facts { observations, ..*facts };
+        let without_clients = &plan::KindProfile::without_clients(&plan.kinds);
+        let is_refuted = checks.iter().any(|own| own.verdict == Verdict::Invalid);
+        let conditions = &Conditions::new(watched, receipts, Some(plan), properties, is_refuted);
+        let mut coverage;
+        (coverage, figures) = match has_operations {
+            true => coverage_of(conditions),
+            false => promises::coverage(statements, watched),
+        };
+        let is_stalled = !promises::note_quiet_periods(&mut coverage, statements, facts)
+            && note_stalled_rounds(&mut coverage, facts, &plan.rounds, plan.time);
+        failover::add_to_coverage(&mut coverage, watched, plan, receipts);
+        upgrades::add_to_coverage(&mut coverage, facts, plan, receipts);
+        moments::add_to_coverage(&mut coverage, plan, receipts, folder);
+        if has_operations {
+            outages::note_durability(&mut coverage, conditions, &plan.fault_budget);
+        }
+        limits::note_unseen_syncs(&mut coverage, receipts, disks.as_deref().unwrap_or_default());
+        let reads = figures.reads_across_leader_change;
+        checks.extend(promises::checks(statements, facts));
+        checks.push(upgrades::name_in_crashes(crashes(facts), facts, plan, receipts));
+        checks
+            .extend(has_operations.then(|| {
+                recovery::recovery_of(facts, &properties, shard_records, without_clients)
+            }));
+        checks.push(coverage);
+        checks.extend(has_operations.then(|| verdicts::power::power(watched, reads)));
+        checks.extend(kinds::replicas(facts, plan));
+        checks.extend(has_operations.then(|| restores(facts, receipts)).flatten());
+        checks.extend((has_operations && !facts.own_clients).then(|| clients(facts)));
+        checks.extend(has_protocol_check(&plan.system).then(|| protocol(facts)));
+        limits::excuse_forced_stop(&mut checks, facts, &plan.fault_budget);
+        advice::drop_useless_time(&mut checks, facts, is_stalled);
+    }
+    checks.extend(revisions.as_deref().filter(|_| has_operations).map(verdicts::revisions));
+    checks.extend(planted);
+    if let Some(folder) = folder {
+        checks.extend(super::spread::check(folder, history));
+        if let Some((plan, records)) = &sharded {
+            add_shards(&mut checks, shard_records);
+            let mut check = shards::shards(records, plan.nodes);
+            check.warnings.extend(shards::map_only_warning(plan));
+            checks.push(check);
+        }
+        crash_states::add(&mut checks, recorded, folder);
+        let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
+        checks.extend(earlier.filter(|c| c.is(CheckName::Run) && c.verdict == Verdict::Error));
+    }
+    limits::excuse(&mut checks, facts, disks.as_deref());
+    (checks, figures)
+}
+
+/// Returns the classes of faults that the run had to test.
+fn requested_classes(recorded: &CheckInput, injections: &[Injection]) -> Vec<String> {
+    let Some(plan) = &recorded.plan else { return Vec::new() };
+    let [mut requested, _] = failover::required_classes(plan, injections);
+    // Nodes that fail over must talk to each other, so their silence is no excuse.
+    if plan.pacing.failover.is_none() {
+        requested.retain(|class| !advice::cannot_matter(class, injections, &recorded.observations));
+    }
+    requested
+}
+
+/// Returns the workload of a run, if it is not a built-in one.
+fn own_workload(recorded: &CheckInput) -> Option<&'static dyn Workload> {
+    let plan = recorded.plan.as_ref()?;
+    let is_unlisted = workloads::by_name(&plan.workload).is_none();
+    plan.own_workload.of_test.or_else(|| plan.workload().filter(|_| is_unlisted))
+}
+
+fn find_workload(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+) -> Result<&'static dyn Workload, Failure> {
+    if let Some(model) = recorded.model {
+        return Ok(model);
+    }
+    if let Some(workload) = own_workload(recorded) {
+        return Ok(workload);
+    }
+    let (name, place) = match &options.workload {
+        Some(name) => (name.as_str(), "--workload"),
+        None => (recorded.history.header.workload.as_str(), "the history's header"),
+    };
+    if name == ExternalModel::NAME {
+        return Err(model::missing(recorded));
+    }
+    let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
+    workloads::by_name(name).ok_or_else(|| Failure::unknown_name("workload", name, place, &known))
+}
+
+/// Runs the workload's own check within the time and memory limits.
+fn check_workload(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &CheckOptions,
+    since: Instant,
+    name: &str,
+) -> Result<(Check, Vec<Order>), Failure> {
+    plan::workload::check_model(workload, facts.history.header.consistency.as_deref())?;
+    let stop = stop(options, since);
+    let judged =
+        verdicts::workload::workload(workload, facts, &judge_options(options, &stop), &|| {
+            stop_reason(options)
+        });
+    judged.map_err(|error| match &error {
+        DecodeError::Operation { operation, .. } => {
+            let line = input::line_of_event(Path::new(name), &ReadLimits::new(options), *operation);
+            let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
+            Failure::usage(format!("{name}: {error}{line}")).hint(match workload.name() {
+                ExternalModel::NAME => "the model must list it under `operations`".to_owned(),
+                name => format!("it was read as workload `{name}`; name another with `--workload`"),
+            })
+        }
+        DecodeError::Initial { .. } => Failure::usage(format!("{name}: {error}")),
+    })
+}
+
+/// Returns a function that says whether the time limit has passed or the check was cancelled.
+fn stop(options: &CheckOptions, since: Instant) -> impl Fn() -> bool + Sync + '_ {
+    let deadline = since.checked_add(options.budget);
+    move || {
+        options.cancelled.load(Ordering::Relaxed)
+            || deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+}
+
+/// Says why a check was stopped.
+fn stop_reason(options: &CheckOptions) -> String {
+    match options.cancelled.load(Ordering::Relaxed) {
+        true => "the run was interrupted, and the check with it".to_owned(),
+        false => format!("the time limit of {} was reached", duration::text(options.budget)),
+    }
+}
+
+fn judge_options<'a>(
+    options: &CheckOptions,
+    stop: &'a (dyn Fn() -> bool + Sync),
+) -> JudgeOptions<'a> {
+    JudgeOptions {
+        // Time is the limit here, so the number of steps is not limited.
+        limits: Limits { bytes: memory::remaining(options.memory_bytes), steps: u64::MAX },
+        stop,
+        threads: threads(),
+        certify: options.certify,
+    }
+}
+
+/// Returns whether the harness reads the protocol messages of this system's nodes.
+fn has_protocol_check(name: &str) -> bool {
+    built_in::find(name).is_some_and(|system| system.has_protocol_check)
+}
+
+/// Adds the known bugs of the tested version to the messages of the checks that they explain.
+fn name_known_bugs(checks: &mut [Check], recorded: &CheckInput, facts: &Facts<'_>) {
+    let Some(plan) = &recorded.plan else { return };
+    let (Some(system), Some(version)) = (built_in::find(plan.adapter()), &plan.version) else {
+        return;
+    };
+    for bug in (system.known_bugs)(version) {
+        match (bug, &recorded.revisions) {
+            (KnownBug::StaleReadAfterPause(bug), Some(revisions)) => {
+                verdicts::revisions::name_known_bug(checks, revisions, facts.injections, &bug);
+            }
+            (KnownBug::EarlyLeaseExpiry(bug), _) if !facts.leader_changes().is_empty() => {
+                verdicts::name_lease_bug(checks, &bug);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns whether a run has its final verdict, which is never overwritten. A run that failed has no final verdict.
+#[must_use]
+pub fn is_finished(folder: &RunFolder) -> bool {
+    read_verdict(folder)
+        .is_some_and(|document| !document.provisional && document.verdict != Verdict::Error)
+}
+
+/// Returns the verdict document in the folder, or `None` if it is missing or unreadable.
+#[must_use]
+pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
+    let bytes = std::fs::read(folder.verdict()).ok()?;
+    serde_json::from_slice(&bytes).ok().map(VerdictDocument::upgraded)
+}
+
+/// Returns the number of threads that can run in parallel. The value is cached, because determining it reads system
+/// files and takes as long as judging a short history.
+pub fn threads() -> usize {
+    static THREADS: OnceLock<usize> = OnceLock::new();
+    *THREADS.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
+}

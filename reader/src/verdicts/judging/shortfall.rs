@@ -1,0 +1,92 @@
+//! Finds what a run in progress has yet to test, by the rules of the checks that will judge it.
+
+use super::{
+    CheckInput, CheckOptions, failover, find_workload, moments, requested_classes, upgrades,
+};
+use crate::records::event::Phase;
+use crate::records::recovery::time_between;
+use crate::records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
+use crate::verdicts::crashes::crashes;
+use crate::verdicts::facts::Facts;
+use crate::verdicts::injection::injections;
+use crate::verdicts::{Check, CheckName, Verdict, coverage, power, promises};
+use faults::Receipt;
+use history::Nanos;
+use records::plan::{OwnWorkload, PlanRecord};
+
+/// A reason why the verdict would be unknown if the work ended now.
+pub struct Shortfall {
+    pub remedy: Remedy,
+    pub text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Remedy {
+    /// The nemesis must end what it has planned.
+    Patience,
+    /// A further round of faults, with this class or with any.
+    Round(Option<String>),
+    Operations,
+}
+
+/// Returns nothing if the run has tested enough, or if it cannot become valid.
+///
+/// The files do not say yet since when the next round has waited, and whether the nodes never talk to each other.
+pub fn find(
+    folder: &RunFolder,
+    own: OwnWorkload,
+    waiting_since: Option<Nanos>,
+    are_links_unused: bool,
+) -> Vec<Shortfall> {
+    let Ok(mut recorded) = CheckInput::from_folder(folder) else { return Vec::new() };
+    recorded.plan.iter_mut().for_each(|plan| plan.own_workload = own);
+    if are_links_unused {
+        let what = Observed::Note { text: NO_PEER_TRAFFIC.to_owned() };
+        recorded.observations.insert(0, Observation { time: Nanos(0), what });
+    }
+    let workload = find_workload(&recorded, &CheckOptions::default());
+    let (Some(plan), Ok(workload)) = (&recorded.plan, workload) else { return Vec::new() };
+    let (receipts, ended) = (&recorded.receipts, injections(&recorded.receipts, &[]));
+    let (requested, functions) = (requested_classes(&recorded, &ended), plan.functions(workload));
+    let observations = &Observation::of_kind(&recorded.observations, plan.watched_kind());
+    let facts = &Facts { observations, ..recorded.facts(&requested, &functions, &ended) };
+    let stated = promises::checks(&recorded.statements, facts);
+    let has_failed =
+        stated.iter().chain([&crashes(facts)]).any(|one| one.verdict == Verdict::Invalid);
+    if has_failed || ended.iter().any(|one| one.end.is_none()) {
+        return Vec::new();
+    }
+
+    let mut lacks = Vec::new();
+    if !plan.has_only_programs() {
+        lacks.extend(power::shortfall(facts));
+    }
+    let conditions =
+        coverage::Conditions::new(facts, receipts, Some(plan), workload.properties(), false);
+    lacks.extend(coverage::shortfalls(facts, (!plan.has_only_programs()).then_some(&conditions)));
+    lacks.extend(unplayed(facts, plan, receipts));
+    if let Some(check) = stated.into_iter().find(promises::has_unseen_case) {
+        let remedy = if plan.rounds.is_empty() { Remedy::Operations } else { Remedy::Round(None) };
+        lacks.push(Shortfall { remedy, text: check.message });
+    }
+    // Half of the time that `coverage` allows, because the wait goes on while the files are read.
+    let start = facts.phase(Phase::Work).unwrap_or_default();
+    let allowed = |since| time_between(start, since).max(coverage::USUAL_WAIT) / 2;
+    if waiting_since.is_some_and(|since| time_between(since, facts.end()) > allowed(since)) {
+        let text = "the cluster was not seen to recover".to_owned();
+        lacks.push(Shortfall { remedy: Remedy::Patience, text });
+    }
+    lacks
+}
+
+/// Returns the failovers, upgrades and moments that the plan calls for, and that have not come.
+fn unplayed(facts: &Facts<'_>, plan: &PlanRecord, receipts: &[Receipt]) -> Vec<Shortfall> {
+    let mut checks = [(); 3].map(|()| Check::of(CheckName::Coverage, Verdict::Valid, ""));
+    failover::add_to_coverage(&mut checks[0], facts, plan, receipts);
+    upgrades::add_to_coverage(&mut checks[1], facts, plan, receipts);
+    moments::add_to_coverage(&mut checks[2], plan, receipts, None);
+    let remedies =
+        [Remedy::Round(Some("partition".to_owned())), Remedy::Patience, Remedy::Round(None)];
+    let unknown = checks.into_iter().zip(remedies).filter(|(one, _)| one.verdict != Verdict::Valid);
+    unknown.map(|(check, remedy)| Shortfall { remedy, text: check.message }).collect()
+}

@@ -1,0 +1,216 @@
+//! The check `shards`: every group has one leader per term, and its replicas agree.
+//!
+//! Two replicas of a group that have applied the same entries must report the same digest, and two maps with the same
+//! version must be equal. After the clients have stopped, all handovers and transactions must end. Otherwise the
+//! verdict is unknown, and the check `recovery` decides whether that is a violation.
+
+use crate::records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
+use crate::verdicts::{Check, CheckName, Verdict};
+use faults::ShardMap;
+use history::NodeId;
+use records::plan::PlanRecord;
+use std::collections::BTreeMap;
+
+/// How many terms and digests of a group are kept for comparison.
+const KEPT: usize = 256;
+const NOT_PREPARED: &str = "no fault began while a transaction across shards was prepared, so their commit protocol was hardly tested";
+
+/// Compares the lines of `shards.jsonl` with the earlier ones.
+#[derive(Default)]
+pub struct ShardComparison {
+    map: Option<(NodeId, ShardMap)>,
+    /// The leader of each term, by group.
+    leaders: BTreeMap<u64, BTreeMap<u64, NodeId>>,
+    /// The first digest at each applied index and the node that reported it, by group.
+    digests: BTreeMap<u64, BTreeMap<u64, (NodeId, u32)>>,
+    /// How often two nodes reported the same digest.
+    agreements: u64,
+}
+
+impl ShardComparison {
+    /// Describes the contradiction between the event and the earlier ones, if there is one.
+    pub fn add(&mut self, event: &ShardEvent) -> Option<String> {
+        match event {
+            ShardEvent::Map { node, map } => {
+                let (other, old) = self.map.replace((*node, map.clone()))?;
+                (old.version == map.version && old != *map).then(|| {
+                    format!("{other} and {node} reported different maps of version {}", map.version)
+                })
+            }
+            ShardEvent::Replica { node, replica } => {
+                self.compare_leader(*node, replica).or_else(|| self.compare_digest(*node, replica))
+            }
+            ShardEvent::Fault { .. } | ShardEvent::End { .. } => None,
+        }
+    }
+
+    fn compare_leader(&mut self, node: NodeId, replica: &ReplicaReport) -> Option<String> {
+        let ReplicaReport { group, term, .. } = *replica;
+        let leader = replica.leads.then_some(node).or(replica.leader)?;
+        let first = first_value(self.leaders.entry(group).or_default(), term, leader);
+        (first != leader)
+            .then(|| format!("{first} and {leader} both led term {term} of group {group}"))
+    }
+
+    fn compare_digest(&mut self, node: NodeId, replica: &ReplicaReport) -> Option<String> {
+        let (ReplicaReport { group, applied, .. }, digest) = (replica, replica.digest?);
+        let (other, first) =
+            first_value(self.digests.entry(*group).or_default(), *applied, (node, digest));
+        self.agreements += u64::from(other != node && first == digest && *applied > 0);
+        (first != digest).then(|| {
+            format!(
+                "{node} has applied the same entries of group {group} as {other} (up to index {applied}), but holds \
+                 another state"
+            )
+        })
+    }
+}
+
+/// Returns the value that was first given for the key. Forgets the lowest keys.
+fn first_value<T: Copy>(values: &mut BTreeMap<u64, T>, key: u64, value: T) -> T {
+    let first = *values.entry(key).or_insert(value);
+    if values.len() > KEPT {
+        values.pop_first();
+    }
+    first
+}
+
+/// Judges the lines of `shards.jsonl`, or the reason why they could not be read.
+pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, nodes: u16) -> Check {
+    let check = |verdict, message: String| Check::of(CheckName::Shards, verdict, message);
+    let records = match records {
+        Ok(records) => records,
+        Err(why) => return check(Verdict::Unknown, format!("shards.jsonl was not used: {why}")),
+    };
+    let mut comparison = ShardComparison::default();
+    let (mut end, mut has_faults) = (None, false);
+    let (mut while_prepared, mut while_in_transit) = (0_u64, 0_u64);
+    for ShardRecord { time, what } in records {
+        if let Some(text) = comparison.add(what) {
+            let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
+            return check(Verdict::Invalid, message)
+                .with_symptom(Some(text.clone()))
+                .fact("differences", vec![text]);
+        }
+        match what {
+            ShardEvent::End { unfinished, .. } => end = Some(unfinished),
+            ShardEvent::Fault { prepared, in_transit, .. } => {
+                has_faults = true;
+                while_prepared += u64::from(*prepared > 0);
+                while_in_transit += u64::from(*in_transit);
+            }
+            _ => {}
+        }
+    }
+    let groups = groups(records);
+    let handovers = groups.values().filter(|group| group.handover.is_some()).count() as u64;
+    let later_terms = groups.values().map(|group| group.leaders.len().saturating_sub(1) as u64);
+    let (elections, agreements) = (later_terms.sum(), comparison.agreements);
+    let (verdict, message) = match end {
+        None => (Verdict::Unknown, "the run ended before the shards were compared".to_owned()),
+        Some(Some(what)) => (Verdict::Unknown, format!("{what} within the recovery limit")),
+        Some(None) if agreements == 0 && nodes > 1 => {
+            (Verdict::Unknown, "no two replicas could be compared at the same index".to_owned())
+        }
+        Some(None) => {
+            let counts = [
+                count(groups.len() as u64, "group"),
+                count(handovers, "handover"),
+                count(elections, "later election"),
+                count(agreements, "equal digest"),
+                count(while_prepared, "fault") + " between prepare and commit",
+            ];
+            (Verdict::Valid, counts.join(" · "))
+        }
+    };
+    let mut check = check(verdict, message);
+    check.warnings.extend((has_faults && while_prepared == 0).then(|| NOT_PREPARED.to_owned()));
+    check
+        .fact("groups", groups.len())
+        .fact("handovers", handovers)
+        .fact("later_elections", elections)
+        .fact("equal_digests", agreements)
+        .fact("faults_while_prepared", while_prepared)
+        .fact("faults_while_in_transit", while_in_transit)
+}
+
+/// Returns a warning about the parts of a run that never reach a shard.
+pub(in crate::verdicts) fn map_only_warning(plan: &PlanRecord) -> Option<String> {
+    let faults = plan.faults.iter().map(String::as_str);
+    let faults = faults.filter(|class| matches!(*class, "snapshot" | "transfer"));
+    let parts: Vec<&str> = faults.chain(plan.relays.map(|_| "--relays")).collect();
+    (!parts.is_empty())
+        .then(|| format!("`{}` concerned only the group that keeps the map", parts.join("`, `")))
+}
+
+fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::shards::samples::{leading, split, timed};
+
+    const END: ShardEvent = ShardEvent::End { unfinished: None, is_stuck: false };
+
+    fn holding(node: u16, group: u64, applied: u64, digest: u32) -> ShardEvent {
+        let replica = ReplicaReport { group, applied, digest: Some(digest), ..Default::default() };
+        ShardEvent::Replica { node: NodeId(node), replica }
+    }
+
+    fn judged(events: &[ShardEvent]) -> String {
+        let check = shards(&Ok(timed([&split(), events].concat())), 3);
+        format!("{}: {}", check.verdict, check.message)
+    }
+
+    #[test]
+    fn digests_count_only_within_one_group_and_index() {
+        let apart = [holding(1, 1, 9, 7), holding(2, 2, 9, 8), holding(3, 1, 8, 6)];
+        let with = |last| judged(&[&apart[..], &[last, END]].concat());
+        assert_eq!(
+            with(holding(2, 1, 9, 7)),
+            "valid: 2 groups · 1 handover · 1 later election · 1 equal digest · 0 faults between prepare and commit"
+        );
+        assert!(with(holding(1, 1, 9, 7)).starts_with("unknown: no two replicas"));
+        assert!(
+            with(holding(2, 1, 9, 8))
+                .starts_with("invalid: n2 has applied the same entries of group 1 as n1")
+        );
+    }
+
+    #[test]
+    fn two_leaders_of_a_term_and_two_maps_of_a_version_are_invalid() {
+        assert!(
+            judged(&[leading(3, 1, 2)])
+                .starts_with("invalid: n2 and n3 both led term 2 of group 1")
+        );
+        let replica =
+            ReplicaReport { group: 2, term: 1, leader: Some(NodeId(1)), ..Default::default() };
+        let follower = ShardEvent::Replica { node: NodeId(2), replica };
+        assert!(judged(&[follower]).starts_with("invalid: n3 and n1 both led term 1 of group 2"));
+        let other = ShardEvent::Map { node: NodeId(2), map: ShardMap::new(4, Vec::new(), None) };
+        assert!(judged(&[other]).starts_with("invalid: n1 and n2 reported different maps"));
+    }
+
+    #[test]
+    fn faults_that_met_no_prepared_transaction_are_a_warning() {
+        let warnings = |prepared| {
+            let fault = ShardEvent::Fault { id: 1, prepared, in_transit: false };
+            shards(&Ok(timed([fault])), 3).warnings.len()
+        };
+        assert_eq!([warnings(0), warnings(1)], [1, 0]);
+    }
+
+    #[test]
+    fn a_missing_file_or_end_is_unknown() {
+        let equal = [holding(1, 1, 9, 7), holding(2, 1, 9, 7)];
+        assert!(judged(&equal).starts_with("unknown: the run ended"));
+        let stuck = ShardEvent::End {
+            unfinished: Some("group 1 had no leader".to_owned()),
+            is_stuck: false,
+        };
+        assert!(judged(&[&equal[..], &[stuck]].concat()).starts_with("unknown: group 1 had no"));
+        assert_eq!(shards(&Err("gone".to_owned()), 3).verdict, Verdict::Unknown);
+    }
+}

@@ -1,0 +1,134 @@
+//! `states.jsonl`, with a line for each crash state that was tried, and the folder in which a state is tried.
+
+use crate::JsonLines;
+use crate::{ResultsError, RunFolder, read_lines, start_file};
+use faults::Moment;
+use faults::disk::Confined;
+use history::{Nanos, NodeId};
+use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::io::{BufReader, ErrorKind};
+use std::path::{Path, PathBuf};
+
+const NAME: &str = "states.jsonl";
+const FORMAT: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+struct StatesHeader {
+    states: u32,
+}
+
+/// A line of the file.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum StateRecord {
+    Trial {
+        state: CrashState,
+        result: TrialResult,
+    },
+    /// No states are tried, or no more.
+    GivenUp {
+        why: String,
+    },
+}
+
+/// What a power loss of a node would have left.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CrashState {
+    pub node: NodeId,
+    pub time: Nanos,
+    pub moment: Moment,
+    /// The number of the state among those of this time.
+    pub form: usize,
+    /// What has survived, as a sentence.
+    pub survived: String,
+}
+
+/// How a server did on a crash state.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TrialResult {
+    /// The server started, and its data was not judged.
+    Started,
+    /// The server's answers agree with the history before the state.
+    Valid,
+    /// Holds why the trial proves nothing.
+    Unknown(String),
+    /// The server gave a wrong answer, which the harness may have caused. Holds both.
+    Unconfirmed(String),
+    Invalid(StateFailure),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StateFailure {
+    pub kind: StateFailureKind,
+    /// What happened, as a clause.
+    pub what: String,
+    /// Lines of the server's log, or the checker's proof.
+    pub details: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StateFailureKind {
+    Exit,
+    NotServed,
+    WrongAnswer,
+}
+
+impl StateFailure {
+    /// Returns the result of a trial whose failure accuses nobody, for this reason.
+    pub fn doubted(&self, why: &str) -> TrialResult {
+        let text = format!("{}; but {why}", self.what);
+        match self.kind {
+            StateFailureKind::WrongAnswer => TrialResult::Unconfirmed(text),
+            StateFailureKind::Exit | StateFailureKind::NotServed => TrialResult::Unknown(text),
+        }
+    }
+}
+
+pub fn start(folder: &RunFolder) -> Result<JsonLines, ResultsError> {
+    let header = StatesHeader { states: FORMAT };
+    start_file(&folder.root().join(NAME), |file| JsonLines::start(file, &header))
+}
+
+/// Returns `None` if the run did not mean to try crash states.
+pub fn read(folder: &RunFolder) -> Result<Option<Vec<StateRecord>>, String> {
+    let lines = match File::open(folder.root().join(NAME)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        file => file.map_err(|e| e.to_string()).and_then(|file| read_lines(BufReader::new(file))),
+    };
+    match lines.map_err(|why| format!("cannot read {NAME}: {why}"))? {
+        Some((StatesHeader { states: FORMAT }, records)) => Ok(Some(records)),
+        Some((StatesHeader { states }, _)) => {
+            Err(format!("{NAME} has the unknown format {states}"))
+        }
+        None => Ok(None),
+    }
+}
+
+/// The folder in which each state is tried. It stays only if a state fails.
+#[derive(Clone, Debug)]
+pub struct StateFolder {
+    pub root: Confined,
+    /// The folder of all live nodes, and what stands in for it.
+    pub live: PathBuf,
+    pub nodes: Confined,
+    pub log: Confined,
+    pub history: Confined,
+    pub command: Confined,
+}
+
+impl StateFolder {
+    pub fn new(run: &Path) -> Self {
+        let root = Confined::new(run, 0).join("crash-state");
+        let [nodes, log, history, command] =
+            ["nodes", "log", "trial.jsonl", "command"].map(|name| root.join(name));
+        Self { root, live: run.join("nodes"), nodes, log, history, command }
+    }
+
+    /// Returns what stands in for a path of the live nodes.
+    pub fn copy_of(&self, path: &Path) -> Confined {
+        self.nodes.join(path.strip_prefix(&self.live).unwrap_or(path))
+    }
+}

@@ -1,0 +1,48 @@
+//! `disks.json`: where the simulated disks of a run differed from real ones.
+
+use super::{ResultsError, RunFolder, write_json};
+use faults::disk::Limitation;
+use history::{Nanos, NodeId};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The capacity of a disk. A disk is kept in memory, which is allocated as the disk fills.
+pub const CAPACITY_GIB: u64 = 1;
+const FORMAT: u32 = 1;
+const NAME: &str = "disks.json";
+
+/// The first time that a limitation of a node's disk showed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskNote {
+    pub node: NodeId,
+    pub limitation: Limitation,
+    /// Up to about a second late.
+    pub time: Nanos,
+}
+
+impl fmt::Display for DiskNote {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "the simulated disk of {} {}", self.node, self.limitation)?;
+        if self.limitation == Limitation::NoSpace {
+            write!(formatter, " (it holds {CAPACITY_GIB} GiB)")?;
+        }
+        write!(formatter, " at {:.1} s", self.time.as_seconds())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct DisksFile {
+    disks: u32,
+    limitations: Vec<DiskNote>,
+}
+
+pub fn write(folder: &RunFolder, limitations: Vec<DiskNote>) -> Result<(), ResultsError> {
+    write_json(&folder.root().join(NAME), &DisksFile { disks: FORMAT, limitations })
+}
+
+/// Returns `None` if the run had no simulated disks, or did not record their limitations.
+pub fn read(folder: &RunFolder) -> Option<Vec<DiskNote>> {
+    let file: DisksFile =
+        serde_json::from_slice(&std::fs::read(folder.root().join(NAME)).ok()?).ok()?;
+    (file.disks == FORMAT).then_some(file.limitations)
+}

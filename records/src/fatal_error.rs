@@ -1,0 +1,356 @@
+//! Finds a program's fatal error message in its output.
+//!
+//! Most runtimes print the message before or after a stack trace that can be long, so the last line of a log seldom
+//! says why a process ended. This module recognises the uncaught errors of Rust, Go, Java, JavaScript, Python, C,
+//! C++ and some more. Without one, `logged_error` looks for an error that the program has logged.
+
+use super::logs::logged_error;
+
+/// The maximum length of a message, in characters.
+const MESSAGE_LIMIT: usize = 300;
+/// The maximum number of lines in a message. Rust's `assert_eq!` prints three.
+const MESSAGE_LINES: usize = 3;
+
+/// A Python traceback counts as fatal only if its message is within this many lines of the end of the output.
+const LINES_AFTER_TRACE: usize = 5;
+
+/// An uncaught error gives way to an error that was logged more than this many lines later, because the program has
+/// survived it.
+const LINES_AFTER_UNCAUGHT: usize = 20;
+
+/// How the runtimes of .NET, PHP, Erlang, Elixir, Deno and OCaml begin to report an uncaught exception.
+const EXCEPTION_STARTS: [&str; 8] = [
+    "Unhandled exception. ",
+    "Unhandled Exception:",
+    "PHP Fatal error: ",
+    "Kernel pid terminated",
+    "** (",
+    "error: Uncaught ",
+    "Fatal error: exception ",
+    "Fatal error: Uncaught ",
+];
+
+/// An error that a program did not handle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Uncaught {
+    /// A panic, a failed assertion or an abort.
+    Panic,
+    /// An exception. Programs also raise one to give up on purpose.
+    Exception,
+}
+
+/// A fatal error in the output of a program.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FatalError {
+    /// The message with the file and the line where the error occurred, if they were printed.
+    pub message: String,
+    /// The index of the first line of the error.
+    first: usize,
+    /// The index of the last line that `message` was taken from.
+    last: usize,
+}
+
+/// Finds the fatal error in the output of one process. A program may print an error that looks fatal and continue, so
+/// the last error counts. Rust is an exception: the first panic counts, because it often causes the others.
+#[must_use]
+pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
+    let lines: Vec<&str> = lines.iter().map(|line| line.as_ref().trim_end()).collect();
+    let panic = lines.iter().position(|line| is_rust_panic(line));
+    let (message, first, last) = match panic {
+        Some(first) => rust(&lines, first),
+        None => {
+            let uncaught = (0..lines.len()).rev().find_map(|first| other(&lines, first));
+            let logged = logged_error::find(&lines).filter(|(_, first, _)| {
+                uncaught.as_ref().is_none_or(|(_, _, last)| *first > last + LINES_AFTER_UNCAUGHT)
+            });
+            logged.or(uncaught)?
+        }
+    };
+    let message = message.chars().take(MESSAGE_LIMIT).collect();
+    Some(FatalError { message, first, last })
+}
+
+/// Returns whether a line starts a Rust panic message.
+#[must_use]
+pub fn is_rust_panic(line: &str) -> bool {
+    line.starts_with("thread '") && line.contains("panicked at")
+}
+
+/// Returns whether a runtime prints this line only when it ends the process.
+#[doc(hidden)]
+pub fn is_abort(line: &str) -> bool {
+    let starts = [
+        "panic: ",
+        "SIGSEGV: segmentation violation",
+        "SIGABRT: abort",
+        "terminate called ",
+        "Fatal Python error: ",
+        "# A fatal error has been detected by the Java",
+    ];
+    starts.iter().any(|start| line.starts_with(start))
+        || line.contains(": Assertion `") && line.ends_with("failed.")
+}
+
+/// Returns whether these lines, from `panic: ` on, are those of Go's runtime. A program that recovers often prints the
+/// same words, but no trace, or one that has its handler above the panic.
+#[doc(hidden)]
+pub fn ends_go_program(lines: &[String]) -> bool {
+    let Some(heading) = lines.iter().position(|line| line.starts_with("goroutine ")) else {
+        return false;
+    };
+    let is_handler = |(depth, frame): (usize, &String)| {
+        frame.starts_with("runtime/debug.") || depth > 0 && frame.starts_with("panic(")
+    };
+    lines[0].contains("[recovered") || !lines[heading + 1..].iter().enumerate().any(is_handler)
+}
+
+/// Returns the uncaught error with which a process ended, given its output or an [`excerpt`].
+#[doc(hidden)]
+pub fn uncaught<T: AsRef<str>>(lines: &[T]) -> Option<Uncaught> {
+    let FatalError { first, message, .. } = find(lines)?;
+    let lines = Vec::from_iter(lines[first..].iter().map(|line| line.as_ref().trim_end()));
+    if is_rust_panic(lines[0]) || is_abort(lines[0]) {
+        Some(Uncaught::Panic)
+    } else if lines[0].starts_with("fatal error: ") {
+        // Without a trace of Go, these are the program's own words.
+        lines.iter().any(|line| line.contains(".go:")).then_some(Uncaught::Panic)
+    } else {
+        // This is how Python obeys SIGINT.
+        let is_interrupt = message.starts_with("KeyboardInterrupt");
+        (other(&lines, 0).is_some() && !is_interrupt).then_some(Uncaught::Exception)
+    }
+}
+
+/// Returns up to `count` of the `lines` that best explain why a program ended: its fatal error, or else the last lines.
+#[must_use]
+pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
+    let Some(FatalError { first, last, .. }) = find(lines) else {
+        return lines[lines.len().saturating_sub(count)..].to_vec();
+    };
+    if last - first < count {
+        return lines[first..].iter().take(count).copied().collect();
+    }
+    // The trace is longer than the excerpt. Keep its first line and its end, which says where the
+    // error occurred.
+    let end = &lines[last + 2 - count.max(1)..=last];
+    std::iter::once(lines[first]).chain(end.iter().copied()).take(count).collect()
+}
+
+/// A message, with the indexes of its first and last line.
+type Found = (String, usize, usize);
+
+/// Parses a Rust panic: `thread 'main' panicked at src/main.rs:3:5:`, and the message in the next lines. Before Rust
+/// 1.73, the message was in the first line.
+fn rust(lines: &[&str], first: usize) -> Found {
+    let begin = lines[first].find("panicked at").unwrap_or_default();
+    let place = &lines[first][begin..];
+    if !place.ends_with(':') {
+        return (place.to_owned(), first, first);
+    }
+    // Continuation lines of the message are indented. The note or backtrace heading that follows is not.
+    let message: Vec<&str> = lines[first + 1..]
+        .iter()
+        .enumerate()
+        .take_while(|(number, line)| *number == 0 || line.starts_with(' '))
+        .take(MESSAGE_LINES)
+        .map(|(_, line)| line.trim())
+        .collect();
+    (format!("{place} {}", message.join(", ")), first, first + message.len())
+}
+
+/// Parses a fatal error that begins in line `first`, for languages other than Rust.
+fn other(lines: &[&str], first: usize) -> Option<Found> {
+    let line = lines[first];
+    if line == "Traceback (most recent call last):" {
+        // Programs often print the trace of an error that they have handled, and continue.
+        return python(lines, first).filter(|(_, _, last)| lines.len() - last <= LINES_AFTER_TRACE);
+    }
+    let is_go = ["panic: ", "fatal error: "].iter().any(|start| line.starts_with(start));
+    if is_go {
+        return Some(with_place(lines, first, line, go_source_location));
+    }
+    if let Some((_, error)) = line.split_once("Exception in thread \"") {
+        let error = error.split_once("\" ").map_or(error, |(_, error)| error);
+        let (message, first, last) = with_place(lines, first, error, java_place);
+        return Some(match logged_error::root_cause(lines, first + 1) {
+            Some((cause, last)) => (format!("{message}, caused by {cause}"), first, last),
+            None => (message, first, last),
+        });
+    }
+    let is_marker = !line.is_empty() && line.chars().all(|c| matches!(c, ' ' | '^'));
+    if is_marker && lines.get(first + 2).is_some_and(|next| next.starts_with("    at ")) {
+        // Node.js prints the offending source line and a caret before the error.
+        return Some(with_place(lines, first, lines[first + 1], java_place));
+    }
+    if line.starts_with("terminate called after throwing") {
+        let what = lines.get(first + 1).filter(|next| next.trim_start().starts_with("what():"));
+        let message = what.map_or(line.to_owned(), |what| format!("{line} {}", what.trim()));
+        return Some((message, first, first + usize::from(what.is_some())));
+    }
+    let is_alone = is_abort(line)
+        || EXCEPTION_STARTS.iter().any(|start| line.starts_with(start))
+        || line.contains("Sanitizer: ") && line.contains("ERROR")
+        || line.split_once(":in ").is_some_and(|(place, error)| {
+            place.contains(".rb:") && !place.contains(' ') && error.ends_with(')')
+        });
+    is_alone.then(|| (line.to_owned(), first, first))
+}
+
+/// Parses a Python traceback: the indented trace, followed by the message on an unindented line.
+fn python(lines: &[&str], first: usize) -> Option<Found> {
+    let trace = lines[first + 1..].iter().take_while(|line| line.starts_with(' ')).count();
+    let last = first + 1 + trace;
+    let message = lines.get(last)?;
+    let place = lines[first..last].iter().rev().find_map(|line| {
+        let (file, rest) = line.trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
+        let number: String = rest.chars().take_while(char::is_ascii_digit).collect();
+        Some(format!("{file}:{number}"))
+    });
+    let place = place.map_or(String::new(), |place| format!(" ({place})"));
+    Some((format!("{message}{place}"), first, last))
+}
+
+/// Returns a message together with the first source location in the trace that follows it.
+fn with_place(
+    lines: &[&str],
+    first: usize,
+    message: &str,
+    place: fn(&str) -> Option<&str>,
+) -> Found {
+    let mut trace = lines.iter().enumerate().skip(first + 1);
+    match trace.find_map(|(number, line)| Some((number, place(line)?))) {
+        Some((last, place)) => (format!("{message} ({place})"), first, last),
+        None => (message.to_owned(), first, first),
+    }
+}
+
+/// Returns the source location from a line of a Go stack trace, such as `/app/main.go:12 +0x1d`. Returns `None` for
+/// lines of the Go runtime, because they only show how the panic was raised.
+fn go_source_location(line: &str) -> Option<&str> {
+    let place = line.strip_prefix('\t')?.split(' ').next()?;
+    (place.contains(".go:") && !place.contains("/runtime/")).then_some(place)
+}
+
+/// Finds the source location in an indented line like `at com.example.Node.main(Node.java:12)`.
+fn java_place(line: &str) -> Option<&str> {
+    let (_, place) = line.trim_start().strip_prefix("at ")?.split_once('(')?;
+    place.strip_suffix(')')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(output: &str) -> Option<String> {
+        let lines: Vec<&str> = output.lines().collect();
+        find(&lines).map(|error| error.message)
+    }
+
+    /// Each case pairs the output of a real program with the expected message.
+    #[test]
+    fn each_language_has_its_own_way_to_end() {
+        for (output, expected) in [
+            (
+                "ready\nthread 'main' (41) panicked at src/raft.rs:3:5:\nindex out of bounds: the len is 0\n\
+                 stack backtrace:\n   0: rust_begin_unwind\nnote: Some details are omitted, run with `RUST_BACKTRACE=full`",
+                "panicked at src/raft.rs:3:5: index out of bounds: the len is 0",
+            ),
+            (
+                "thread 'a' panicked at src/a.rs:1:2:\nassertion `left == right` failed\n  left: 1\n right: 2\nnote: run with",
+                "panicked at src/a.rs:1:2: assertion `left == right` failed, left: 1, right: 2",
+            ),
+            (
+                "thread 'a' panicked at 'boom', src/a.rs:1:2\nnote: x",
+                "panicked at 'boom', src/a.rs:1:2",
+            ),
+            (
+                "panic: assignment to entry in nil map\n\ngoroutine 1 [running]:\npanic({0x46d0e0?, 0x4b4a68?})\n\
+                 \t/usr/lib/go/src/runtime/panic.go:884 +0x1d\nmain.apply(...)\n\t/app/main.go:5\nexit status 2",
+                "panic: assignment to entry in nil map (/app/main.go:5)",
+            ),
+            (
+                "fatal error: all goroutines are asleep - deadlock!\n\ngoroutine 1 [chan receive]:\nmain.main()\n\t/app/main.go:5 +0x1d",
+                "fatal error: all goroutines are asleep - deadlock! (/app/main.go:5)",
+            ),
+            (
+                "Exception in thread \"main\" java.lang.IllegalStateException: no log\n\tat db.Log.open(Log.java:12)\n\tat db.Main.main(Main.java:3)",
+                "java.lang.IllegalStateException: no log (Log.java:12)",
+            ),
+            (
+                "/app/node.js:1\nfunction f(){ throw new TypeError(\"no log\") }\n              ^\n\
+                 TypeError: no log\n    at f (/app/node.js:1:21)\n    at node:internal/main:1:1\nNode.js v18.20.4",
+                "TypeError: no log (/app/node.js:1:21)",
+            ),
+            (
+                "Traceback (most recent call last):\n  File \"/app/node.py\", line 9, in <module>\n    main()\n  \
+                 File \"/app/node.py\", line 4, in main\n    log[3]\n    ~~~^^^\nIndexError: list index out of range",
+                "IndexError: list index out of range (/app/node.py:4)",
+            ),
+            (
+                "node: log.c:12: append: Assertion `index > last' failed.\nAborted",
+                "node: log.c:12: append: Assertion `index > last' failed.",
+            ),
+            (
+                "terminate called after throwing an instance of 'std::out_of_range'\n  what():  vector::at",
+                "terminate called after throwing an instance of 'std::out_of_range' what():  vector::at",
+            ),
+        ] {
+            assert_eq!(message(output).as_deref(), Some(expected));
+            assert!(uncaught(&Vec::from_iter(output.lines())).is_some(), "{output}");
+        }
+        assert_eq!(message("started\ncannot open the log"), None);
+        assert_eq!(message("Traceback (most recent call last):\n  File \"x\""), None, "cut off");
+    }
+
+    #[test]
+    fn an_error_that_the_program_reports_itself_is_not_uncaught() {
+        for (output, expected) in [
+            ("SIGSEGV: segmentation violation\nPC=0x0", Some(Uncaught::Panic)),
+            ("db.rb:3:in `open': no log (RuntimeError)", Some(Uncaught::Exception)),
+            ("Unhandled exception. System.Exception: no log", Some(Uncaught::Exception)),
+            ("Traceback (most recent call last):\n  x\nKeyboardInterrupt", None),
+            ("fatal error: this member was removed", None),
+            ("ERROR cannot open the log", None),
+        ] {
+            assert_eq!(uncaught(&Vec::from_iter(output.lines())), expected, "{output}");
+        }
+    }
+
+    #[test]
+    fn of_several_errors_the_cause_is_told() {
+        let panic = |name: &str| format!("thread '{name}' panicked at a.rs:1:2:\n{name}\n");
+        let output = panic("first") + &panic("poisoned");
+        assert_eq!(message(&output).as_deref(), Some("panicked at a.rs:1:2: first"));
+        let error = |name: &str| format!("Traceback (most recent call last):\n  x\n{name}\n");
+        let output = error("handled") + "served a request\n" + &error("fatal");
+        assert_eq!(message(&output).as_deref(), Some("fatal"));
+    }
+
+    #[test]
+    fn an_excerpt_holds_the_whole_message_however_long_the_trace_is() {
+        let trace = |start: &str, end: &str| {
+            let frames = (0..90).map(|number| format!("  frame {number}\n"));
+            format!("ready\n{start}\n{}{end}", frames.collect::<String>())
+        };
+        for output in [
+            trace("thread 'a' panicked at a.rs:1:2:\nboom\nstack backtrace:", "note: x"),
+            trace("Traceback (most recent call last):", "ValueError: boom"),
+        ] {
+            let lines: Vec<&str> = output.lines().collect();
+            for count in [3, 5, 20] {
+                let excerpt = excerpt(&lines, count);
+                assert!(excerpt.len() <= count && find(&excerpt).is_some(), "{excerpt:?}");
+                assert_eq!(find(&excerpt).map(|e| e.message), message(&output));
+            }
+        }
+        assert_eq!(excerpt(&["a", "b", "c"], 2), ["b", "c"]);
+        assert!(excerpt(&[], 2).is_empty());
+    }
+
+    #[test]
+    fn a_message_has_a_bound() {
+        let output = format!("panic: {}", "x".repeat(9000));
+        assert_eq!(message(&output).unwrap().len(), MESSAGE_LIMIT);
+    }
+}

@@ -1,0 +1,60 @@
+//! What a run records: its folder, the lines of its files, and the events that it reports while it runs.
+//!
+//! A run folder is `results/<yyyymmdd-hhmmss>-<workload>-<seed>/`, and only [`RunFolder`] builds paths within it.
+//! `docs/reference/run-folder.md` explains each file to users. Folders are created exclusively, so two runs never share one, and
+//! `latest` points at the newest. If the harness is killed at any moment, `harness check` can still judge the folder:
+//! JSON Lines files grow by whole lines, and whole documents are put in place by a rename.
+//!
+//! Read `folder` first, then `plan`, and `observation`, which is a line of `cluster.jsonl`. The crate `runner` writes these
+//! records and `reader` judges them, so neither needs to know the other. `recovery` is the one rule that both apply.
+//!
+//! This crate is a part of the program. Other programs use its items through `harness`.
+
+#![allow(missing_docs, reason = "much is public only for the other crates of the program")]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
+
+mod counts;
+pub mod crash_states;
+pub mod deployment;
+pub mod disks;
+pub mod event;
+pub mod fatal_error;
+mod folder;
+mod json_lines;
+pub mod logs;
+pub mod lost_output;
+pub mod messages;
+pub mod moments;
+mod observation;
+pub mod plan;
+pub mod recovery;
+mod revision;
+pub mod shards;
+pub mod stall;
+mod statement;
+pub mod values;
+
+pub use counts::{CallerStats, Counters};
+pub use folder::{
+    NODE_ASSERTIONS, confine, node_assertions, node_ring, node_work_folder, point_latest,
+    shared_folder, start_file, write_text,
+};
+pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
+pub use json_lines::JsonLines;
+pub use observation::{ExitCause, Observation, ObservationHeader, Observed, Role, read_lines};
+pub use revision::{Revision, RevisionHeader};
+pub use statement::{Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement};
+
+/// The variable that tells the Antithesis SDKs where to write assertions.
+pub const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+// `Observed` is released and cannot get fields, so the next two texts and `NO_PEER_TRAFFIC` are codes of `cluster.jsonl`.
+// They never change.
+/// The status of an exit that is only a panic in the log, while the process goes on.
+pub const SURVIVED_PANIC: &str = "a panic that its process survived";
+/// Separates what a client did wrong from the request that it was given.
+pub const WHEN_ASKED: &str = "; it was asked ";
+/// The error code of an operation that a node refused with a code that the client does not know. The outcome is
+/// unknown, but the node did answer.
+pub const UNKNOWN_ERROR: &str = "unknown-error";
+/// The note of a run whose network carried every packet, and saw none from one node to another.
+pub const NO_PEER_TRAFFIC: &str = "the nodes sent each other nothing in the whole run, so no fault between them could affect them";

@@ -1,0 +1,219 @@
+//! Finds the error with which a server ended, among the records of its log.
+//!
+//! A server seldom ends with an uncaught error. It logs the cause, then the consequences, and then how it shuts down.
+//! The reason is therefore the first of the last few errors. This module reads the levels of the usual text formats,
+//! of `level=error`, and of JSON.
+
+use serde_json::Value;
+
+/// An error counts only if at most this many records follow it.
+const RECORDS_AFTER: usize = 60;
+/// Two errors belong together if at most this many other records lie between them.
+const MAX_GAP: usize = 5;
+/// How many errors belong together at most. A server that has been logging errors for long ends for a recent one.
+const MAX_ERRORS: usize = 8;
+/// The level stands within this many characters of the start of a line.
+const LEVEL_WITHIN: usize = 120;
+/// Errors that only say that the program ends, in lower case.
+const CONSEQUENCES: [&str; 6] = [
+    "] aborting",
+    "aborting after",
+    "exiting jvm",
+    "fatal assertion",
+    "writing fatal message",
+    "got signal",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Lower,
+    Error,
+    Fatal,
+}
+
+/// Returns the message of the error that explains the end of a log, with the indexes of its first and last line.
+pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
+    let records = (0..lines.len()).rev().filter(|index| !is_in_trace(lines, *index));
+    let (mut errors, mut gap) = (Vec::new(), 0);
+    for index in records {
+        match level(lines[index]).filter(|level| *level >= Level::Error) {
+            Some(level) => {
+                errors.push((index, level));
+                gap = 0;
+            }
+            None => gap += 1,
+        }
+        if errors.len() == MAX_ERRORS
+            || gap > if errors.is_empty() { RECORDS_AFTER } else { MAX_GAP }
+        {
+            break;
+        }
+    }
+    let is_cause = |(index, _): &&(usize, Level)| {
+        let line = lines[*index].to_lowercase();
+        !CONSEQUENCES.iter().any(|words| line.contains(words))
+    };
+    let fatal = errors.iter().rev().filter(is_cause).find(|(_, level)| *level == Level::Fatal);
+    let chosen = fatal.or_else(|| errors.iter().rev().find(is_cause)).or(errors.last());
+    let Some(&(first, _)) = chosen else { return final_trace(lines) };
+    let record = message(lines[first]);
+    Some(match root_cause(lines, first + 1) {
+        Some((cause, last)) => (format!("{record}: {cause}"), first, last),
+        None => (record, first, first),
+    })
+}
+
+/// Returns the innermost exception of the Java stack trace that begins in line `first`, and the index of its line.
+pub(crate) fn root_cause<'a>(lines: &[&'a str], first: usize) -> Option<(&'a str, usize)> {
+    let trace = (first..lines.len()).take_while(|index| is_in_trace(lines, *index));
+    let last = trace.filter(|index| is_exception(lines, *index)).last()?;
+    Some((lines[last].trim_start_matches("Caused by: "), last))
+}
+
+/// Finds a Java stack trace that ends the log, whatever precedes it.
+fn final_trace(lines: &[&str]) -> Option<(String, usize, usize)> {
+    let first = (0..lines.len()).rev().take_while(|index| is_in_trace(lines, *index)).last()?;
+    root_cause(lines, first).map(|(cause, last)| (cause.to_owned(), first, last))
+}
+
+fn is_in_trace(lines: &[&str], index: usize) -> bool {
+    lines[index].starts_with('\t') || is_exception(lines, index)
+}
+
+/// Returns whether a line is like `java.io.IOException: no log`, with or without `Caused by: `.
+fn is_exception(lines: &[&str], index: usize) -> bool {
+    let class = lines[index].split(':').next().unwrap_or_default();
+    let is_class =
+        class.contains('.') && class.chars().all(|c| c.is_alphanumeric() || "._$".contains(c));
+    class == "Caused by"
+        || is_class && ["Exception", "Error"].iter().any(|end| class.ends_with(end))
+        || is_class && lines.get(index + 1).is_some_and(|next| next.starts_with("\tat "))
+}
+
+fn level(line: &str) -> Option<Level> {
+    for key in ["\"s\":", "\"level\":", "\"severity\":", "\"log.level\":", "level="] {
+        if let Some((_, rest)) =
+            line.split_once(key).filter(|_| line.starts_with('{') == key.starts_with('"'))
+        {
+            return named(words(rest).next()?, true);
+        }
+    }
+    let start: String = line.chars().take(LEVEL_WITHIN).collect();
+    // In a message, "error" is just a word. It is a level if it is in capitals, or if only a time precedes it.
+    let mut words = words(&start).filter(|word| word.len() > 1).enumerate();
+    words.find_map(|(place, word)| {
+        named(word, false).filter(|_| place == 0 || word.chars().all(|c| c.is_ascii_uppercase()))
+    })
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphabetic() && c != '_').filter(|word| !word.is_empty())
+}
+
+/// Returns the level of this name. In a field that holds a level, every other name is a lower one.
+fn named(word: &str, is_field: bool) -> Option<Level> {
+    match word.to_ascii_lowercase().as_str() {
+        "f" | "fatal" | "ftl" | "panic" | "critical" | "crit" | "emerg" => Some(Level::Fatal),
+        "e" | "error" | "err" | "severe" => Some(Level::Error),
+        "info" | "inf" | "note" | "notice" | "warn" | "warning" | "wrn" | "debug" | "dbg"
+        | "trace" => Some(Level::Lower),
+        _ => is_field.then_some(Level::Lower),
+    }
+}
+
+/// Returns a record as it is, or the message and the details of a JSON record.
+fn message(line: &str) -> String {
+    let Ok(Value::Object(record)) = serde_json::from_str(line) else {
+        // A JSON record may have been cut off.
+        return line.split_once("\"msg\":").map_or(line, |(_, rest)| rest).trim().to_owned();
+    };
+    let parts =
+        ["msg", "message", "error", "err", "attr"].iter().filter_map(|key| record.get(*key));
+    let parts = parts.map(|part| part.get("error").unwrap_or(part));
+    let parts: Vec<String> =
+        parts.map(|part| part.as_str().map_or_else(|| part.to_string(), str::to_owned)).collect();
+    if parts.is_empty() { line.to_owned() } else { parts.join(": ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fatal_error::{excerpt, find};
+
+    /// Returns the reason in a log, and checks that the excerpt which a run records gives the same.
+    fn reason(log: &str) -> Option<String> {
+        let lines: Vec<&str> = log.lines().collect();
+        let found = find(&lines).map(|error| error.message);
+        assert_eq!(find(&excerpt(&lines, 20)).map(|error| error.message), found, "{log}");
+        found
+    }
+
+    #[test]
+    fn the_level_follows_a_time_of_day_or_a_count_of_milliseconds() {
+        for time in ["2026-01-31T14:05:09.412Z", "     412"] {
+            let level = |rest: &str| super::level(&format!("{time} {rest}"));
+            let warning = "warn  --listen-peer 0.0.0.0:7101 has no authentication";
+            assert_eq!(level(warning), Some(super::Level::Lower));
+            assert_eq!(level("error the log failed"), Some(super::Level::Error));
+        }
+    }
+
+    #[test]
+    fn the_first_of_the_last_errors_is_the_reason() {
+        let frames = "\tat org.apache.Frame.run(Frame.java:1)\n".repeat(30);
+        let zookeeper = format!(
+            "12:00:01 WARN  Cannot open channel to 2\njava.net.ConnectException: refused\n{frames}\
+             12:00:02 [myid:1] - ERROR [main] - Unable to load database on disk\n\
+             java.lang.RuntimeException: Unable to run\n{frames}Caused by: java.io.EOFException\n{frames}\t... 4 more\n\
+             12:00:02 [myid:1] - INFO  [main] - Shutdown, no ERROR\n12:00:02 [myid:1] - ERROR [main] - Exiting JVM with code 1"
+        );
+        let uncaught = format!(
+            "Exception in thread \"main\" a.Failure: outer\n{frames}Caused by: b.Failure: inner\n{frames}"
+        );
+        let bare = format!("starting\njava.net.BindException: in use\n{frames}");
+        for (log, expected) in [
+            (
+                &*zookeeper,
+                "12:00:02 [myid:1] - ERROR [main] - Unable to load database on disk: java.io.EOFException",
+            ),
+            (&uncaught, "a.Failure: outer (Frame.java:1), caused by b.Failure: inner"),
+            (&bare, "java.net.BindException: in use"),
+            (
+                "2026-01-01 1:00:00 0 [Note] InnoDB: error log\n2026-01-01 1:00:00 0 [ERROR] InnoDB: Unable to lock ./ibdata1\n\
+                 2026-01-01 1:00:00 0 [Note] Starting shutdown\n2026-01-01 1:00:00 0 [ERROR] Unknown storage engine\n\
+                 2026-01-01 1:00:00 0 [ERROR] Aborting",
+                "2026-01-01 1:00:00 0 [ERROR] InnoDB: Unable to lock ./ibdata1",
+            ),
+            (
+                "[7] 1:00 [ERR] no route\n[7] 1:01 [FTL] Can't start JetStream\n[7] 1:01 [INF] Exiting",
+                "[7] 1:01 [FTL] Can't start JetStream",
+            ),
+            (
+                r#"{"s":"E", "msg":"DBException in initAndListen","attr":{"error":"DBPathInUse"}}
+{"s":"F", "msg":"Fatal assertion","attr":{"msgid":1}}
+{"s":"I", "msg":"Shutting down, ERROR","attr":{"exitCode":100}}"#,
+                "DBException in initAndListen: DBPathInUse",
+            ),
+            ("{\"level\":\"fatal\",\"msg\":\"no wal\",\"error\":\"crc\"}\nbye", "no wal: crc"),
+            (
+                "time=1 level=error msg=full\ntime=2 level=info msg=bye",
+                "time=1 level=error msg=full",
+            ),
+            (
+                "2026-01-01T01:00:00Z [error] <0.1.0> BOOT FAILED\nbye",
+                "2026-01-01T01:00:00Z [error] <0.1.0> BOOT FAILED",
+            ),
+        ] {
+            assert_eq!(reason(log).as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn an_old_error_explains_nothing() {
+        let served = |count| "1:00 INFO served without error\n".repeat(count);
+        assert_eq!(reason(&format!("1:00 ERROR old\n{}bye", served(70))), None);
+        let log = format!("1:00 ERROR old\n{}1:01 ERROR new\n{}", served(9), served(9));
+        assert_eq!(reason(&log).as_deref(), Some("1:01 ERROR new"));
+        let log = format!("Exception in thread \"a\" a.Old\n{}1:01 ERROR new", served(30));
+        assert_eq!(reason(&log).as_deref(), Some("1:01 ERROR new"));
+    }
+}

@@ -1,0 +1,30 @@
+//! Reads the logs of a run, with each line on the run's clock.
+//!
+//! Beside each log lies an index. It has the header `{"times":1}`, and then lines `[time, length]`: at this time, in
+//! nanoseconds, the log was this many bytes long. [`LogReader`] gives each line the first time at which its first byte
+//! was there.
+
+pub mod cross_device;
+pub(crate) mod logged_error;
+mod reader;
+
+pub use reader::{LogLine, LogReader};
+
+use std::path::PathBuf;
+
+/// A log of a run. The file may be missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogFile {
+    /// What writes to it: a node such as `n1`, a container, `clients` or `setup`.
+    pub name: String,
+    pub path: PathBuf,
+}
+
+impl LogFile {
+    /// Returns the path of the index.
+    pub fn index(&self) -> PathBuf {
+        let mut path = self.path.clone().into_os_string();
+        path.push(".times");
+        path.into()
+    }
+}

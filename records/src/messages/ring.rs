@@ -1,0 +1,128 @@
+//! The ring of files in which a node's process records its messages while the run lasts.
+//!
+//! The ring keeps its first and its newest segments: a system with a bug tends to show it early, and a run that stops at
+//! a violation shows it last.
+//!
+//! ```text
+//! segment = sent:u64 is_broken:u8 record* 0:u32      `sent` counts all messages up to this segment's end
+//! record  = length:u32 step:u8 from:u16 to:u16 time:u64 fingerprint:u64 content
+//! ```
+//!
+//! Numbers are little-endian. Only a sent message has content. Times are on the machine's steady clock.
+
+use faults::disk::Confined;
+use std::fs;
+use std::io;
+use std::path::Path;
+
+pub const SEGMENT_HEADER: usize = 9;
+pub const RECORD_HEADER: usize = 25;
+/// What has happened to a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Sent,
+    Delivered,
+    /// A full queue has dropped the message.
+    Dropped,
+}
+
+/// What sender and receiver both know of a message. Equal messages to one receiver have the same id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct MessageId {
+    pub to: u16,
+    pub fingerprint: u64,
+}
+
+impl MessageId {
+    pub fn new(to: u16, content: &[u8]) -> Self {
+        let mut crc = flate2::Crc::new();
+        crc.update(content);
+        Self { to, fingerprint: (content.len() as u64) << 32 | u64::from(crc.sum()) }
+    }
+}
+
+/// A step of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Record<'a> {
+    pub step: Step,
+    /// The sender, if the step is [`Step::Sent`].
+    pub from: u16,
+    pub id: MessageId,
+    pub time: u64,
+    pub content: &'a [u8],
+}
+
+pub fn numbers(folder: &Path) -> Vec<u64> {
+    let names = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut numbers: Vec<u64> =
+        names.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+pub fn sent_count(segment: &[u8]) -> u64 {
+    segment.first_chunk().copied().map_or(0, u64::from_le_bytes)
+}
+
+/// Returns whether the recording ended in this segment, because the next one could not be made.
+pub fn is_broken(segment: &[u8]) -> bool {
+    segment.get(8) != Some(&0)
+}
+
+pub fn records(segment: &[u8]) -> impl Iterator<Item = Record<'_>> {
+    let mut rest = segment.get(SEGMENT_HEADER..).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let length = u32::from_le_bytes(*rest.first_chunk()?) as usize;
+        let (record, next) = rest.split_at_checked(length)?;
+        let (header, content) = record.split_first_chunk::<RECORD_HEADER>()?;
+        rest = next;
+        let short = |at: usize| u16::from_le_bytes([header[at], header[at + 1]]);
+        let long = |at: usize| header[at..].first_chunk().copied().map(u64::from_le_bytes);
+        let step = *[Step::Sent, Step::Delivered, Step::Dropped].get(usize::from(header[4]))?;
+        let id = MessageId { to: short(7), fingerprint: long(17)? };
+        Some(Record { step, from: short(5), id, time: long(9)?, content })
+    })
+}
+
+/// Returns how many messages the ring in `folder` has counted, including those that it no longer has.
+pub fn count(folder: &Path) -> Option<u64> {
+    let segment = fs::read(folder.join(numbers(folder).last()?.to_string())).ok()?;
+    Some(sent_count(&segment))
+}
+
+/// Replaces the time of every record in a ring that has come from another machine.
+pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::Result<()> {
+    for path in numbers(folder).into_iter().map(|number| folder.join(number.to_string())) {
+        let mut segment = fs::read(&path)?;
+        let all = Vec::from_iter(
+            records(&segment).map(|one| (one.time, RECORD_HEADER + one.content.len())),
+        );
+        let mut start = SEGMENT_HEADER;
+        for (time, length) in all {
+            segment[start + 9..start + 17].copy_from_slice(&convert(time).to_le_bytes());
+            start += length;
+        }
+        Confined::new(&path, 2).write(segment)?;
+    }
+    Ok(())
+}
+
+/// Reads a ring from its oldest record to its newest, and returns the periods for which it lacks records.
+pub fn read(folder: &Path, mut take: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> {
+    let (mut gaps, mut last, mut is_missing, mut has_ended) = (Vec::new(), 0, false, true);
+    let mut expected = 0;
+    for number in numbers(folder) {
+        let Ok(segment) = fs::read(folder.join(number.to_string())) else { continue };
+        is_missing |= number != expected;
+        for record in records(&segment) {
+            if std::mem::take(&mut is_missing) {
+                gaps.push((last, record.time));
+            }
+            last = record.time;
+            take(record);
+        }
+        (expected, has_ended) = (number + 1, is_broken(&segment));
+    }
+    gaps.extend((has_ended || is_missing).then_some((last, u64::MAX)));
+    gaps
+}

@@ -1,0 +1,336 @@
+//! The lines of `cluster.jsonl`: observations of the nodes, the phases and the harness.
+//!
+//! The first line is the header `{"cluster":1}`. Each further line is one observation with its time, appended as it
+//! is made. All checks except the workload's own read these lines, during the run and from disk. Roles and terms are
+//! sampled by polling, and only some samples are written.
+
+use crate::Counters;
+use crate::event::Phase;
+use crate::lost_output::LostOutput;
+use faults::NodeKind;
+use history::{Nanos, NodeId};
+use serde::de::DeserializeOwned;
+use serde::de::value::{Error, StrDeserializer};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::BufRead;
+
+/// The first line of `cluster.jsonl`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObservationHeader {
+    /// The format version.
+    pub cluster: u32,
+}
+
+impl ObservationHeader {
+    /// The header that this version of the harness writes.
+    pub const CURRENT: Self = Self { cluster: 1 };
+}
+
+/// One observation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Observation {
+    /// The time of the observation, on the recorder's clock.
+    pub time: Nanos,
+    /// The observation.
+    #[serde(flatten)]
+    pub what: Observed,
+}
+
+impl Observation {
+    /// Leaves out what nodes of other kinds have reported, because each kind has its own terms and indexes. `None`
+    /// stands for all nodes.
+    #[doc(hidden)]
+    pub fn of_kind<'a>(all: &'a [Self], kind: Option<&NodeKind>) -> Cow<'a, [Self]> {
+        let Some(kind) = kind else { return all.into() };
+        let is_kept = |one: &&Self| match &one.what {
+            Observed::Status { node, .. }
+            | Observed::Replica { node, .. }
+            | Observed::ReplicaUnknown { node, .. } => kind.nodes.contains(node),
+            _ => true,
+        };
+        all.iter().filter(is_kept).cloned().collect()
+    }
+
+    /// Returns the node with its role and term, if this is an answer to a status request.
+    #[doc(hidden)]
+    pub fn status(&self) -> Option<(NodeId, Role, u64)> {
+        let Observed::Status { node, role, term, .. } = &self.what else { return None };
+        Some((*node, Role::named(role)?, *term))
+    }
+}
+
+/// The role that a node reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// Follows a leader.
+    Follower,
+    /// Campaigns, or asks in a pre-vote whether it could win.
+    Candidate,
+    /// Believes that it is the leader.
+    Leader,
+    /// The node is up. Used only for systems whose nodes report no role.
+    Running,
+}
+
+impl Role {
+    /// Returns the role of this name. Released types hold roles as text.
+    #[doc(hidden)]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::deserialize(StrDeserializer::<Error>::new(name)).ok()
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Follower => "follower",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+            Self::Running => "running",
+        })
+    }
+}
+
+/// The kinds of observations.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum Observed {
+    /// A phase began.
+    Phase {
+        /// The phase.
+        phase: Phase,
+    },
+    /// A node answered a status request.
+    Status {
+        /// The node.
+        node: NodeId,
+        /// `leader`, `follower` or `candidate`, as the node reports; `running` if the system has no such roles.
+        role: String,
+        /// The term of the node.
+        term: u64,
+        /// The leader that the node knows of.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        leader: Option<NodeId>,
+        /// The commit index of the node.
+        commit: u64,
+        /// The index of the last entry in the node's log.
+        last: u64,
+        /// Counters of events since the process started, if the node has such counters.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        counters: Option<Counters>,
+    },
+    /// A node did not answer a status request.
+    Silent {
+        /// The node.
+        node: NodeId,
+    },
+    /// A node process started and serves requests.
+    Ready {
+        /// The node.
+        node: NodeId,
+    },
+    /// A node process ended.
+    Exit {
+        /// The node.
+        node: NodeId,
+        /// How the process ended, such as `signal 9` or `exit code 1`.
+        status: String,
+        /// Why the process ended.
+        cause: ExitCause,
+        /// The last lines of the node's log, if the exit is unexplained.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        log: Vec<String>,
+    },
+    /// The harness's scheduling delays and the machine's CPU load since the previous sample.
+    Harness {
+        /// 99th percentile of timer delays, in milliseconds.
+        stall_p99_ms: f64,
+        /// The longest timer delay, in milliseconds.
+        stall_max_ms: f64,
+        /// The fraction of CPU time that was idle, 0 to 1.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cpu_idle: Option<f64>,
+        /// The fraction of CPU time stolen by the hypervisor, 0 to 1.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cpu_steal: Option<f64>,
+        /// Whether the machine was so busy that a slow cluster proves nothing.
+        starved: bool,
+    },
+    /// Protocol violations in the output of a node, summed over all its processes. Only for systems
+    /// whose protocol the harness reads.
+    Protocol {
+        /// The node.
+        node: NodeId,
+        /// How many violations there were; a lower bound if the output of a process was not read to its end.
+        broken: u64,
+        /// Descriptions of the first violations.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        lines: Vec<String>,
+        /// Output that was not read, and messages that were not delivered.
+        #[serde(flatten)]
+        unread: LostOutput,
+    },
+    /// During the work phase, several nodes had the same state at the same applied index.
+    EqualReplicas {
+        /// The applied index.
+        index: u64,
+        /// The number of nodes.
+        nodes: usize,
+    },
+    /// A node reported digests of its replicated state: after the clients had stopped, or earlier if nodes differed.
+    Replica {
+        /// The node.
+        node: NodeId,
+        /// The index of the last entry that the node had applied, or the revision of its store.
+        index: u64,
+        /// The digest of each part of the state.
+        digests: BTreeMap<String, String>,
+        /// The first keys on which nodes at the same index disagree, each with this node's value, or null if this node
+        /// lacks the key.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        differing: BTreeMap<String, Option<String>>,
+    },
+    /// A running node did not report digests of its state in time.
+    ReplicaUnknown {
+        /// The node.
+        node: NodeId,
+        /// The last error.
+        text: String,
+    },
+    /// A running node did not catch up with the others within the recovery limit.
+    Behind {
+        /// The node.
+        node: NodeId,
+        /// The index that the node had reached at the end of the wait.
+        index: u64,
+        /// The index that another node had reached at the start of the wait.
+        target: u64,
+    },
+    /// The nodes' status responses violate a Raft safety invariant. Only the first violation is recorded.
+    Unsafe {
+        /// What the nodes answered.
+        text: String,
+    },
+    /// How often a seeded bug of a node was reached and had an effect. No check reads these
+    /// counters.
+    Mark {
+        /// The node.
+        node: NodeId,
+        /// The seeded bug.
+        bug: String,
+        /// How often the code of the bug ran.
+        reached: u64,
+        /// How often the bug changed the behaviour of the node.
+        triggered: u64,
+    },
+    /// An external client program violated the client protocol.
+    Finding {
+        /// The node that the client is pinned to, or the last node that answered it, if known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<NodeId>,
+        /// The finding, with the line that the client wrote.
+        text: String,
+    },
+    /// An audit of the nodes' sockets found no connection that bypasses the proxies.
+    Audit {
+        /// How many sockets of nodes were seen.
+        sockets: usize,
+        /// Statistics on caller identification so far, if the proxies have to identify callers.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        callers: Option<crate::CallerStats>,
+    },
+    /// An audit found a connection that bypasses the proxies, or could not be done. The run must
+    /// then not be judged.
+    Unaudited {
+        /// What the audit found.
+        text: String,
+    },
+    /// A remark for the reader of the report, such as a warning.
+    Note {
+        /// The text of the note.
+        text: String,
+    },
+}
+
+/// Why a node process ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ExitCause {
+    /// A fault killed the process.
+    Fault,
+    /// The harness stopped the process at the end of the run.
+    Stop,
+    /// The process did not become ready after a restart, so the harness ended it.
+    NotReady,
+    /// The process stopped by itself because of a fault, such as a failed sync.
+    Permitted,
+    /// Nothing explains why the process ended.
+    Unexplained,
+}
+
+/// Reads a file with a header line and one value per line. Drops a torn last line (one without a newline), which a
+/// killed writer can leave.
+///
+/// # Errors
+/// When the file cannot be read or a complete line is malformed. The error names the line.
+pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
+    mut file: impl BufRead,
+) -> Result<Option<(H, Vec<T>)>, String> {
+    let mut header = None;
+    let mut values = Vec::new();
+    let mut line = Vec::new();
+    for number in 1_u64.. {
+        line.clear();
+        file.read_until(b'\n', &mut line).map_err(|e| e.to_string())?;
+        if line.last() != Some(&b'\n') {
+            break;
+        }
+        let at = |e: serde_json::Error| format!("line {number}: {e}");
+        if number == 1 {
+            header = Some(serde_json::from_slice(&line).map_err(at)?);
+        } else {
+            values.push(serde_json::from_slice(&line).map_err(at)?);
+        }
+    }
+    Ok(header.map(|header| (header, values)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ExitCause, Observation, ObservationHeader, Observed, read_lines};
+    use history::{Nanos, NodeId};
+
+    #[test]
+    fn lines_read_back_and_a_torn_one_is_dropped() {
+        let exit = Observation {
+            time: Nanos(5),
+            what: Observed::Exit {
+                node: NodeId(2),
+                status: "signal 9".to_owned(),
+                cause: ExitCause::NotReady,
+                log: Vec::new(),
+            },
+        };
+        let line = serde_json::to_string(&exit).unwrap();
+        assert_eq!(
+            line,
+            r#"{"time":5,"type":"exit","node":"n2","status":"signal 9","cause":"not-ready"}"#
+        );
+        let text = format!("{{\"cluster\":1}}\n{line}\n{{\"time\":7,\"ty");
+        let (header, lines): (ObservationHeader, Vec<Observation>) =
+            read_lines(text.as_bytes()).unwrap().unwrap();
+        assert_eq!(header, ObservationHeader::CURRENT);
+        assert_eq!(lines, [exit]);
+    }
+
+    #[test]
+    fn a_bad_line_is_named() {
+        let text = "{\"cluster\":1}\nnonsense\n";
+        let error = read_lines::<ObservationHeader, Observation>(text.as_bytes()).unwrap_err();
+        assert!(error.starts_with("line 2: "), "{error}");
+    }
+}

@@ -1,0 +1,353 @@
+//! The plan of a run: everything that is decided before the run starts.
+//!
+//! All defaults, options and random choices in a plan are resolved. A plan holds no port, process id or clock
+//! reading, and no path except those on the command line. The same seed and command line therefore give the same
+//! `plan.json`, byte for byte, on every machine, and `harness run --replay RUN` repeats it. The exception is
+//! distant hosts, which make the timeouts longer. A plan fixes what is done, not how the operating system interleaves it.
+//!
+//! A plan only names its system. `built_in` has the few facts by which the runs of built-in systems are judged.
+
+pub mod built_in;
+mod containers;
+mod isolation;
+mod kinds;
+pub mod model;
+mod pacing;
+mod upgrade;
+pub mod workload;
+
+pub use containers::{ImageRecord, ProjectRecord};
+pub use isolation::Isolation;
+pub use kinds::{KindProfile, Ports};
+pub use pacing::Pacing;
+pub use upgrade::{NodeVariant, UpgradePlan};
+pub use workload::{OwnWorkload, PROGRAMS, Programs};
+
+use crate::values::duration::as_text;
+use crate::values::seed::Seed;
+use faults::{Aim, Capability, Entry, Moment};
+use history::NodeId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+use workloads::Workload;
+
+/// The plan of one run; `plan.json`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlanRecord {
+    /// The format version.
+    pub plan: u32,
+    /// The system under test.
+    pub system: String,
+    /// The version of the system under test. `None` if the system is a part of the harness and has
+    /// no version of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// A caveat that users should know before they trust a verdict on this version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// The program that the nodes run, as it was typed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<PathBuf>,
+    /// Additional arguments for every node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arguments: Vec<String>,
+    /// The first of the `arguments`, which the seed has chosen.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drawn_arguments: Vec<String>,
+    /// The images and versions behind the nodes, if a compose file starts them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub containers: Option<ProjectRecord>,
+    /// The variant to which nodes are upgraded during the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<UpgradePlan>,
+    /// Why the nodes share this machine's network: the kernel's error when a network namespace was created. `None` if
+    /// each node has its own namespace or does not need one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_network: Option<String>,
+    /// What clients do.
+    pub workload: String,
+    /// The user's own programs that the command line names.
+    #[serde(default, skip_serializing_if = "Programs::is_empty")]
+    pub programs: Programs,
+    /// The subset of the workload's operations that the system supports. Empty if it supports all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<String>,
+    /// The isolation level that transactions request, if the system offers a choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<Isolation>,
+    /// The consistency model to check the history against. `None` means the workload's default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<String>,
+    /// The source of all random choices.
+    pub seed: Seed,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// The kinds of node, the main one first. Empty if all nodes are alike.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kinds: Vec<KindProfile>,
+    /// The hosts that take one node each in turn. Empty if the nodes run on this machine.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
+    /// The number of shards with which the cluster is founded, if it has shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u32>,
+    /// The number of followers that pass entries on to the others, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relays: Option<u32>,
+    /// How many clients there are of each kind.
+    pub clients: ClientCounts,
+    /// Operations invoked per second, over all clients together.
+    pub rate_per_second: u32,
+    /// Length of the work phase.
+    #[serde(with = "as_text")]
+    pub time: Duration,
+    /// Keys in use at once.
+    pub keys: usize,
+    /// A key is retired and replaced after this many operations.
+    pub retire_operations: u64,
+    /// A key is retired and replaced after this many unknown outcomes.
+    pub retire_unknown: u64,
+    /// The timeout of an operation, including all its attempts.
+    #[serde(with = "as_text")]
+    pub deadline: Duration,
+    /// The timeout of a single attempt.
+    #[serde(with = "as_text")]
+    pub attempt: Duration,
+    /// The leader's heartbeat interval.
+    #[serde(with = "as_text")]
+    pub heartbeat: Duration,
+    /// The minimum election timeout. The maximum is twice that.
+    #[serde(with = "as_text")]
+    pub election: Duration,
+    /// Size of a log segment of a node, in bytes.
+    pub segment_bytes: u64,
+    /// The snapshot interval, in log entries. If unset, only the log size triggers snapshots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_every: Option<u64>,
+    /// Whether a node multiplies `snapshot_every` by a random factor each time it starts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub varies_snapshots: bool,
+    /// The maximum clock drift in parts per million, if lease reads are enabled. Read-only clients then use lease
+    /// reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_drift_ppm: Option<u32>,
+    /// Whether nodes use pre-vote; `None` if the system does not let the user choose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pre_vote: Option<bool>,
+    /// A node that is slow for the whole run, independent of any fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_node: Option<NodeId>,
+    /// The seeded bug that every node has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bug: Option<String>,
+    /// How long the system may take, after the last heal, to serve requests through every live node.
+    #[serde(with = "as_text")]
+    pub recovery_limit: Duration,
+    /// Whether the recovery limit is the harness's default, because the system does not state one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recovery_unclaimed: bool,
+    /// The faults that the system claims to survive at the same time.
+    pub fault_budget: faults::Budget,
+    /// Classes of faults that will be injected, sorted by name.
+    pub faults: Vec<String>,
+    /// The intensity of each fault class. Classes with the default intensity are omitted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub intensities: BTreeMap<String, faults::Intensity>,
+    /// With `--faults swarm`, the classes that the seed chose from.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub swarm: Vec<String>,
+    /// The classes of faults that `--faults all` or `--faults swarm` left out, each with the reason. A class may be
+    /// left out only for this seed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omitted: Vec<Omitted>,
+    /// Whether to retry an ineffective fault until its class has had an effect. Only a drawn `schedule` does this,
+    /// as earlier releases have them; schedules from files are played as written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeat_ineffective: bool,
+    /// The faults with their times and targets.
+    pub schedule: faults::Schedule,
+    /// Short schedules that replace `schedule`. Each round starts once the cluster has recovered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rounds: Vec<faults::Round>,
+    /// The strikes of the run that this one replays. A run without them chooses its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strikes: Vec<faults::Schedule>,
+    /// How the rounds are fitted to the system while they are played.
+    #[serde(default, skip_serializing_if = "Pacing::is_default")]
+    pub pacing: Pacing,
+    /// The base directory for the plan's relative paths, if it is not the working directory. Not part of `plan.json`.
+    #[serde(skip)]
+    pub base_directory: Option<PathBuf>,
+    /// The workload, if it is not a built-in one. Not part of `plan.json`.
+    #[serde(skip)]
+    pub own_workload: OwnWorkload,
+}
+
+impl PlanRecord {
+    /// The format version that this version of the harness writes.
+    pub const FORMAT: u32 = 3;
+    /// The oldest format version that can be replayed. Fields added since then have defaults that preserve the old
+    /// behaviour.
+    pub const OLDEST_REPLAYABLE_VERSION: u32 = 2;
+
+    /// Returns the workload, or `None` if this version of the harness does not know it.
+    pub fn workload(&self) -> Option<&'static dyn Workload> {
+        let workload = self.own_workload.get().or_else(|| workload::by_name(&self.workload))?;
+        Some(workloads::under_model(workload, self.consistency.as_deref()))
+    }
+
+    /// Returns the base directory for relative paths on the command line, or `None` if the working directory no longer
+    /// exists.
+    #[must_use]
+    pub fn directory(&self) -> Option<PathBuf> {
+        self.base_directory.clone().or_else(|| std::env::current_dir().ok())
+    }
+
+    /// Returns the operations that clients invoke.
+    #[must_use]
+    pub fn functions(&self, workload: &dyn Workload) -> Vec<&'static str> {
+        let is_asked =
+            |f: &&str| self.operations.is_empty() || self.operations.iter().any(|one| one == f);
+        workload.functions().iter().copied().filter(is_asked).collect()
+    }
+
+    /// Returns whether the schedule has disk faults or waits for a disk operation.
+    /// The nodes' data must then be on disks that the
+    /// harness serves.
+    #[must_use]
+    pub fn has_disk_faults(&self) -> bool {
+        self.needs(Capability::Disk) || self.has_written_disk_moment()
+    }
+
+    /// Returns whether the schedule has clock faults.
+    #[must_use]
+    pub fn has_clock_faults(&self) -> bool {
+        self.needs(Capability::Clock)
+    }
+
+    /// Returns whether a fault of the schedule needs this capability.
+    pub fn needs(&self, capability: Capability) -> bool {
+        let mut classes = self.schedules().flat_map(faults::Schedule::classes);
+        classes.any(|class| faults::registry::needs(class, capability))
+    }
+
+    /// Returns the main schedule, followed by the schedule of each round and each replayed strike.
+    pub fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
+        std::iter::once(&self.schedule)
+            .chain(self.rounds.iter().map(|round| &round.schedule))
+            .chain(&self.strikes)
+    }
+
+    /// Returns the entries of the user's schedule that wait for a moment.
+    pub fn written_moments(&self) -> Vec<(&Entry, Aim)> {
+        let entries = self.schedules().flat_map(|schedule| &schedule.entries);
+        let written = entries.filter(|_| !self.pacing.strikes_moments);
+        written.filter_map(|entry| Some((entry, entry.aim()?))).collect()
+    }
+
+    pub fn has_written_disk_moment(&self) -> bool {
+        self.written_moments().iter().any(|(_, aim)| aim.any_of.iter().any(Moment::is_on_disk))
+    }
+
+    /// Returns each host with its nodes, as in `a: n1 n4`.
+    pub fn placement(&self) -> Vec<String> {
+        let describe = |(index, host)| {
+            let nodes = placement(index, self.hosts.len(), self.nodes);
+            format!("{host}: {}", Vec::from_iter(nodes.iter().map(ToString::to_string)).join(" "))
+        };
+        self.hosts.iter().enumerate().map(describe).collect()
+    }
+
+    /// Returns the settings from which the faults are drawn.
+    pub fn schedule_settings(&self) -> faults::Settings {
+        let watched = self.watched_kind();
+        faults::Settings {
+            classes: self.faults.clone(),
+            intensities: self.intensities.clone(),
+            nodes: watched.map_or(self.nodes.into(), |kind| kind.nodes.len()),
+            budget: watched.map_or(self.fault_budget, |kind| kind.budget),
+            work: self.time,
+            seed: self.seed.derive("schedule"),
+        }
+    }
+}
+
+/// Returns the nodes of the host with this index. The hosts take one node each in turn.
+pub fn placement(index: usize, hosts: usize, nodes: u16) -> Vec<NodeId> {
+    (1..=nodes).skip(index).step_by(hosts.max(1)).map(NodeId).collect()
+}
+
+/// How many clients there are of each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientCounts {
+    /// Read-only clients, each pinned to one node, so that a deposed leader keeps receiving reads.
+    pub pinned_readers: usize,
+    /// Read-write clients, each pinned to one node.
+    pub pinned: usize,
+    /// Read-write clients that follow the leader.
+    pub following: usize,
+    /// How many of the read-write clients never retry, so that the history shows what the node answered.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub single_attempt: usize,
+}
+
+impl ClientCounts {
+    /// Divides `total` clients over `nodes` nodes. There is one reader per node, but at most half of the clients are
+    /// readers. Of the other clients, fewer than half are pinned, and at most half never retry.
+    #[must_use]
+    pub fn divide(total: usize, nodes: u16) -> Self {
+        let pinned_readers = usize::from(nodes).min(total / 2);
+        let rest = total - pinned_readers;
+        let pinned = rest.saturating_sub(1) / 2;
+        Self { pinned_readers, pinned, following: rest - pinned, single_attempt: rest / 2 }
+    }
+
+    /// Returns the total number of clients.
+    #[must_use]
+    pub fn total(&self) -> usize {
+        self.pinned_readers + self.pinned + self.following
+    }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &usize) -> bool {
+    *count == 0
+}
+
+/// A class of faults that a plan leaves out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Omitted {
+    /// The name of the class.
+    pub fault: String,
+    /// The reason.
+    pub reason: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClientCounts;
+
+    #[test]
+    fn someone_always_writes() {
+        for nodes in 1..=9 {
+            for total in 1..=60 {
+                let clients = ClientCounts::divide(total, nodes);
+                assert_eq!(clients.total(), total);
+                assert!(clients.following > 0, "{total} clients, {nodes} nodes");
+            }
+        }
+        let usual = ClientCounts { pinned_readers: 5, pinned: 2, following: 3, single_attempt: 2 };
+        assert_eq!(ClientCounts::divide(10, 5), usual);
+    }
+
+    #[test]
+    fn in_an_old_plan_every_client_tries_again() {
+        let old = r#"{"pinned_readers":5,"pinned":2,"following":3}"#;
+        let clients: ClientCounts = serde_json::from_str(old).unwrap();
+        assert_eq!(clients.single_attempt, 0);
+        assert_eq!(serde_json::to_string(&clients).unwrap(), old);
+    }
+}

@@ -1,0 +1,71 @@
+//! Starts the model that a command line names. Both a run and `harness check` need it.
+
+mod process;
+
+use crate::values::exit::Failure;
+use parking_lot::Mutex;
+use process::ModelProcess;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use workloads::ExternalModel;
+
+/// Prepares a program so that it ends, with all its descendants, when the thread that spawns it ends.
+pub(crate) type Bind = fn(PathBuf) -> Command;
+
+pub const HINT: &str = "`harness help own-model` shows how a model is written";
+
+/// Returns the model at `path`. A workload lives as long as this process, so each model is started only once.
+///
+/// # Errors
+/// When the program cannot be started, or does not describe a model.
+pub fn load(path: &Path, bind: Option<Bind>) -> Result<&'static ExternalModel, Failure> {
+    static MODELS: Mutex<BTreeMap<PathBuf, &'static ExternalModel>> = Mutex::new(BTreeMap::new());
+    let mut models = MODELS.lock();
+    if let Some(model) = models.get(path) {
+        return Ok(model);
+    }
+    runnable("--model", path)?;
+    let source = path.display().to_string();
+    if let Some(why) = why_no_interpreter(path) {
+        return Err(Failure::usage(format!("the model {source} {why}")).hint(HINT));
+    }
+    // Without a folder, the name would be looked up on the PATH.
+    let model = ModelProcess::start(Path::new(".").join(path), bind)
+        .and_then(|(mut process, first_line)| {
+            ExternalModel::new(&source, &first_line, move |request| process.ask(request))
+        })
+        .map_err(|why| Failure::usage(format!("the model {source} {why}")).hint(HINT))?;
+    let model = Box::leak(Box::new(model));
+    models.insert(path.to_owned(), model);
+    Ok(model)
+}
+
+/// Says why the kernel would not find the interpreter of a script. A shell would then report something else.
+fn why_no_interpreter(path: &Path) -> Option<&'static str> {
+    let mut start = Vec::new();
+    File::open(path).ok()?.take(256).read_to_end(&mut start).ok()?;
+    match start.split(|byte| *byte == b'\n').next()? {
+        [b'#', b'!', .., b'\r'] => Some("has the line ends of Windows (CRLF); save it with LF"),
+        // A script, or a program of Linux or of macOS.
+        [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', ..] | [0xcf, 0xfa, 0xed, 0xfe, ..] => None,
+        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            Some("begins with a byte order mark; save it as UTF-8 without one")
+        }
+        _ => Some("does not begin with `#!`; name its interpreter there, or compile it"),
+    }
+}
+
+/// Refuses the program of a flag if it cannot be run.
+pub fn runnable(flag: &str, path: &Path) -> Result<(), Failure> {
+    let shown = path.display();
+    match path.metadata() {
+        Ok(file) if file.is_file() && file.permissions().mode() & 0o111 != 0 => Ok(()),
+        Ok(_) => Err(Failure::usage(format!("`{flag}`: {shown} is not an executable file"))
+            .hint("a script needs a first line with `#!`, and `chmod +x`")),
+        Err(error) => Err(Failure::usage(format!("`{flag}`: cannot use {shown}: {error}"))),
+    }
+}

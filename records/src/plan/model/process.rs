@@ -1,0 +1,235 @@
+//! The process of a model, which answers each line with one line.
+//!
+//! Every exchange ends by its deadline, and needs bounded memory. The process ends when the [`ModelProcess`] is dropped.
+//! When the harness ends, a bound process is killed, and any other finds its input closed. Errors continue the sentence "the model …".
+
+use super::Bind;
+use crate::values::text::{label, without_colours};
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use std::io::{self, Read, Write};
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+/// How long the model may take for its first line, which may include a compilation, and for each answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+/// The maximum length of a line, in bytes.
+const LINE_LIMIT_BYTES: usize = 16 << 20;
+/// How much of the end of the standard error is kept, in bytes.
+const STDERR_LIMIT_BYTES: usize = 4 << 10;
+/// The size of a pipe, in bytes.
+const BUFFER_BYTES: usize = 64 << 10;
+/// The maximum length of a quoted line, in characters.
+const QUOTE_LIMIT: usize = 200;
+
+pub(super) struct ModelProcess {
+    child: Child,
+    /// Keeps the thread alive to which the process is bound. `None` if it is not bound.
+    owner: Option<mpsc::Sender<()>>,
+    stdin: ChildStdin,
+    stdout: ChildStdout,
+    /// `None` once it is closed.
+    stderr: Option<ChildStderr>,
+    stderr_tail: Vec<u8>,
+    buffer: Vec<u8>,
+    limit: Duration,
+}
+
+impl ModelProcess {
+    /// Starts a program, and returns it with its first line.
+    pub(super) fn start(program: PathBuf, bind: Option<Bind>) -> Result<(Self, String), String> {
+        let mut process = Self::spawn(program, bind).map_err(|error| {
+            format!("cannot be started: {error}; a script needs a first line with `#!` and its interpreter")
+        })?;
+        let first_line = process.exchange(&[])?;
+        Ok((process, first_line))
+    }
+
+    fn spawn(program: PathBuf, bind: Option<Bind>) -> io::Result<Self> {
+        let ((owner, dropped), (report, spawned)) = (mpsc::channel::<()>(), mpsc::channel());
+        std::thread::Builder::new().name("model".to_owned()).spawn(move || {
+            let mut command = bind.unwrap_or(Command::new)(program);
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+            let _ = report.send(command.spawn());
+            drop(command);
+            let _ = dropped.recv();
+        })?;
+        let mut child = spawned.recv().map_err(io::Error::other)??;
+        let pipes = child.stdin.take().zip(child.stdout.take());
+        let (stdin, stdout) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
+        fcntl(&stdin, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
+        Ok(Self {
+            stderr: child.stderr.take(),
+            child,
+            owner: bind.map(|_| owner),
+            stdin,
+            stdout,
+            stderr_tail: Vec::new(),
+            buffer: vec![0; BUFFER_BYTES],
+            limit: ANSWER_LIMIT,
+        })
+    }
+
+    /// Sends a line, and returns the answer.
+    pub(super) fn ask(&mut self, request: &str) -> Result<String, String> {
+        self.exchange([request, "\n"].concat().as_bytes())
+    }
+
+    fn exchange(&mut self, request: &[u8]) -> Result<String, String> {
+        self.send_and_receive(request).map_err(|why| {
+            let printed = String::from_utf8_lossy(&self.stderr_tail);
+            let printed = without_colours(&printed);
+            match printed.lines().map(str::trim).rfind(|line| !line.is_empty()) {
+                Some(line) => format!(
+                    "{why}, and said last `{}` (`--verbose` shows all)",
+                    label(line, QUOTE_LIMIT)
+                ),
+                None => why,
+            }
+        })
+    }
+
+    fn send_and_receive(&mut self, mut request: &[u8]) -> Result<String, String> {
+        let (deadline, mut line) = (Instant::now() + self.limit, Vec::new());
+        loop {
+            if !request.is_empty() {
+                request = match self.stdin.write(request) {
+                    Ok(count) => &request[count..],
+                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe => &[],
+                    Err(_) => request,
+                };
+            }
+            if !self.await_output(!request.is_empty(), deadline)? {
+                continue;
+            }
+            let count = self.stdout.read(&mut self.buffer).map_err(unreadable)?;
+            let part = &self.buffer[..count];
+            line.extend_from_slice(part);
+            if count == 0 {
+                return Err(self.describe_end(deadline));
+            } else if line.len() > LINE_LIMIT_BYTES {
+                let limit = LINE_LIMIT_BYTES >> 20;
+                return Err(format!(
+                    "wrote more than {limit} MiB in one line, so its states may grow without bound"
+                ));
+            } else if part.contains(&b'\n') {
+                return single_line(line, request.is_empty());
+            }
+        }
+    }
+
+    /// Waits for any of the pipes, and reads the standard error. Returns whether the standard output can be read.
+    fn await_output(&mut self, is_writing: bool, deadline: Instant) -> Result<bool, String> {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let mut pipes = vec![PollFd::new(self.stdout.as_fd(), PollFlags::POLLIN)];
+        pipes.extend(self.stderr.as_ref().map(|pipe| PollFd::new(pipe.as_fd(), PollFlags::POLLIN)));
+        pipes.extend(is_writing.then(|| PollFd::new(self.stdin.as_fd(), PollFlags::POLLOUT)));
+        match poll(&mut pipes, PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)) {
+            Ok(_) | Err(Errno::EINTR) => {}
+            Err(error) => return Err(unreadable(error.into())),
+        }
+        let is_ready = |place: usize| pipes[place].any() == Some(true);
+        let (has_output, has_errors) = (is_ready(0), self.stderr.is_some() && is_ready(1));
+        if has_errors {
+            self.read_stderr();
+        }
+        if left.is_zero() && !has_output {
+            return Err(format!(
+                "wrote no whole line within {} s (it must flush each line)",
+                self.limit.as_secs()
+            ));
+        }
+        Ok(has_output)
+    }
+
+    fn read_stderr(&mut self) {
+        let count = self.stderr.as_mut().and_then(|pipe| pipe.read(&mut self.buffer).ok());
+        let part = &self.buffer[..count.unwrap_or(0)];
+        if part.is_empty() {
+            self.stderr = None;
+        }
+        for line in String::from_utf8_lossy(part).lines() {
+            tracing::debug!("the model said: {line}");
+        }
+        self.stderr_tail.extend_from_slice(part);
+        self.stderr_tail.drain(..self.stderr_tail.len().saturating_sub(STDERR_LIMIT_BYTES));
+    }
+
+    /// Says how the process has ended, after it has closed its standard output.
+    fn describe_end(&mut self, deadline: Instant) -> String {
+        while Instant::now() < deadline {
+            let pipe =
+                self.stderr.as_ref().map(|pipe| PollFd::new(pipe.as_fd(), PollFlags::POLLIN));
+            if poll(&mut Vec::from_iter(pipe), 2_u8) == Ok(1) {
+                self.read_stderr();
+            } else if let (None, Ok(Some(status))) = (&self.stderr, self.child.try_wait()) {
+                return format!("ended ({status})");
+            }
+        }
+        "closed its standard output".to_owned()
+    }
+}
+
+fn unreadable(error: io::Error) -> String {
+    format!("cannot be read: {error}")
+}
+
+/// Returns `output` if it is one line that came after the whole request.
+fn single_line(output: Vec<u8>, is_asked: bool) -> Result<String, String> {
+    let text = String::from_utf8(output).map_err(|_| "wrote a line that is not UTF-8")?;
+    let (line, rest) = text.split_once('\n').unwrap_or((&text, ""));
+    if is_asked && rest.is_empty() {
+        return Ok(text);
+    }
+    let line = label(line, QUOTE_LIMIT);
+    Err(format!(
+        "wrote more lines than it was asked for, first `{line}` (other output belongs on standard error)"
+    ))
+}
+
+impl Drop for ModelProcess {
+    fn drop(&mut self) {
+        // A bound child is a subreaper, which kills the program and then exits within its own limit.
+        if self.owner.take().is_none() {
+            let _ = self.child.kill();
+        }
+        let _ = self.child.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a shell that reads its commands from the requests.
+    fn shell() -> ModelProcess {
+        ModelProcess::spawn("/bin/sh".into(), None).unwrap()
+    }
+
+    #[test]
+    fn a_silent_model_is_given_up_and_ended() {
+        let mut process = shell();
+        let pid = process.ask("echo $$").unwrap();
+        process.limit = Duration::from_millis(50);
+        assert!(process.ask("exec sleep 1000").unwrap_err().contains("no whole line"));
+        drop(process);
+        let pid = nix::unistd::Pid::from_raw(pid.trim().parse().unwrap());
+        assert_eq!(nix::sys::signal::kill(pid, None), Err(Errno::ESRCH));
+    }
+
+    #[test]
+    fn output_is_bounded_and_the_end_is_quoted() {
+        for (command, expected) in [
+            ("exec cat /dev/zero", "more than 16 MiB"),
+            ("printf 'a\\nb\\n'", "more lines than it was asked for, first `a`"),
+            ("seq 100000 >&2; exit 3", "ended (exit status: 3), and said last `100000`"),
+        ] {
+            let why = shell().ask(command).unwrap_err();
+            assert!(why.contains(expected), "{why}");
+        }
+    }
+}

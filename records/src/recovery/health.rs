@@ -1,0 +1,117 @@
+//! Decides when a cluster is ready for the next round of faults.
+//!
+//! Clients must have been served since the heal. Nodes that report log indexes must then apply what was committed by
+//! that time. Any other system must look as it did before the first round.
+
+use super::service::ServiceDuties;
+use super::{Access, Attempt, Claim, time_between};
+use crate::Role;
+use history::{Nanos, NodeId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long to wait for the usual roles once clients are served. The number of leaders may change for good.
+const ROLES_LIMIT: Duration = Duration::from_secs(10);
+
+/// A node's role and log indexes. The indexes are zero if the system reports none.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    pub role: Role,
+    pub commit: u64,
+    pub applied: u64,
+    pub last: u64,
+}
+
+/// How a cluster without log indexes looked before the first fault.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Baseline {
+    /// The nodes that must serve their own clients. Empty if some nodes only refuse, as followers may.
+    pub serving: Vec<NodeId>,
+    /// What pinned clients keep asking of their nodes.
+    pub pinned: Vec<(NodeId, Access)>,
+    /// The nodes of each kind that reports roles, and how many of them claimed to lead.
+    pub leaders: Vec<(Vec<NodeId>, usize)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Health {
+    pub(super) baseline: Baseline,
+    /// `None` without shards.
+    pub(super) are_shards_settled: Option<bool>,
+    pub(super) is_restored: bool,
+    statuses: BTreeMap<NodeId, Progress>,
+    /// For reads and other operations, if they ever succeeded: whether they have done so in this period.
+    served: BTreeMap<Access, bool>,
+    /// When clients were served again, and the highest commit index at that time.
+    target: Option<(Nanos, u64)>,
+}
+
+impl Health {
+    pub(super) fn begin_period(&mut self) {
+        self.served.values_mut().for_each(|is_served| *is_served = false);
+        self.target = None;
+    }
+
+    pub(super) fn set_status(&mut self, node: NodeId, progress: Option<Progress>) {
+        self.statuses.remove(&node);
+        self.statuses.extend(progress.map(|progress| (node, progress)));
+    }
+
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_in_period: bool) {
+        if attempt.is_ok() {
+            *self.served.entry(Access::new(attempt.f == "read")).or_default() |= is_in_period;
+        }
+    }
+
+    pub(super) fn update(&mut self, now: Nanos, claim: &Claim, service: &ServiceDuties) {
+        let replicas = || claim.replicas.iter().map(|node| self.statuses.get(node));
+        let commit = replicas().flatten().map(|one| one.commit).max().unwrap_or(0);
+        // After all nodes have restarted, their last status may be older than the first commit.
+        let is_stale = commit == 0 && replicas().flatten().any(|one| one.last > 0);
+        if self.target.is_none() && !is_stale && self.serves_again(claim, service) {
+            self.target = Some((now, commit));
+        }
+        // A restore from a backup sets the indexes back.
+        if let Some((_, index)) = self.target.as_mut().filter(|_| commit > 0) {
+            *index = commit.min(*index);
+        }
+        let has_caught_up = self.target.is_some_and(|(since, index)| match index {
+            0 => self.has_its_roles() || time_between(since, now) >= ROLES_LIMIT,
+            _ => replicas().all(|one| one.is_some_and(|one| one.applied >= index)),
+        });
+        self.is_restored = has_caught_up && self.are_shards_settled != Some(false);
+    }
+
+    fn serves_again(&self, claim: &Claim, service: &ServiceDuties) -> bool {
+        let count = self.served.values().filter(|is_served| **is_served).count();
+        // Writes may queue behind the locks of reads for long, so the leaders of the shards stand in for them.
+        let needed = if self.are_shards_settled.is_some() { 1 } else { self.served.len().max(1) };
+        let serves = |node: &NodeId| {
+            [Access::Write, Access::Read]
+                .iter()
+                .any(|one| service.has_served(*node, *one) == Some(true))
+        };
+        // The next fault must not repair a node that is about to miss its limit.
+        let fails =
+            |(node, access): &(NodeId, Access)| service.has_served(*node, *access) == Some(false);
+        count >= needed
+            && self.baseline.serving.iter().all(serves)
+            && !(claim.is_stated && self.baseline.pinned.iter().any(fails))
+    }
+
+    /// Returns whether every node has a settled role, and every deposed leader has stepped down.
+    fn has_its_roles(&self) -> bool {
+        self.baseline.leaders.iter().all(|(nodes, usual)| {
+            let roles = || nodes.iter().map(|node| self.statuses.get(node).map(|one| one.role));
+            let leaders = roles().filter(|role| *role == Some(Role::Leader)).count();
+            roles().all(|role| role.is_some_and(|role| role != Role::Candidate))
+                && ((*usual).min(1)..=(*usual).max(1)).contains(&leaders)
+        })
+    }
+
+    /// Returns since when `node` should catch up, its index, and the index that it lacks.
+    pub(super) fn lag(&self, node: NodeId) -> Option<(Nanos, u64, u64)> {
+        let ((since, target), applied) = (self.target?, self.statuses.get(&node)?.applied);
+        (applied < target).then_some((since, applied, target))
+    }
+}

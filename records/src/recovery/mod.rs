@@ -1,0 +1,381 @@
+//! Decides whether a system has recovered, and whether it did so in time.
+//!
+//! [`Recovery`] is a state machine without I/O and without a clock. The recorder feeds it while a run goes on,
+//! and the check `recovery` feeds it the same events from the files. So the engine waits for what the verdict demands.
+//!
+//! ```text
+//!             last heal              serves as before
+//! disturbed ───────────▶ recovering ─────────────────▶ healthy
+//!     ▲                      │ a duty takes the whole limit │
+//!     └─ any fault           └──────▶ overdue ◀─────────────┘
+//! ```
+//!
+//! A *calm period* lasts from a heal that leaves no fault in effect to the next fault. In each, the system has
+//! [duties](Duty): every node serves (`service`), no key stays stuck (`keys`), replicas catch up (`health`), and shards
+//! end what they began (`shards`). One rule holds for all of them: a duty is late if it stayed open for the recovery
+//! limit, not counting the time that the nodes lost to a busy machine (`lost_time`). A duty that the next fault cuts
+//! short proves nothing.
+
+mod health;
+mod keys;
+mod lost_time;
+mod redirect;
+mod service;
+mod shards;
+mod streak;
+
+pub use health::{Baseline, Progress};
+pub use lost_time::{Loss, LostTime, Wait, time_between};
+pub use redirect::{is_redirect, is_refusal};
+pub use shards::ShardDuty;
+pub use streak::{Access, Attempt, Streak};
+
+use super::event::Phase;
+use super::shards::ShardEvent;
+use super::{ExitCause, Observed};
+use health::Health;
+use history::{Nanos, NodeId};
+use keys::KeyDuties;
+use serde::{Deserialize, Serialize};
+use service::ServiceDuties;
+use shards::ShardDuties;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A line of `waits.jsonl`, after the header `{"waits":1}`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum WaitRecord {
+    /// The nodes waited for the machine.
+    Machine(Loss),
+    /// When the work ended, the next round of faults had been waiting for the cluster since this time.
+    Round { from: Nanos },
+}
+
+/// What a system must do after a fault.
+#[derive(Clone, Debug, Default)]
+pub struct Claim {
+    pub limit: Duration,
+    /// Whether the system itself states the limit.
+    pub is_stated: bool,
+    /// The nodes that serve clients.
+    pub serving: Vec<NodeId>,
+    /// The nodes whose log indexes can be compared.
+    pub replicas: Vec<NodeId>,
+    /// The functions that only read.
+    pub reads: &'static [&'static str],
+    /// The functions that wait for changes, such as a watch.
+    pub subscriptions: &'static [&'static str],
+    /// Whether the nodes may divide the work. They then need neither serve everything nor catch up in time.
+    pub may_redirect: bool,
+}
+
+/// Something that happened in a run.
+pub enum Input<'a> {
+    /// A fault began. A handover of keys between shards disables nothing.
+    Injected {
+        id: u64,
+        is_handover: bool,
+    },
+    Healed {
+        id: u64,
+    },
+    /// The harness gave up on replacing this node.
+    ChangeGivenUp(NodeId),
+    Invoked,
+    Completed(Attempt<'a>),
+    Observed(&'a Observed),
+    Shards(&'a ShardEvent),
+    Lost(Loss),
+    /// A node answered a status request, or did not. Like the following inputs, this one exists only during a run.
+    Status(NodeId, Option<Progress>),
+    /// Whether every shard has a leader and no lasting transaction.
+    ShardsSettled(bool),
+    Learned(Baseline),
+}
+
+/// How far a system has recovered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecoveryState {
+    Disturbed,
+    Recovering,
+    /// The next round of faults may begin.
+    Healthy,
+    /// A duty is open and has missed the stated limit, so further waiting cannot change the verdict.
+    Overdue,
+}
+
+/// Something that must happen within the recovery limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Duty {
+    Serve(Service),
+    Key(Vec<String>, Access),
+    CatchUp { node: NodeId, index: u64, target: u64 },
+    Replace(NodeId),
+    Shard(ShardDuty),
+}
+
+/// A kind of operation that must succeed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Service {
+    Through(NodeId, Access),
+    /// If nodes redirect their clients, some node must really serve.
+    Anywhere(Access),
+    /// A replica may serve only watches and read-only transactions, so some node must accept a change.
+    Change,
+    /// The same, counting refusals that may be right, such as conflicts. A delay is therefore no proof.
+    ConditionalChange,
+}
+
+/// A time without faults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CalmPeriod {
+    pub from: Nanos,
+    /// When the next fault began.
+    pub to: Option<Nanos>,
+    /// The id of the fault that precedes the period. Before the first fault, only keys are judged.
+    pub after: Option<u64>,
+}
+
+/// A duty that took at least the limit by the clock. Lost time may excuse it.
+#[derive(Clone, Debug)]
+pub struct Delay {
+    pub duty: Duty,
+    pub wait: Wait,
+    /// The attempts of clients, if the duty is to serve them.
+    pub attempts: Option<Streak>,
+}
+
+impl Delay {
+    /// Returns whether the attempts were too far apart, or may rightly have been refused.
+    pub fn is_doubtful(&self) -> bool {
+        self.duty == Duty::Serve(Service::ConditionalChange)
+            || self.attempts.as_ref().is_some_and(|streak| streak.wait() != self.wait)
+    }
+}
+
+/// The state machine. Inputs must come in the order of their times.
+#[derive(Debug, Default)]
+pub struct Recovery {
+    claim: Claim,
+    pub lost: LostTime,
+    now: Nanos,
+    /// The faults in effect by id, and whether each is a handover.
+    active: BTreeMap<u64, bool>,
+    /// The time since a fault last began or ended. It is calm if only handovers are active.
+    period: CalmPeriod,
+    /// Whether the workload chooses the operations. After the work, the harness asks every node without a pause.
+    is_working: bool,
+    down: BTreeMap<NodeId, ExitCause>,
+    service: ServiceDuties,
+    keys: KeyDuties,
+    shards: ShardDuties,
+    health: Health,
+    /// The duties of this period that the harness stopped waiting for.
+    given_up: Vec<Delay>,
+    earlier: Vec<(CalmPeriod, Vec<Delay>)>,
+    /// The longest wait of clients in the periods that have ended.
+    pub longest_earlier: Duration,
+}
+
+impl Recovery {
+    #[doc(hidden)]
+    pub fn new(claim: Claim, lost: LostTime) -> Self {
+        Self { claim, lost, ..Self::default() }
+    }
+
+    #[doc(hidden)]
+    pub fn step(&mut self, time: Nanos, input: Input<'_>) {
+        self.now = self.now.max(time);
+        match input {
+            Input::Injected { id, is_handover } => {
+                self.begin_period(time, Some(id));
+                self.active.insert(id, is_handover);
+            }
+            Input::Healed { id } => {
+                self.begin_period(time, Some(id));
+                self.active.remove(&id);
+            }
+            Input::ChangeGivenUp(node) => {
+                let wait = Wait { from: self.period.from, to: time, has_ended: false };
+                if self.active.len() == 1 && wait.length() >= self.claim.limit {
+                    self.given_up.push(Delay { duty: Duty::Replace(node), wait, attempts: None });
+                }
+            }
+            Input::Invoked => self.shards.note_invocation(time),
+            Input::Completed(attempt) => self.complete(time, &attempt),
+            Input::Observed(what) => self.observe(time, what),
+            Input::Shards(event) => {
+                let since = Some(self.period.from).filter(|_| self.is_calm());
+                let since = since.filter(|_| self.period.after.is_some());
+                self.shards.add(time, event, since, self.claim.limit, &self.lost);
+            }
+            Input::Lost(loss) => self.lost.add(loss),
+            Input::Status(node, progress) => self.health.set_status(node, progress),
+            Input::ShardsSettled(are_settled) => self.health.are_shards_settled = Some(are_settled),
+            Input::Learned(baseline) => self.health.baseline = baseline,
+        }
+        self.health.update(self.now, &self.claim, &self.service);
+    }
+
+    fn begin_period(&mut self, time: Nanos, after: Option<u64>) {
+        let waits = self.services().map(|(_, streak)| streak.wait().length());
+        self.longest_earlier = waits.fold(self.longest_earlier, Duration::max);
+        let delays = self.delays(false);
+        if !delays.is_empty() {
+            self.earlier.push((CalmPeriod { to: Some(time), ..self.period }, delays));
+        }
+        self.period = CalmPeriod { from: time.max(self.period.from), to: None, after };
+        (self.service, self.given_up) = Default::default();
+        self.keys.begin_period();
+        self.shards.begin_period();
+        self.health.begin_period();
+    }
+
+    fn complete(&mut self, time: Nanos, attempt: &Attempt<'_>) {
+        self.shards.note_completion(time);
+        if !attempt.was_sent() {
+            return;
+        }
+        let counts = self.is_calm() && attempt.invoked >= self.period.from;
+        self.keys.add(attempt, counts.then_some(self.period), &self.claim);
+        self.health.add(attempt, counts);
+        if counts && self.active.is_empty() {
+            self.service.add(attempt, self.is_working, &self.claim);
+        }
+    }
+
+    fn observe(&mut self, time: Nanos, what: &Observed) {
+        match what {
+            Observed::Phase { phase: Phase::Work } if self.period.after.is_none() => {
+                self.is_working = true;
+                self.begin_period(time, None);
+            }
+            Observed::Phase { phase: Phase::Settle } => {
+                self.is_working = false;
+                self.service.forget_lapsed(time, self.claim.limit);
+            }
+            Observed::Ready { node } => drop(self.down.remove(node)),
+            Observed::Exit { node, cause, .. } if *cause != ExitCause::Stop => {
+                self.down.insert(*node, cause.clone());
+            }
+            &Observed::Behind { node, index, target } if self.is_healed() => {
+                let wait = self.lost.given_up(self.period.from, time, self.claim.limit);
+                let duty = Duty::CatchUp { node, index, target };
+                self.given_up.push(Delay { duty, wait, attempts: None });
+            }
+            _ => {}
+        }
+    }
+
+    fn is_calm(&self) -> bool {
+        self.active.values().all(|is_handover| *is_handover)
+    }
+
+    /// Returns whether there were faults, and all have ended.
+    fn is_healed(&self) -> bool {
+        self.active.is_empty() && self.period.after.is_some()
+    }
+
+    #[doc(hidden)]
+    pub fn is_healthy(&self) -> bool {
+        self.active.is_empty() && self.health.is_restored
+    }
+
+    #[doc(hidden)]
+    pub fn state(&self) -> RecoveryState {
+        // A replica or a shard that was late shows only by the health that it has caught up.
+        let is_open = |delay: &Delay| {
+            !delay.wait.has_ended && (delay.attempts.is_some() || !self.is_healthy())
+        };
+        if self.delays(false).iter().any(|delay| is_open(delay) && self.is_proven(delay)) {
+            RecoveryState::Overdue
+        } else if self.is_healthy() {
+            RecoveryState::Healthy
+        } else if self.active.is_empty() {
+            RecoveryState::Recovering
+        } else {
+            RecoveryState::Disturbed
+        }
+    }
+
+    /// Returns whether the system has missed its stated limit in any period.
+    #[doc(hidden)]
+    pub fn has_missed_limit(&self) -> bool {
+        let earlier = self.earlier.iter().flat_map(|(_, delays)| delays);
+        earlier.chain(&self.delays(false)).any(|delay| self.is_proven(delay))
+    }
+
+    /// Returns whether no further measurement of lost time can excuse the delay.
+    fn is_proven(&self, delay: &Delay) -> bool {
+        let wait = delay.wait;
+        self.claim.is_stated
+            && !delay.is_doubtful()
+            && self.lost.has_expired(wait.from, wait.to, self.claim.limit)
+            && !self.lost.explains(wait, self.claim.limit)
+    }
+
+    /// Returns the delays of the current period. A cause comes before its effects.
+    #[doc(hidden)]
+    pub fn delays(&self, has_run_ended: bool) -> Vec<Delay> {
+        // A node that is down may rightly take its keys with it.
+        let is_whole = self.down.is_empty();
+        let mut delays = if is_whole { self.shards.delays() } else { Vec::new() };
+        delays.extend(self.given_up.iter().cloned());
+        delays.extend(self.services().filter_map(|(service, streak)| {
+            let wait = streak.long_wait(self.claim.limit)?;
+            Some(Delay { wait, ..streak.delay(Duty::Serve(service)) })
+        }));
+        delays
+            .extend(self.keys.longest_delay(self.claim.limit, has_run_ended).filter(|_| is_whole));
+        delays
+    }
+
+    /// Returns the periods that have ended with delays.
+    #[doc(hidden)]
+    pub fn earlier_delays(&self) -> &[(CalmPeriod, Vec<Delay>)] {
+        &self.earlier
+    }
+
+    /// Returns what clients have asked of the running nodes since the last heal.
+    #[doc(hidden)]
+    pub fn services(&self) -> impl Iterator<Item = (Service, &Streak)> {
+        self.service.streaks().filter(|(service, _)| {
+            self.is_healed()
+                && match service {
+                    Service::Through(node, _) => self.must_serve(*node),
+                    _ => self.claim.serving.iter().any(|node| self.must_serve(*node)),
+                }
+        })
+    }
+
+    /// Returns whether the node runs and has clients. An unexpected exit is left to the check `crashes`.
+    #[doc(hidden)]
+    pub fn must_serve(&self, node: NodeId) -> bool {
+        self.claim.serving.contains(&node) && !self.down.contains_key(&node)
+    }
+
+    /// Returns the nodes that a fault has left down.
+    #[doc(hidden)]
+    pub fn left_down(&self) -> impl Iterator<Item = NodeId> {
+        let is_ours = |cause: &ExitCause| matches!(cause, ExitCause::Fault | ExitCause::Permitted);
+        self.down.iter().filter(move |(_, cause)| is_ours(cause)).map(|(node, _)| *node)
+    }
+
+    #[doc(hidden)]
+    pub fn period(&self) -> CalmPeriod {
+        self.period
+    }
+
+    /// Returns the observation that `node` is behind, if its time has run out and that is not yet recorded.
+    #[doc(hidden)]
+    pub fn newly_behind(&self, node: NodeId) -> Option<Observed> {
+        let (since, index, target) = self.health.lag(node)?;
+        let is_judged = self.is_healed()
+            && self.claim.replicas.contains(&node)
+            && !self.claim.may_redirect
+            && self.given_up.is_empty();
+        (is_judged && self.lost.has_expired(since, self.now, self.claim.limit))
+            .then_some(Observed::Behind { node, index, target })
+    }
+}

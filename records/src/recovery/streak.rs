@@ -1,0 +1,162 @@
+//! The attempts of clients at one duty, up to the first success.
+
+use super::{Claim, Delay, Duty, Wait, is_redirect, time_between};
+use history::{Kind, Nanos, NodeId};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The prefix of the error codes of operations that were not sent, because the client program was not ready.
+const NOT_SENT: &str = "client-not-";
+/// A pause between two attempts may take at most one part in this many of the limit.
+const PAUSES_PER_LIMIT: u32 = 3;
+/// With pauses between them, fewer failures are taken for chance.
+const LEAST_SCATTERED: u64 = 5;
+/// How many different errors a streak counts. Errors may contain numbers that never repeat.
+const MAX_ERRORS: usize = 1000;
+
+/// Returns whether clients were silent for so long that failures before and after prove nothing about the time between.
+pub(super) fn is_long_pause(from: Nanos, to: Nanos, limit: Duration) -> bool {
+    time_between(from, to) > limit / PAUSES_PER_LIMIT
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    Write,
+    Read,
+}
+
+impl Access {
+    pub fn new(is_read: bool) -> Self {
+        if is_read { Self::Read } else { Self::Write }
+    }
+}
+
+/// An operation that has ended.
+#[derive(Clone, Copy, Debug)]
+pub struct Attempt<'a> {
+    pub f: &'a str,
+    pub key: Option<&'a str>,
+    pub input: &'a Value,
+    /// The node that the invocation names, or else the node that answered.
+    pub asked: Option<NodeId>,
+    /// The node that answered, or was asked last.
+    pub node: Option<NodeId>,
+    pub invoked: Nanos,
+    pub ended: Nanos,
+    pub kind: Kind,
+    /// Empty if the operation succeeded.
+    pub error: &'a str,
+    /// Whether the answer was null.
+    pub found_nothing: bool,
+}
+
+impl Attempt<'_> {
+    pub(super) fn is_ok(&self) -> bool {
+        self.kind == Kind::Ok
+    }
+
+    pub(super) fn was_sent(&self) -> bool {
+        self.kind != Kind::Fail || !self.error.starts_with(NOT_SENT)
+    }
+
+    pub(super) fn was_redirected(&self) -> bool {
+        self.kind == Kind::Fail && is_redirect(self.error)
+    }
+
+    /// Returns the steps of a transaction.
+    pub(super) fn steps(&self) -> Option<&[Value]> {
+        (self.f == "txn").then(|| self.input.as_array().map_or(&[][..], Vec::as_slice))
+    }
+
+    /// Returns whether this is a read or a read-only transaction.
+    pub(super) fn only_reads(&self, claim: &Claim) -> bool {
+        claim.reads.contains(&self.f)
+            || self.steps().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"))
+    }
+}
+
+/// Attempts in a row that failed, and the success that followed them.
+#[derive(Clone, Debug, Default)]
+pub struct Streak {
+    /// When the first attempt began. The limit counts from then, because a system need not serve unasked.
+    pub from: Nanos,
+    /// When the last failed attempt ended.
+    pub failed_until: Nanos,
+    /// Until when clients have kept asking, also for other things that failed.
+    pub(super) asked_until: Nanos,
+    /// When the first success began and ended.
+    success: Option<(Nanos, Nanos)>,
+    pub errors: BTreeMap<String, u64>,
+    /// The span and the number of all failures, including those before a pause.
+    scattered: Option<(Wait, u64)>,
+}
+
+impl Streak {
+    pub(super) fn new(from: Nanos) -> Self {
+        Self { from, failed_until: from, asked_until: from, ..Self::default() }
+    }
+
+    /// Begins anew after a pause.
+    pub(super) fn restart(&mut self, from: Nanos) {
+        *self = Self { scattered: self.scattered, ..Self::new(from) };
+    }
+
+    /// Returns the wait if it took the limit, or else the span of scattered failures that suggest so.
+    pub(super) fn long_wait(&self, limit: Duration) -> Option<Wait> {
+        let scattered = self.scattered.filter(|(_, count)| *count >= LEAST_SCATTERED);
+        [self.wait()]
+            .into_iter()
+            .chain(scattered.map(|(span, _)| span))
+            .find(|wait| wait.length() >= limit)
+    }
+
+    /// Returns whether clients have stopped asking before the limit was reached.
+    pub(super) fn has_lapsed(&self, now: Nanos, limit: Duration) -> bool {
+        self.success.is_none()
+            && self.wait().length() < limit
+            && is_long_pause(self.asked_until, now, limit)
+    }
+
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_success: bool) {
+        if self.success.is_some_and(|(invoked, _)| attempt.invoked >= invoked) {
+            return;
+        }
+        self.from = self.from.min(attempt.invoked);
+        if is_success && self.success.is_none() {
+            self.success = Some((attempt.invoked, attempt.ended));
+            return;
+        }
+        self.failed_until = self.failed_until.max(attempt.ended);
+        self.asked_until = self.asked_until.max(attempt.ended);
+        if self.success.is_none() {
+            let (from, count) =
+                self.scattered.map_or((self.from, 0), |(span, count)| (span.from, count));
+            self.scattered =
+                Some((Wait { from, to: self.failed_until, has_ended: false }, count + 1));
+        }
+        if let Some(count) = self.errors.get_mut(attempt.error) {
+            *count += 1;
+        } else if !attempt.error.is_empty() && self.errors.len() < MAX_ERRORS {
+            self.errors.insert(attempt.error.to_owned(), 1);
+        }
+    }
+
+    /// Returns the time from the first attempt to the end of the first success.
+    pub fn took(&self) -> Option<Duration> {
+        self.success.map(|(_, ended)| time_between(self.from, ended))
+    }
+
+    /// Returns the wait that the attempts prove. It leaves out a pause before the success.
+    pub fn wait(&self) -> Wait {
+        let proven = |(invoked, ended): (Nanos, Nanos)| {
+            Nanos(ended.0.saturating_sub(invoked.0.saturating_sub(self.failed_until.0)))
+        };
+        let to = self.success.map_or(self.failed_until, proven);
+        Wait { from: self.from, to, has_ended: self.success.is_some() }
+    }
+
+    pub fn delay(&self, duty: Duty) -> Delay {
+        Delay { duty, wait: self.wait(), attempts: Some(self.clone()) }
+    }
+}

@@ -1,0 +1,198 @@
+//! Keeps the user's secrets out of a run folder.
+//!
+//! Reports and exports are made from the folder, also much later and on machines that do not know the secrets. So text
+//! is masked before it is written there, and the secrets stay in memory. `forms` says how a secret may be spelled, and
+//! [`MaskedWriter`] masks a stream. Which values are secrets is decided by the system that has them.
+
+mod forms;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use writer::MaskedWriter;
+
+use super::exit::Failure;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::fmt;
+use std::sync::Arc;
+
+/// This many bytes of a longer secret are masked by themselves, because messages are often cut or wrapped.
+const PART_BYTES: usize = 16;
+/// A part may begin at every such number of characters of a secret.
+const PART_STEP: usize = 4;
+/// A secret with fewer bytes may occur by chance.
+const RARE_BYTES: usize = 8;
+/// The length of the longest word in a code.
+const WORD_BYTES: usize = 11;
+/// The length of the longest code, such as `client-not-ready`.
+const CODE_BYTES: usize = 24;
+
+/// One line of text that must not be recorded. `Debug` shows only the name.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secret {
+    /// The name of the variable or the secret. It takes the place of the value.
+    pub name: String,
+    pub value: String,
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+/// The secrets of a run. Clones share them.
+#[derive(Clone, Default)]
+pub struct Secrets(Option<Arc<Index>>);
+
+struct Index {
+    all: Vec<Secret>,
+    /// For each byte, the places that begin with it: the number of a secret, and an offset in its value.
+    starts: Vec<Vec<(usize, usize)>>,
+}
+
+/// A secret in a text.
+struct Occurrence<'a> {
+    start: usize,
+    end: usize,
+    secret: &'a Secret,
+}
+
+impl Secrets {
+    pub fn new(all: Vec<Secret>) -> Self {
+        let mut starts = vec![Vec::new(); 256];
+        for (number, Secret { value, .. }) in all.iter().enumerate() {
+            let offsets = value.char_indices().map(|(offset, _)| offset).step_by(PART_STEP);
+            for offset in
+                offsets.filter(|offset| *offset == 0 || offset + PART_BYTES <= value.len())
+            {
+                for byte in forms::first_bytes(value.as_bytes()[offset]) {
+                    starts[usize::from(byte)].push((number, offset));
+                }
+            }
+        }
+        Self((!all.is_empty()).then(|| Arc::new(Index { all, starts })))
+    }
+
+    pub fn all(&self) -> &[Secret] {
+        self.0.as_ref().map_or(&[], |index| &index.all)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Replaces each secret in a text by `[masked NAME]`.
+    pub fn mask(&self, text: &mut String) {
+        self.mask_some(text, |_| true);
+    }
+
+    /// Masks the error of an operation, which begins with a code.
+    pub fn mask_error(&self, error: &mut String) {
+        let code = error.split(':').next().filter(|code| is_code(code));
+        let mut rest = error.split_off(code.map_or(0, str::len));
+        self.mask_code(error);
+        self.mask(&mut rest);
+        error.push_str(&rest);
+    }
+
+    /// Masks the answer to an operation. Numbers and short words stay, because a client may have written them.
+    pub fn mask_answer(&self, answer: &mut Value) {
+        let is_rare = |value: &str| value.len() >= RARE_BYTES && !is_number(value);
+        for_each_text(answer, &|text| self.mask_some(text, is_rare));
+    }
+
+    /// Masks a line of a JSON Lines file.
+    pub(crate) fn mask_record(&self, record: &mut Value) {
+        for field in record.as_object_mut().into_iter().flat_map(|fields| fields.values_mut()) {
+            match field {
+                Value::String(code) if is_code(code) => self.mask_code(code),
+                _ => for_each_text(field, &|text| self.mask(text)),
+            }
+        }
+    }
+
+    /// Checks read codes, so a password that happens to be a word such as `mismatch` must not change them.
+    fn mask_code(&self, code: &mut String) {
+        self.mask_some(code, |value| !is_word(value, WORD_BYTES));
+    }
+
+    pub fn mask_failure(&self, mut failure: Failure) -> Failure {
+        let lines = failure.details.iter_mut().chain(&mut failure.hints);
+        lines.chain([&mut failure.message]).for_each(|line| self.mask(line));
+        failure
+    }
+
+    fn mask_some(&self, text: &mut String, is_chosen: impl Fn(&str) -> bool) {
+        if !self.is_empty() {
+            let found = self.find(text.as_bytes()).filter(|one| is_chosen(&one.secret.value));
+            *text = String::from_utf8_lossy(&replace(text.as_bytes(), found)).into_owned();
+        }
+    }
+
+    /// Returns the occurrences in order. Of those that begin at the same byte, the longest counts.
+    fn find<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = Occurrence<'a>> {
+        let mut from = 0;
+        std::iter::from_fn(move || {
+            let index = self.0.as_ref()?;
+            let found = (from..text.len()).find_map(|start| index.longest_at(text, start))?;
+            from = found.end;
+            Some(found)
+        })
+    }
+}
+
+impl Index {
+    fn longest_at(&self, text: &[u8], start: usize) -> Option<Occurrence<'_>> {
+        let found = self.starts[usize::from(text[start])].iter().filter_map(|&(number, offset)| {
+            let secret = &self.all[number];
+            let (matched, length) = forms::common_start(&secret.value[offset..], &text[start..]);
+            let end = start + length;
+            let is_secret = matched >= PART_BYTES.min(secret.value.len())
+                && !is_within_word(&secret.value, &text[..start], &text[end..]);
+            is_secret.then_some(Occurrence { start, end, secret })
+        });
+        found.max_by_key(|one| one.end)
+    }
+}
+
+/// Returns whether a number or a short word is only a part of a longer one.
+fn is_within_word(value: &str, before: &[u8], after: &[u8]) -> bool {
+    let is_escaped = matches!(before, [.., b'\\', _] | [.., b'%', _, _] | [.., b'0'..=b'9', b'm']);
+    let mut neighbours = before.last().filter(|_| !is_escaped).into_iter().chain(after.first());
+    (is_word(value, RARE_BYTES - 1) || is_number(value))
+        && neighbours.any(u8::is_ascii_alphanumeric)
+}
+
+fn is_word(text: &str, limit_bytes: usize) -> bool {
+    text.len() <= limit_bytes && text.bytes().all(|byte| byte.is_ascii_alphabetic())
+}
+
+fn is_number(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn is_code(text: &str) -> bool {
+    text.len() <= CODE_BYTES && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-' | b'_'))
+}
+
+fn replace<'a>(text: &[u8], found: impl Iterator<Item = Occurrence<'a>>) -> Vec<u8> {
+    let (mut masked, mut from) = (Vec::with_capacity(text.len()), 0);
+    for Occurrence { start, end, secret } in found {
+        masked.extend_from_slice(&text[from..start]);
+        masked.extend_from_slice(format!("[masked {}]", secret.name).as_bytes());
+        from = end;
+    }
+    masked.extend_from_slice(&text[from..]);
+    masked
+}
+
+fn for_each_text(value: &mut Value, visit: &impl Fn(&mut String)) {
+    match value {
+        Value::String(text) => visit(text),
+        Value::Array(items) => items.iter_mut().for_each(|item| for_each_text(item, visit)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| for_each_text(field, visit)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}

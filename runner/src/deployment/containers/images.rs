@@ -1,0 +1,55 @@
+//! Gives the container of a node another image, for the fault `upgrade`.
+//!
+//! A container cannot change its image, so Compose creates it again from a changed override file. The new container has
+//! the same name, addresses and volumes. A run with upgrades therefore refers to containers by their names.
+
+use super::creation;
+use super::docker::Docker;
+use super::launcher::Guardian;
+use crate::systems::compose::Project;
+use records::values::exit::Failure;
+use records::{RunFolder, write_text};
+use serde_json::Value;
+
+/// Returns the ID of an image that the engine has.
+pub(crate) fn image_id(image: &str) -> Result<String, String> {
+    let id = Docker::default().call(&["image", "inspect", "--format={{.Id}}", "--", image])?;
+    Ok(id.trim().to_owned())
+}
+
+/// What Compose needs to create a container of the run again.
+pub(super) struct Recreation {
+    pub(super) folder: RunFolder,
+    /// The name of the run's project.
+    pub(super) name: String,
+}
+
+impl Recreation {
+    /// Replaces the stopped container `id`, which is the only one of its service.
+    pub(super) fn replace(
+        &self,
+        guardian: &Guardian,
+        project: &Project,
+        (service, id): (&str, &str),
+        image: &str,
+    ) -> Result<(), Failure> {
+        let path = self.folder.compose_override();
+        let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
+        let mut file = text
+            .and_then(|text| {
+                serde_json::from_str::<Value>(&text).map_err(|error| error.to_string())
+            })
+            .map_err(|why| {
+                Failure::environment(format!("cannot read {}: {why}", path.display()))
+            })?;
+        file["services"][service]["image"] = image.into();
+        write_text(&path, &format!("{file:#}\n"))?;
+        let only = ["--no-deps", "--force-recreate", service];
+        creation::compose_up(guardian, project, &self.name, &self.folder, &only, &drop)?;
+        guardian
+            .docker
+            .call(&["update", "--restart=no", id])
+            .map(drop)
+            .map_err(Failure::environment)
+    }
+}

@@ -1,0 +1,328 @@
+//! The steps from a compose file to containers that are ready to start.
+
+use super::container;
+use super::docker::{Docker, Inspected, RestartPolicy};
+use super::hooks::Hooks;
+use super::images::Recreation;
+use super::labels::{self, Owner};
+use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
+use super::layout::{Layout, Neighbours, aliases};
+use super::override_file::Override;
+use super::removal::Removal;
+use super::{creation, disk_obstacle, instrumented, subnets, volumes};
+use crate::deployment::assertions::{self, STOP_FAULTS};
+use crate::deployment::launcher::{DiskSet, OnWait};
+use crate::deployment::supervisor::Supervisor;
+use crate::deployment::traffic::{self, Helper, Role, Traffic, Uplinks};
+use crate::deployment::{DeployError, StartSettings};
+use crate::systems::compose::{Container, Project};
+use history::NodeId;
+use parking_lot::Mutex;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use records::{ResultsError, RunFolder, write_text};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A project whose containers exist, and have not been started.
+pub(super) struct Created {
+    pub(super) launcher: ContainerLauncher,
+    pub(super) traffic: Arc<dyn Traffic>,
+    /// The restart policy that the file gives each container.
+    pub(super) policies: Vec<RestartPolicy>,
+}
+
+/// What all steps work from.
+struct Setup<'a> {
+    project: &'a Project,
+    settings: &'a StartSettings,
+    folder: RunFolder,
+    owner: Owner,
+    layout: Layout,
+    /// How long the hooks of one start may take.
+    hook_limit: Duration,
+}
+
+/// Creates the project.
+pub(super) fn create(
+    project: &Project,
+    supervisor: Supervisor,
+    settings: &StartSettings,
+    hook_limit: Duration,
+    on_wait: OnWait<'_>,
+) -> Result<Created, Failure> {
+    let docker = Docker::default();
+    let folder =
+        settings.folder.as_ref().ok_or_else(|| Failure::usage("containers need a run folder"))?;
+    let folder = RunFolder::open(folder.root())?;
+    let unknown = |error| Failure::environment(format!("the run cannot be given a name: {error}"));
+    let (owner, random) = (Owner::current().map_err(unknown)?, Seed::draw().map_err(unknown)?);
+    let mut reservations = Vec::new();
+    let neighbours = Neighbours {
+        routes: subnets::routes(&fs::read_to_string("/proc/net/route").unwrap_or_default()),
+        networks: subnets::of_engine(&docker).map_err(Failure::environment)?,
+        reserve: &mut |subnet| subnets::reserve(subnet).map(|one| reservations.push(one)).is_some(),
+    };
+    let layout = Layout::new(project, random.0, neighbours)?;
+    let mounts = settings.nodes.values().filter(|_| supervisor.disks().is_some());
+    let disks = mounts.map(|paths| paths.data.clone()).collect();
+    let removal = Removal { project: Some(layout.name.clone()), is_unsettled: true, disks };
+    supervisor.run_at_end(removal.arguments()).map_err(DeployError::from)?;
+    let guardian = Guardian { supervisor, docker, removal, reservations: Mutex::new(reservations) };
+    Setup { project, settings, folder, owner, layout, hook_limit }.create(guardian, on_wait)
+}
+
+impl Setup<'_> {
+    fn create(&self, mut guardian: Guardian, on_wait: OnWait<'_>) -> Result<Created, Failure> {
+        let Self { project, settings, owner, layout, .. } = self;
+        let disks = DiskSet::new(&guardian.supervisor, &*settings.system, &settings.nodes)
+            .map_err(DeployError::Disk)?;
+        let uplinks = self.uplinks(&guardian.docker)?;
+        let (shared, volumes) = (self.shared_folders()?, self.volume_folders(&guardian)?);
+        let owner = &owner.with_device(uplinks.devices().first());
+        let (devices, libraries) = (&uplinks.devices().to_vec(), BTreeMap::new());
+        let file = Override { project, layout, owner, devices, shared, volumes, libraries };
+        let traffic = self.traffic(uplinks)?;
+        let mut found = self.create_containers(&guardian, file, on_wait)?;
+        guardian.removal.is_unsettled = false;
+        guardian.supervisor.run_at_end(guardian.removal.arguments()).map_err(DeployError::from)?;
+        creation::check_networks(project, layout, &found)?;
+        creation::check_mounts(project, &found)?;
+        creation::adjust(&guardian.docker, project, layout, &found)
+            .map_err(Failure::environment)?;
+        // An upgrade replaces a container by one with the same name.
+        for (container, one) in found.iter_mut().filter(|_| settings.node.variant.is_some()) {
+            one.id = layout.container_name(project, container);
+        }
+        found.iter().for_each(|(container, one)| project.set_id(container.clone(), one.id.clone()));
+        let policies = found.values().map(|one| one.host_config.restart_policy.clone()).collect();
+        let containers =
+            found.iter().map(|(container, one)| self.container(container, one)).collect();
+        let wiring = self.wiring(&found);
+        let copied = super::side_by_side(found.keys().zip(&wiring), |(container, details)| {
+            details.hooks.copy_files().map_err(|why| {
+                Failure::environment(format!(
+                    "the container {container} cannot get its `secrets` and `configs`: {why}"
+                ))
+            })
+        });
+        copied.into_iter().collect::<Result<(), _>>()?;
+        let launcher = ContainerLauncher::new(guardian, disks, containers, wiring);
+        *launcher.recreation.lock() =
+            Some(Recreation { folder: self.folder.clone(), name: layout.name.clone() });
+        Ok(Created { launcher, traffic, policies })
+    }
+
+    /// Lets Compose create the containers, and create again those that turn out to need another library.
+    fn create_containers(
+        &self,
+        guardian: &Guardian,
+        mut file: Override<'_>,
+        on_wait: OnWait<'_>,
+    ) -> Result<BTreeMap<Container, Inspected>, Failure> {
+        let Self { project, folder, layout, .. } = self;
+        let create = |file: &Override<'_>| {
+            write_text(&folder.compose_override(), &file.text())?;
+            creation::compose_up(guardian, project, &layout.name, folder, &[], on_wait)?;
+            creation::find(&guardian.docker, layout).map_err(Failure::environment)
+        };
+        let found = create(&file)?;
+        let services = instrumented::services(&guardian.docker, &found)?;
+        if services.is_empty() {
+            return Ok(found);
+        }
+        instrumented::write_replacement(&folder.sdk_library())?;
+        file.libraries = services.into_iter().map(|name| (name, folder.sdk_library())).collect();
+        create(&file)
+    }
+
+    fn node_of(&self, container: &Container) -> Option<NodeId> {
+        self.project.nodes.iter().find(|(_, one)| *one == container).map(|(node, _)| *node)
+    }
+
+    /// Returns the options of `docker` that mark a container as one of this run.
+    fn labels(&self) -> [String; 2] {
+        [
+            format!("--label={}={}", labels::RUN, self.layout.name),
+            format!("--label={}={}", labels::OWNER, self.owner),
+        ]
+    }
+
+    /// Creates the parent devices of the networks.
+    fn uplinks(&self, docker: &Docker) -> Result<Uplinks, Failure> {
+        let labels = self.labels();
+        let run = |args: &[OsString]| {
+            let args: Vec<_> = args.iter().map(|arg| arg.to_string_lossy()).collect();
+            let words = ["run", "--rm", &labels[0], &labels[1]]
+                .into_iter()
+                .chain(args.iter().map(AsRef::as_ref));
+            docker.call(&words.collect::<Vec<_>>()).map(drop)
+        };
+        let program = std::env::current_exe().map_err(|error| {
+            Failure::environment(format!("the harness cannot find its own program: {error}"))
+        })?;
+        let image = self.project.services.values().next().map_or("", |service| &service.image);
+        Ok(Uplinks::create(
+            self.layout.networks.len(),
+            &Helper { program: &program, image, run: &run },
+        )?)
+    }
+
+    fn traffic(&self, uplinks: Uplinks) -> Result<Arc<dyn Traffic>, Failure> {
+        let describe = |(container, addresses): (&Container, &BTreeMap<String, _>)| {
+            let role = match self.node_of(container) {
+                Some(node) => Role::Node(node),
+                None if self.project.client_service.as_ref() == Some(&container.service) => {
+                    Role::Client
+                }
+                None => Role::Service,
+            };
+            let addresses = addresses.iter().map(|(key, address)| {
+                let mut names = aliases(self.project, container, key);
+                names.push(self.layout.container_name(self.project, container));
+                (*address, names)
+            });
+            traffic::Container { role, addresses: addresses.collect() }
+        };
+        let connected = self.layout.addresses.iter().filter(|(_, addresses)| !addresses.is_empty());
+        let containers: Vec<_> = connected.map(describe).collect();
+        let subnets: Vec<_> = self.layout.networks.values().map(|network| network.subnet).collect();
+        Ok(uplinks.connect(&subnets, &containers, self.settings)?)
+    }
+
+    /// Creates the folder of each container, and returns the path that each service mounts.
+    fn shared_folders(&self) -> Result<BTreeMap<&str, PathBuf>, Failure> {
+        create_folder(&self.folder.containers(), 0o755)?;
+        for container in self.layout.addresses.keys() {
+            let folder = self.folder.container_assertions(&container.to_string());
+            create_folder(&folder, 0o777)?;
+            let program = folder.join(STOP_FAULTS);
+            assertions::write_stop_faults(&program).map_err(ResultsError::io("write", &program))?;
+        }
+        let mut shared = BTreeMap::new();
+        for (name, service) in &self.project.services {
+            let first = Container { service: name.clone(), replica: 1 };
+            let mut path = self.folder.container_assertions(&first.to_string());
+            if service.replicas > 1 {
+                let link = self.folder.replica_link(name);
+                std::os::unix::fs::symlink(&path, &link)
+                    .map_err(ResultsError::io("create", &link))?;
+                path = link;
+            }
+            shared.insert(name.as_str(), path);
+        }
+        Ok(shared)
+    }
+
+    /// Creates the folders of the nodes' volumes, if the engine can use them.
+    fn volume_folders(&self, guardian: &Guardian) -> Result<BTreeMap<&str, PathBuf>, Failure> {
+        let mut folders = BTreeMap::new();
+        let owners = volumes::of_nodes(self.project);
+        let obstacle = disk_obstacle();
+        if guardian.supervisor.disks().is_some() {
+            let bare = self
+                .project
+                .nodes
+                .iter()
+                .find(|(node, _)| !owners.values().any(|one| one == *node));
+            let bare =
+                bare.map(|(_, container)| format!("{container} has no named volume of its own"));
+            if let Some(why) = obstacle.clone().or(bare) {
+                return Err(Failure::environment(format!("disk faults are not possible: {why}"))
+                    .hint("choose other faults with `--faults`"));
+            }
+        }
+        for (key, node) in owners.into_iter().filter(|_| obstacle.is_none()) {
+            let path = self.folder.node_data(node).join(key);
+            create_folder(&path, 0o755)?;
+            folders.insert(key, path);
+        }
+        Ok(folders)
+    }
+
+    fn container(&self, container: &Container, inspected: &Inspected) -> container::Container {
+        let (name, node) = (container.to_string(), self.node_of(container));
+        container::Container {
+            service: container.service.clone(),
+            node,
+            is_driver: self.project.drivers.contains(&container.service),
+            folder: self.folder.container_assertions(&name),
+            log: node.map_or_else(
+                || self.folder.container_log(&name),
+                |node| self.folder.node_log(node),
+            ),
+            id: inspected.id.clone(),
+            name,
+        }
+    }
+
+    fn hooks(&self, container: &Container, inspected: &Inspected) -> Hooks {
+        let Self { project, layout, .. } = self;
+        let service = &project.services[&container.service];
+        let mut provisions = service.provisions.clone();
+        provisions.pre_start.retain(|hook| hook.is_per_replica || container.replica == 1);
+        let (mut options, mut keys) = (self.labels().to_vec(), layout.addresses[container].keys());
+        match keys.next() {
+            Some(key) => {
+                options.push(format!("--network={}", layout.name_of(key)));
+                options.extend(layout.endpoint_options(project, container, key, "--network-alias"));
+                options.extend(
+                    layout.name_server(container).map(|address| format!("--dns={address}")),
+                );
+            }
+            None if service.shares_network_of.is_some() => {
+                options.push(format!("--network={}", inspected.host_config.network_mode));
+            }
+            None => options.push("--network=none".to_owned()),
+        }
+        let further = |key: &String| {
+            [layout.endpoint_options(project, container, key, "--alias"), vec![layout.name_of(key)]]
+                .concat()
+        };
+        Hooks {
+            docker: Docker::default(),
+            id: inspected.id.clone(),
+            provisions,
+            image: service.image.clone(),
+            options,
+            networks: keys.map(further).collect(),
+            log: self.folder.container_log(&format!("{container}.hooks")),
+            secrets: project.secrets.clone(),
+            limit: self.hook_limit,
+        }
+    }
+
+    fn wiring(&self, found: &BTreeMap<Container, Inspected>) -> Vec<LaunchDetails> {
+        let replicated = self.project.services.iter().filter(|(_, service)| service.replicas > 1);
+        let links: BTreeMap<_, _> = replicated
+            .map(|(name, _)| (name, Arc::new(Mutex::new(self.folder.replica_link(name)))))
+            .collect();
+        let wire = |(container, inspected): (&Container, &Inspected)| {
+            let addresses = self.layout.addresses[container].iter();
+            LaunchDetails {
+                stop_signal: inspected
+                    .config
+                    .stop_signal
+                    .clone()
+                    .filter(|signal| !signal.is_empty()),
+                addresses: addresses
+                    .map(|(key, address)| (self.layout.name_of(key), *address))
+                    .collect(),
+                link: links.get(&container.service).cloned(),
+                hooks: Arc::new(self.hooks(container, inspected)),
+            }
+        };
+        found.iter().map(wire).collect()
+    }
+}
+
+fn create_folder(path: &Path, mode: u32) -> Result<(), ResultsError> {
+    let created = fs::create_dir_all(path)
+        .and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode)));
+    created.map_err(ResultsError::io("create", path))
+}

@@ -1,0 +1,384 @@
+//! Starts the containers in the order of `depends_on`, and waits until the project is up.
+//!
+//! A container starts as soon as its dependencies allow it, beside all others that can. The project is up when every
+//! health check has passed and every one-shot container has completed. A container that is no node and exits with 0
+//! has completed. One that fails is started again if the file gives it a restart policy, because many set-up scripts
+//! rely on that to wait for the servers.
+//!
+//! A service that all others name with `required: false` may fail or be unhealthy. The hooks of `pre_start` come before
+//! a container's start, and it counts as started once those of `post_start` have ended.
+//!
+//! Two waits are weaker. A service that only looks like a set-up job is awaited for a short time. And if a `setup`
+//! command follows, only the health checks that other services depend on are awaited.
+
+use super::container::Container;
+use super::docker::{ContainerState, RestartPolicy, exit_status};
+use super::hooks::Task;
+use super::launcher::ContainerLauncher;
+use crate::deployment::launcher::OnWait;
+use crate::deployment::logs::last_lines;
+use crate::deployment::{DeployError, NodeProcess};
+use crate::systems::compose::{Condition, Project};
+use history::NodeId;
+use records::values::exit::Failure;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How often to ask the engine for the state of the containers.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a container with a restart policy is started again, and the pause before that.
+const RETRIES: (u32, Duration) = (30, Duration::from_secs(1));
+
+/// How much of the beginning of a log an error may quote, in bytes.
+const HEAD_BYTES: u64 = 400;
+/// How much of the beginning of a log is searched for the cause of a failure, in bytes.
+const SEARCHED_BYTES: u64 = 1 << 20;
+/// What programs print, in lower case, if they cannot reach a host.
+const NO_NETWORK: [&str; 11] = [
+    "temporary failure in name resolution",
+    "temporary failure resolving",
+    "temporary error",
+    "could not resolve",
+    "name or service not known",
+    "no such host",
+    "dns lookup error",
+    "enotfound",
+    "bad address",
+    "network is unreachable",
+    "no route to host",
+];
+/// How long to wait for a service that looks like a set-up job. It may be a server after all.
+const JOB_PATIENCE: Duration = Duration::from_secs(20);
+
+/// How far a container has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Stage {
+    Created,
+    /// The hooks of `pre_start` have begun.
+    Prepared,
+    /// It runs, and its health check has not passed yet.
+    Checking,
+    /// It runs, and the engine has given up on its health check for now.
+    Unhealthy,
+    /// It runs, and is healthy or has no health check.
+    Running,
+    Completed,
+    /// It has failed for good, and no service requires it.
+    Failed,
+    /// It has failed, and will be started again at this time.
+    Retrying(Instant),
+}
+
+impl Stage {
+    fn has_started(&self) -> bool {
+        !matches!(self, Self::Created | Self::Prepared)
+    }
+}
+
+/// The progress of the start.
+pub(super) struct Startup<'a> {
+    project: &'a Project,
+    containers: &'a [Container],
+    /// The stage of each container.
+    stages: Vec<Stage>,
+    /// How many more times each container may be started again.
+    retries: Vec<u32>,
+    /// When each container was first seen after its start.
+    started: Vec<Option<Instant>>,
+    /// The end of a sentence about each container's last health check.
+    checks: Vec<String>,
+    /// The hooks that are running for each container.
+    tasks: Vec<Option<Task>>,
+}
+
+impl<'a> Startup<'a> {
+    /// `policies` has the restart policy that the file gives each container.
+    pub(super) fn new(
+        project: &'a Project,
+        containers: &'a [Container],
+        policies: &[RestartPolicy],
+    ) -> Self {
+        let retries = containers.iter().zip(policies);
+        let retries =
+            retries.map(
+                |(one, policy)| if policy.restarts() && one.node.is_none() { RETRIES.0 } else { 0 },
+            );
+        Self {
+            project,
+            containers,
+            stages: vec![Stage::Created; containers.len()],
+            retries: retries.collect(),
+            started: vec![None; containers.len()],
+            checks: vec![String::new(); containers.len()],
+            tasks: vec![None; containers.len()],
+        }
+    }
+
+    /// Returns the containers that can be prepared or started now.
+    pub(super) fn due(&self, now: Instant) -> Vec<usize> {
+        let is_due = |index: &usize| match self.stages[*index] {
+            Stage::Created | Stage::Prepared => {
+                let name = &self.containers[*index].service;
+                let service = &self.project.services[name];
+                let network =
+                    service.shares_network_of.iter().map(|name| (name, &Condition::Started));
+                // The first replica runs the hooks that are for the whole service.
+                let first = self.replicas(name).next().unwrap_or(*index);
+                let is_prepared = service.provisions.pre_start.is_empty()
+                    || first == *index
+                    || self.stages[first].has_started();
+                let mut dependencies = service.depends_on.iter().chain(network);
+                is_prepared
+                    && dependencies.all(|(other, condition)| {
+                        self.is_met(other, *condition, service.optional.contains(other))
+                    })
+            }
+            Stage::Retrying(at) => at <= now,
+            _ => false,
+        };
+        (0..self.stages.len()).filter(|index| self.tasks[*index].is_none()).filter(is_due).collect()
+    }
+
+    fn replicas(&self, service: &str) -> impl Iterator<Item = usize> {
+        (0..self.containers.len()).filter(move |index| self.containers[*index].service == service)
+    }
+
+    /// Returns whether all replicas of a service meet a condition. An optional one also counts if it will not be met.
+    fn is_met(&self, service: &str, condition: Condition, is_optional: bool) -> bool {
+        self.replicas(service).all(|index| {
+            self.tasks[index].is_none()
+                && match (condition, &self.stages[index]) {
+                    (Condition::Started, stage) => stage.has_started(),
+                    (_, Stage::Completed) | (Condition::Healthy, Stage::Running) => true,
+                    (_, Stage::Failed) | (Condition::Healthy, Stage::Unhealthy) => is_optional,
+                    _ => false,
+                }
+        })
+    }
+
+    /// Returns whether a container that has not started yet requires the health of this service.
+    fn is_health_needed(&self, service: &str) -> bool {
+        let waiting =
+            self.containers.iter().zip(&self.stages).filter(|(_, stage)| !stage.has_started());
+        waiting.map(|(one, _)| &self.project.services[&one.service]).any(|one| {
+            one.depends_on.get(service) == Some(&Condition::Healthy)
+                && !one.optional.contains(service)
+        })
+    }
+
+    /// Returns whether the run can do without a container, because all that depend on it say `required: false`.
+    fn is_optional(&self, index: usize) -> bool {
+        let Container { service, node, .. } = &self.containers[index];
+        let all = self.project.services.values();
+        let mut dependents = all.filter(|one| one.depends_on.contains_key(service)).peekable();
+        node.is_none()
+            && self.project.client_service.as_ref() != Some(service)
+            && dependents.peek().is_some()
+            && dependents.all(|one| one.optional.contains(service))
+    }
+
+    /// Records the state of a started container.
+    pub(super) fn observe(&mut self, index: usize, state: &ContainerState) -> Result<(), Failure> {
+        let container = &self.containers[index];
+        let health = state.health.as_ref().map(|health| health.status.as_str());
+        self.started[index].get_or_insert_with(Instant::now);
+        let checks = state.health.iter().flat_map(|health| health.log.iter().flatten());
+        let said = checks.last().and_then(|check| check.output.trim().lines().last());
+        self.checks[index] =
+            said.map(|line| format!("; its health check said: {line}")).unwrap_or_default();
+        self.stages[index] = match (state.running, health) {
+            (true, Some("unhealthy")) if self.is_health_needed(&container.service) => {
+                let what = format!("is unhealthy{}", self.checks[index]);
+                return Err(self.failure(index, &what, &container.log));
+            }
+            (true, Some("unhealthy")) => Stage::Unhealthy,
+            (true, Some("starting")) => Stage::Checking,
+            (true, _) => Stage::Running,
+            (false, _) if state.exit_code == 0 && container.node.is_none() => Stage::Completed,
+            (false, _) if self.retries[index] > 0 => {
+                self.retries[index] -= 1;
+                Stage::Retrying(Instant::now() + RETRIES.1)
+            }
+            (false, _) if self.is_optional(index) => Stage::Failed,
+            (false, _) => {
+                let status = exit_status(state.exit_code);
+                let what = format!("ended while the project was starting ({status})");
+                return Err(self.failure(index, &what, &container.log));
+            }
+        };
+        Ok(())
+    }
+
+    /// Returns the containers that the start is waiting for, each with what it has yet to do. Containers that only wait
+    /// for others come last.
+    pub(super) fn awaited(&self, now: Instant) -> Vec<(usize, &'static str)> {
+        let task = |index: usize| {
+            let service = &self.containers[index].service;
+            let is_recent = self.started[index].is_none_or(|at| now < at + JOB_PATIENCE);
+            let is_job = is_recent && self.project.jobs.contains(service);
+            let task = match self.stages[index] {
+                _ if self.tasks[index].is_some() => "finish the hooks",
+                Stage::Completed | Stage::Failed => return None,
+                Stage::Unhealthy if self.is_optional(index) => return None,
+                Stage::Created | Stage::Prepared => "start",
+                Stage::Retrying(_) => "succeed",
+                _ if is_job || self.project.services[service].is_one_shot => "complete",
+                Stage::Checking | Stage::Unhealthy
+                    if !self.project.has_setup || self.is_health_needed(service) =>
+                {
+                    "become healthy"
+                }
+                Stage::Checking | Stage::Unhealthy | Stage::Running => return None,
+            };
+            Some((index, task))
+        };
+        let mut awaited: Vec<_> = (0..self.stages.len()).filter_map(task).collect();
+        awaited.sort_by_key(|(_, task)| *task == "start");
+        awaited
+    }
+
+    /// Starts everything, and returns the processes of the nodes. Fails if no container makes progress for `limit`.
+    pub(super) fn run(
+        mut self,
+        launcher: &ContainerLauncher,
+        start_node: &(dyn Fn(NodeId) -> Result<NodeProcess, DeployError> + Sync),
+        limit: Duration,
+        on_wait: OnWait<'_>,
+    ) -> Result<Vec<NodeProcess>, Failure> {
+        let (mut processes, mut deadline) = (Vec::new(), Instant::now() + limit);
+        loop {
+            let awaited = self.awaited(Instant::now());
+            let Some(&(first, task)) = awaited.first() else { break };
+            let alike = awaited.iter().filter(|(_, other)| *other == task);
+            let names: Vec<&str> =
+                alike.map(|(index, _)| self.containers[*index].name.as_str()).collect();
+            on_wait(format!("for {} to {task}", names.join(" ")));
+            if Instant::now() >= deadline {
+                let what = format!("did not {task} in {} s{}", limit.as_secs(), self.checks[first]);
+                let late = self.failure(first, &what, &self.containers[first].log);
+                return Err(late.hint("`start_limit` says how long that may take"));
+            }
+            let mut due = self.due(Instant::now());
+            if due.is_empty() {
+                std::thread::sleep(POLL_INTERVAL);
+            } else if due.iter().any(|index| !self.stages[*index].has_started()) {
+                deadline = Instant::now() + limit;
+            }
+            due.retain(|index| !self.begin_pre_start(launcher, *index));
+            let start = |index: usize| {
+                let started = match self.containers[index].node {
+                    Some(node) => start_node(node).map(Some).map_err(|error| error.to_string()),
+                    None => launcher
+                        .start_container(index)
+                        .map(|_| None)
+                        .map_err(|error| error.to_string()),
+                };
+                let log = &self.containers[index].log;
+                started.map_err(|why| self.failure(index, &format!("cannot start: {why}"), log))
+            };
+            for started in super::side_by_side(due.iter().copied(), start) {
+                processes.extend(started?);
+            }
+            for index in due {
+                (self.stages[index], self.tasks[index]) =
+                    (Stage::Checking, launcher.latest_task(index));
+            }
+            self.look(launcher)?;
+        }
+        let unhealthy = (0..self.stages.len())
+            .filter(|index| self.stages[*index] == Stage::Unhealthy && self.is_optional(*index));
+        launcher.warnings.lock().extend(unhealthy.map(|index| {
+            let (name, check) = (&self.containers[index].name, &self.checks[index]);
+            format!(
+                "the run began without the optional container {name}, which was unhealthy{check}"
+            )
+        }));
+        Ok(processes)
+    }
+
+    /// Begins the hooks of `pre_start` if a container still needs them, and returns whether it does.
+    fn begin_pre_start(&mut self, launcher: &ContainerLauncher, index: usize) -> bool {
+        let hooks = Arc::clone(launcher.hooks(index));
+        let is_needed =
+            self.stages[index] == Stage::Created && !hooks.provisions.pre_start.is_empty();
+        if is_needed {
+            self.stages[index] = Stage::Prepared;
+            self.tasks[index] = Some(Task::spawn(move || hooks.pre_start()));
+        }
+        is_needed
+    }
+
+    /// Collects the hooks that have ended, and asks the engine about all containers that were last seen running.
+    fn look(&mut self, launcher: &ContainerLauncher) -> Result<(), Failure> {
+        for index in 0..self.tasks.len() {
+            let ended = self.tasks[index].take_if(|task| task.result().is_some());
+            if let Some(Err(why)) = ended.as_ref().and_then(Task::result) {
+                return Err(self.failure(index, why, &launcher.hooks(index).log));
+            }
+        }
+        let is_running = |index: &usize| {
+            matches!(self.stages[*index], Stage::Checking | Stage::Unhealthy | Stage::Running)
+        };
+        let running: Vec<usize> = (0..self.stages.len()).filter(is_running).collect();
+        let ids: Vec<&str> =
+            running.iter().map(|index| self.containers[*index].id.as_str()).collect();
+        let inspected = launcher.docker().inspect(&ids).map_err(Failure::environment)?;
+        for (index, one) in running.into_iter().zip(inspected) {
+            if !one.state.running {
+                launcher.await_output(index);
+            }
+            self.observe(index, &one.state)?;
+        }
+        Ok(())
+    }
+
+    /// Creates an error that names a container and quotes a log. It says if the run's own limits may be the cause.
+    fn failure(&self, index: usize, what: &str, log: &Path) -> Failure {
+        let Container { name, service, node, .. } = &self.containers[index];
+        let node = node.map(|node| format!(" ({node})")).unwrap_or_default();
+        let message = format!("the container {name}{node} {what}");
+        let (lines, said) = (excerpt(log), head(log, SEARCHED_BYTES));
+        let said = [what, &said, &lines.concat()].concat().to_lowercase();
+        let protected = self.project.services[service].protected.iter();
+        let paths =
+            Vec::from_iter(protected.map(|mount| mount.source.display().to_string())).join(" or ");
+        let mut failure = match !paths.is_empty() && said.contains("read-only file system") {
+            true => Failure::usage(format!(
+                "`{service}` writes to {paths}, which the run keeps read-only: {message}"
+            ))
+            .hint("use a named volume there, or allow the writes with `-- keep_data=true`"),
+            false if paths.is_empty() => Failure::environment(message),
+            false => Failure::environment(message)
+                .hint(format!("it cannot write to {paths} without `-- keep_data=true`")),
+        };
+        if NO_NETWORK.iter().any(|text| said.contains(text)) {
+            failure = failure.hint(
+                "containers reach only each other during a run, so put downloads into the image",
+            );
+        }
+        failure.details(lines).hint(format!("its whole log is {}", log.display()))
+    }
+}
+
+/// Returns the beginning of a log.
+fn head(log: &Path, bytes: u64) -> String {
+    let mut head = Vec::new();
+    let _ = File::open(log).and_then(|file| file.take(bytes).read_to_end(&mut head));
+    String::from_utf8_lossy(&head).into_owned()
+}
+
+/// Returns the first lines of a log, and those that best explain its end. A program that refuses its arguments often
+/// says why first, and then prints its help.
+fn excerpt(log: &Path) -> Vec<String> {
+    let (last, head) = (last_lines(log), head(log, HEAD_BYTES));
+    let first = head.lines().filter(|line| !line.trim().is_empty()).take(2);
+    let mut lines: Vec<String> = first
+        .take_while(|line| !last.iter().any(|one| one.starts_with(line)))
+        .map(str::to_owned)
+        .collect();
+    lines.extend((!lines.is_empty()).then(|| "…".to_owned()));
+    [lines, last].concat()
+}

@@ -1,0 +1,132 @@
+//! Runs the commands of a system's own faults, and gives a node the state of a new machine.
+
+use super::{RealEnvironment, RunObserver};
+use crate::deployment::Deployment;
+use faults::{BoxFuture, CommandCall, CommandStep, Commands, Environment, EnvironmentError};
+use history::NodeId;
+use records::values::duration;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The pause between two attempts of a command.
+const PAUSE: Duration = Duration::from_millis(200);
+/// How long a built-in system may take for its maintenance.
+const MAINTENANCE_LIMIT: Duration = Duration::from_secs(10);
+
+impl Deployment {
+    /// Carries out a step of a built-in system's class. The node's answer is the evidence, and nothing is to be healed.
+    async fn maintain(&self, node: NodeId, call: CommandCall) -> Result<String, EnvironmentError> {
+        if call.step != CommandStep::Inject {
+            return Ok(call.injected);
+        }
+        let failed =
+            |why: &str| EnvironmentError(format!("`{}` for {node} failed: {why}", call.class));
+        let address = self.address(node).ok_or_else(|| failed("it is down"))?;
+        let mut probe = self.probe(address);
+        // After a power loss, the connection would stay silent.
+        let ended = async {
+            while self.address(node).is_some() {
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            done = probe.maintain(&call.class, MAINTENANCE_LIMIT) => done.map_err(|why| failed(&why)),
+            () = ended => Err(failed("it has ended")),
+        }
+    }
+
+    /// Runs a command until it succeeds, its time is up, or `is_dropped` returns true. `inject` gets one attempt, because
+    /// it need not be safe to repeat.
+    fn run_command(
+        &self,
+        node: NodeId,
+        call: &CommandCall,
+        leader: Option<NodeId>,
+        is_dropped: &dyn Fn() -> bool,
+    ) -> Result<String, String> {
+        let lifecycle = self.tested_system().lifecycle();
+        let Some((lifecycle, limit)) = lifecycle.and_then(|one| Some((one, one.limit_of(call)?)))
+        else {
+            return Ok(String::new());
+        };
+        let spec = self.inner.spec(node).map_err(|error| error.to_string())?;
+        let deadline = Instant::now() + limit;
+        let is_over = || is_dropped() || Instant::now() >= deadline;
+        let mut failure = None;
+        for attempt in 0.. {
+            let peer = self.peer_of(node, leader, attempt).and_then(|peer| spec.peers.get(&peer));
+            let peer: Option<IpAddr> = peer.map(std::net::SocketAddr::ip);
+            match self.launcher().run_fault_command(lifecycle, &spec, call, peer, &is_over) {
+                Ok(Some(printed)) => return Ok(printed),
+                Ok(None) => break,
+                Err(how) => failure = Some(how),
+            }
+            if call.step == CommandStep::Inject || Instant::now() + PAUSE >= deadline {
+                break;
+            }
+            std::thread::sleep(PAUSE);
+        }
+        let how =
+            failure.unwrap_or_else(|| format!("did not end within {}", duration::text(limit)));
+        Err(format!("`{}` for {node} {how}", call.step.name()))
+    }
+
+    /// Returns another running node of the same kind: the leader first, and the others in turn for later attempts.
+    fn peer_of(&self, node: NodeId, leader: Option<NodeId>, attempt: usize) -> Option<NodeId> {
+        let mut peers = self.live();
+        peers.retain(|peer| *peer != node && !self.inner.process_log.lock().may_exit(*peer));
+        let mut kinds =
+            self.tested_system().profile().nodes.kinds.iter().map(|one| &one.kind.nodes);
+        if let Some(own) = kinds.find(|nodes| nodes.contains(&node)) {
+            peers.retain(|peer| own.contains(peer));
+        }
+        peers.sort_by_key(|peer| Some(*peer) != leader);
+        peers.get(attempt.checked_rem(peers.len())?).copied()
+    }
+}
+
+impl<W: RunObserver> Commands for RealEnvironment<W> {
+    fn run(
+        &self,
+        node: NodeId,
+        call: CommandCall,
+    ) -> BoxFuture<'_, Result<String, EnvironmentError>> {
+        if self.deployment.tested_system().lifecycle().is_none() {
+            return Box::pin(self.deployment.maintain(node, call));
+        }
+        let kind = self.kinds().iter().find(|kind| kind.nodes.contains(&node));
+        let leader = kind.map_or_else(|| Environment::leader(self), |kind| self.leader_of(kind));
+        let waiting = Arc::new(());
+        let caller = Arc::downgrade(&waiting);
+        let result = self.run_blocking(move |deployment| {
+            Ok(deployment.run_command(node, &call, leader, &|| caller.strong_count() == 0))
+        });
+        Box::pin(async move {
+            let _waiting = waiting;
+            result.await?.map_err(EnvironmentError)
+        })
+    }
+
+    fn permit_exit(&self, node: NodeId, is_permitted: bool) {
+        self.deployment.inner.process_log.lock().permit_exit(node, is_permitted);
+    }
+
+    fn wipe(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
+        self.run_blocking(move |deployment| {
+            let is_durable = deployment.tested_system().profile().faults.opens_with_outage;
+            let is_running = deployment.inner.process_log.lock().pid(node).is_some();
+            Ok(is_running || deployment.inner.wipe(node)? || !is_durable)
+        })
+    }
+
+    fn renew(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
+        self.run_blocking(move |deployment| {
+            let inner = &deployment.inner;
+            if inner.process_log.lock().pid(node).is_some() {
+                return Ok(false);
+            }
+            inner.wipe(node).and_then(|_| inner.prepare_again(node)).map(|()| true)
+        })
+    }
+}

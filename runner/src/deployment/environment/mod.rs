@@ -1,0 +1,376 @@
+//! The environment that faults act on, made of a deployment's launcher and traffic.
+//!
+//! Actions on processes block while they wait for the launcher. They therefore run on the
+//! runtime's blocking threads and never delay the clients.
+
+mod commands;
+mod new_lines;
+mod restores;
+mod upgrades;
+
+use super::{DeployError, Deployment};
+use crate::systems::Administrator;
+use faults::disk::{
+    DiskCommand, DiskReply, Disks, FlippedBit, Sightings, TruncatedFile, WatchCommand,
+};
+use faults::{
+    Administration, Backups, BoxFuture, Budget, Clocks, CpuShare, Environment, EnvironmentError,
+    Members, Messages, Network, NodeKind, ObservedProcess, ProcessUsage, Processors, Receipt,
+    Shards,
+};
+use faults::{Commands, LoadChange, MomentLog};
+use history::{Nanos, NodeId};
+use new_lines::NewLines;
+use restores::RestoreLog;
+use serde_json::Value;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// What the environment needs from outside the deployment: the recorder's clock and files, and the
+/// observer's view of the leader.
+pub trait RunObserver: Send + Sync {
+    /// Returns the time since the start of the run, on the recorder's clock.
+    fn now(&self) -> Nanos;
+
+    /// Returns the last observed leader.
+    fn leader(&self) -> Option<NodeId>;
+
+    /// Returns the number of observed leader changes. The count never decreases.
+    fn leader_changes(&self) -> u64;
+
+    /// Like [`leader`](Self::leader), among the nodes of one of several kinds.
+    fn leader_of(&self, _kind: &NodeKind) -> Option<NodeId> {
+        None
+    }
+
+    /// Like [`leader_changes`](Self::leader_changes), among the nodes of one of several kinds.
+    fn leader_changes_of(&self, _kind: &NodeKind) -> u64 {
+        0
+    }
+
+    /// Completes when the system has served clients since this call, and `nodes` have caught up.
+    fn recovered(&self, _nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    /// See [`Environment::further_round`].
+    fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
+        Box::pin(async { None })
+    }
+
+    /// See [`Environment::change_load`].
+    fn change_load(&self, _load: LoadChange) {}
+
+    /// See [`Environment::acknowledged_writes`].
+    fn acknowledged_writes(&self) -> u64 {
+        0
+    }
+
+    /// Returns the shards of the system, or `None` if it has none.
+    fn shards(&self) -> Option<&dyn Shards> {
+        None
+    }
+
+    /// Writes an event of the nemesis to the history.
+    fn record(&self, fault: &str, value: Value);
+
+    /// Writes a receipt to `faults.jsonl`.
+    fn receipt(&self, receipt: &Receipt);
+}
+
+/// The [`Environment`] of real processes. Its actions on processes need a Tokio runtime.
+pub struct RealEnvironment<W> {
+    pub(super) deployment: Deployment,
+    observer: W,
+    kinds: Vec<NodeKind>,
+    pub(super) administrator: Option<Arc<dyn Administrator>>,
+    /// The latest observed membership. Holding the lock during a membership change serializes
+    /// changes.
+    pub(super) latest_members: tokio::sync::Mutex<Members>,
+    /// The nodes of each membership change that timed out.
+    pub(super) timed_out: parking_lot::Mutex<Vec<NodeId>>,
+    restores: parking_lot::Mutex<RestoreLog>,
+    quiet: Option<watch::Receiver<bool>>,
+    timed_faults: Vec<faults::Entry>,
+    moments: Option<Arc<Mutex<MomentLog>>>,
+    new_lines: parking_lot::Mutex<NewLines>,
+}
+
+impl<W: RunObserver> RealEnvironment<W> {
+    /// Creates the environment of a running deployment.
+    #[must_use]
+    pub fn new(deployment: Deployment, observer: W) -> Self {
+        let administrator = (deployment.tested_system().profile().administrator)().map(Arc::from);
+        let (latest_members, timed_out, restores) = Default::default();
+        let kinds = deployment.tested_system().profile().nodes.kinds.iter();
+        let kinds = kinds.map(|one| one.kind.clone()).collect();
+        Self {
+            new_lines: NewLines::new(&deployment).into(),
+            moments: None,
+            deployment,
+            observer,
+            kinds,
+            administrator,
+            latest_members,
+            timed_out,
+            restores,
+            quiet: None,
+            timed_faults: Vec::new(),
+        }
+    }
+
+    /// Allows no faults while `flag` is set.
+    #[doc(hidden)]
+    pub fn with_quiet(self, flag: watch::Receiver<bool>) -> Self {
+        Self { quiet: Some(flag), ..self }
+    }
+
+    /// Lets the nemesis play these faults between its rounds.
+    #[doc(hidden)]
+    pub fn with_timed_faults(self, timed_faults: Vec<faults::Entry>) -> Self {
+        Self { timed_faults, ..self }
+    }
+
+    /// Lets the nemesis watch the moments of the nodes.
+    #[doc(hidden)]
+    pub fn with_moments(self, moments: Option<Arc<Mutex<MomentLog>>>) -> Self {
+        Self { moments, ..self }
+    }
+
+    pub(super) fn run_blocking<T: Send + 'static>(
+        &self,
+        action: impl FnOnce(&Deployment) -> Result<T, DeployError> + Send + 'static,
+    ) -> BoxFuture<'_, Result<T, EnvironmentError>> {
+        Box::pin(async move {
+            match self.deployment.spawn_blocking(action).await {
+                Ok(Ok(done)) => Ok(done),
+                Ok(Err(error)) => Err(EnvironmentError(error.to_string())),
+                Err(error) => Err(EnvironmentError(error.to_string())),
+            }
+        })
+    }
+}
+
+impl<W: RunObserver> Environment for RealEnvironment<W> {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.deployment.nodes()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.observer.leader()
+    }
+
+    fn leader_changes(&self) -> u64 {
+        self.observer.leader_changes()
+    }
+
+    fn kinds(&self) -> &[NodeKind] {
+        &self.kinds
+    }
+
+    fn leader_of(&self, kind: &NodeKind) -> Option<NodeId> {
+        self.observer.leader_of(kind)
+    }
+
+    fn leader_changes_of(&self, kind: &NodeKind) -> u64 {
+        self.observer.leader_changes_of(kind)
+    }
+
+    fn recovered(&self) -> BoxFuture<'_, ()> {
+        let recovered = self.observer.recovered(self.nodes());
+        Box::pin(async move {
+            recovered.await;
+            // A round that began now would lose its faults. An error means that the run has ended.
+            if let Some(mut quiet) = self.quiet() {
+                let _ = quiet.wait_for(|is_quiet| !is_quiet).await;
+            }
+        })
+    }
+
+    fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
+        self.observer.further_round()
+    }
+
+    fn change_load(&self, load: LoadChange) {
+        self.observer.change_load(load);
+    }
+
+    fn acknowledged_writes(&self) -> u64 {
+        self.observer.acknowledged_writes()
+    }
+
+    fn quiet(&self) -> Option<watch::Receiver<bool>> {
+        self.quiet.clone()
+    }
+
+    fn budget(&self) -> Option<Budget> {
+        let nodes = u16::try_from(self.nodes().len()).ok()?;
+        Some(self.deployment.tested_system().fault_budget(nodes))
+    }
+
+    fn restart_limit(&self) -> Duration {
+        self.deployment.restart_limit()
+    }
+
+    fn dead_nodes(&self) -> Vec<NodeId> {
+        self.deployment.dead_nodes()
+    }
+
+    fn damaged_nodes(&self) -> Vec<NodeId> {
+        self.deployment.damaged_nodes()
+    }
+
+    fn now(&self) -> Nanos {
+        self.observer.now()
+    }
+
+    fn network(&self) -> &dyn Network {
+        self.deployment.traffic().network()
+    }
+
+    fn administration(&self) -> Option<&dyn Administration> {
+        self.administrator.is_some().then_some(self as &dyn Administration)
+    }
+
+    fn commands(&self) -> Option<&dyn Commands> {
+        Some(self)
+    }
+
+    fn backups(&self) -> Option<&dyn Backups> {
+        self.deployment.tested_system().profile().faults.try_backup.map(|_| self as &dyn Backups)
+    }
+
+    fn shards(&self) -> Option<&dyn Shards> {
+        self.observer.shards()
+    }
+
+    fn upgrades(&self) -> Option<&dyn faults::Upgrades> {
+        self.deployment.inner.settings.node.variant.as_ref().map(|_| self as &dyn faults::Upgrades)
+    }
+
+    fn timed_faults(&self) -> &[faults::Entry] {
+        &self.timed_faults
+    }
+
+    fn disks(&self) -> Option<&dyn Disks> {
+        self.deployment.launcher().disks().is_some().then_some(self as &dyn Disks)
+    }
+
+    fn moments(&self) -> Option<&Mutex<MomentLog>> {
+        self.moments.as_deref()
+    }
+
+    fn new_log_lines(&self, node: NodeId) -> Vec<String> {
+        self.new_lines.lock().read(node).unwrap_or_default()
+    }
+
+    fn messages(&self) -> Option<&dyn Messages> {
+        self.deployment.traffic().messages()
+    }
+
+    fn kill(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.kill(node))
+    }
+
+    fn restart(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.restart(node))
+    }
+
+    fn pause(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.pause(node))
+    }
+
+    fn resume(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.resume(node))
+    }
+
+    fn clocks(&self) -> Option<&dyn Clocks> {
+        self.deployment.launcher().clocks()
+    }
+
+    fn max_clock_skew(&self) -> Option<Duration> {
+        self.deployment.tested_system().profile().faults.max_clock_skew
+    }
+
+    fn processors(&self) -> Option<&dyn Processors> {
+        Some(self)
+    }
+
+    fn record(&self, fault: &str, value: Value) {
+        self.deployment.note_fault(fault, &value);
+        self.observer.record(fault, value);
+    }
+
+    fn receipt(&self, receipt: &Receipt) {
+        self.observer.receipt(receipt);
+    }
+
+    fn release(&self, paused: &[NodeId]) {
+        self.deployment.release(paused);
+        self.deployment.traffic().network().release();
+        self.deployment.release_disks();
+        if let Some(relays) = self.deployment.traffic().messages() {
+            relays.release();
+        }
+    }
+}
+
+impl<W: RunObserver> Disks for RealEnvironment<W> {
+    fn tell(
+        &self,
+        node: NodeId,
+        order: DiskCommand,
+    ) -> BoxFuture<'_, Result<DiskReply, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.request_disk(node, order))
+    }
+
+    fn watch(
+        &self,
+        node: NodeId,
+        command: WatchCommand,
+    ) -> BoxFuture<'_, Result<Sightings, EnvironmentError>> {
+        if !self.deployment.launcher().disks().is_some_and(|disks| disks.are_mounted()) {
+            return Box::pin(async { Ok(Sightings::default()) });
+        }
+        self.run_blocking(move |deployment| deployment.watch_disk(node, command))
+    }
+
+    fn flip(
+        &self,
+        node: NodeId,
+        seed: u64,
+    ) -> BoxFuture<'_, Result<Option<FlippedBit>, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.flip(node, seed))
+    }
+
+    fn truncate(
+        &self,
+        node: NodeId,
+        seed: u64,
+    ) -> BoxFuture<'_, Result<Option<TruncatedFile>, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.truncate(node, seed))
+    }
+
+    fn flip_back(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.flip_back(node))
+    }
+
+    fn release(&self) {
+        self.deployment.release_disks();
+    }
+}
+
+impl<W: RunObserver> Processors for RealEnvironment<W> {
+    fn ration(
+        &self,
+        node: NodeId,
+        share: Option<CpuShare>,
+    ) -> BoxFuture<'_, Result<(), EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.ration(node, share))
+    }
+
+    fn look(&self, node: NodeId) -> BoxFuture<'_, Result<ProcessUsage, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.processor_use(node))
+    }
+}

@@ -1,0 +1,124 @@
+//! Moves nodes to the variant of `--upgrade-to` and back, and observes what they run.
+//!
+//! The variant is a part of a node's specification, so every later start, probe and command of the node follows it.
+
+use super::{RealEnvironment, RunObserver};
+use crate::deployment::evidence::sighting;
+use crate::deployment::launcher::NodeSignal;
+use crate::deployment::process_log::Intent;
+use crate::deployment::{DeployError, Deployment, KILL_LIMIT, NodeProcess};
+use faults::{
+    BoxFuture, EnvironmentError, ObservedProcess, ObservedVersion, ProcessState, Upgrades,
+};
+use history::NodeId;
+use std::time::{Duration, Instant};
+
+/// How long a node may take at least to shut down, including its `stop` command. It is killed afterwards.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(6);
+/// How long a node may take at least to report its version. A slow system gets a part of the time of its restart.
+const VERSION_LIMIT: Duration = Duration::from_secs(3);
+/// The pause after a request for the version has failed. A node may open its port before it answers.
+const VERSION_PAUSE: Duration = Duration::from_millis(100);
+
+impl Deployment {
+    /// Stops a node and chooses the variant of its later starts. A system may support an upgrade only after a clean
+    /// shutdown, so the node gets the time for one.
+    fn switch(&self, node: NodeId, is_upgraded: bool) -> Result<ObservedProcess, DeployError> {
+        let (inner, system) = (&self.inner, &**self.tested_system());
+        let (old, address) = (inner.spec(node)?, self.address(node));
+        let pid = inner.process_log.lock().record_intent(node, Intent::Shutdown);
+        let process = NodeProcess { node, pid: pid.ok_or(DeployError::NotRunning(node))? };
+        // A shell that is the first process of a container ignores SIGTERM, and would use up a longer limit.
+        let is_container = system.profile().nodes.containers.is_some();
+        let limit = if is_container {
+            SHUTDOWN_LIMIT
+        } else {
+            SHUTDOWN_LIMIT.max(self.restart_limit() / 2)
+        };
+        let deadline = Instant::now() + limit;
+        if let Some(address) = address {
+            self.launcher().prepare_shutdown(system, &old, address, process.pid, limit / 2);
+        }
+        // A signal fails if the node has just ended.
+        let _ = inner.signal(node, NodeSignal::Terminate);
+        let left = deadline.saturating_duration_since(Instant::now());
+        if self.launcher().await_exit(process, left).is_err() {
+            let _ = inner.signal(node, NodeSignal::Kill);
+            self.launcher().await_exit(process, KILL_LIMIT)?;
+        }
+        inner.await_closed_ports(node)?;
+        let mut new = old.clone();
+        new.settings.variant = inner.settings.node.variant.clone().filter(|_| is_upgraded);
+        self.launcher().change_variant(system, &old, &new)?;
+        inner.is_upgraded.lock().insert(node, is_upgraded);
+        Ok(sighting(node, process.pid, ProcessState::Gone))
+    }
+}
+
+impl<W: RunObserver> RealEnvironment<W> {
+    /// Asks a node for its version: by the command of the system's file, or else by the probe.
+    async fn ask_version(&self, node: NodeId, deadline: Instant) -> Result<Option<String>, String> {
+        let deployment = &self.deployment;
+        let (Some(address), Ok(spec)) = (deployment.address(node), deployment.inner.spec(node))
+        else {
+            return Ok(None);
+        };
+        let lifecycle = deployment.tested_system().lifecycle();
+        let Some(command) = lifecycle.and_then(|one| one.version_command(&spec)) else {
+            let limit = deadline.saturating_duration_since(Instant::now());
+            return deployment.probe(address).version(limit).await;
+        };
+        let output =
+            self.run_blocking(move |_| Ok(command.attempt(&|| Instant::now() >= deadline)));
+        let output = output.await.map_err(|error| error.0)?;
+        let line = output
+            .text()
+            .lines()
+            .map(str::trim)
+            .find(|line| !line.is_empty())
+            .map(|line| records::values::text::label(line, 200));
+        line.filter(|_| output.is_success()).map(Some).ok_or_else(|| output.failure())
+    }
+}
+
+impl<W: RunObserver> Upgrades for RealEnvironment<W> {
+    fn is_upgraded(&self, node: NodeId) -> bool {
+        self.deployment.inner.is_upgraded(node)
+    }
+
+    /// The version of a system is that of its main kind.
+    fn changes_version(&self, node: NodeId) -> bool {
+        let variant = self.deployment.inner.settings.node.variant.as_ref();
+        variant.is_some_and(|one| one.changes_version)
+            && self.kinds.first().is_none_or(|main| main.nodes.contains(&node))
+    }
+
+    fn switch(
+        &self,
+        node: NodeId,
+        is_upgraded: bool,
+    ) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.switch(node, is_upgraded))
+    }
+
+    fn observe(&self, node: NodeId) -> BoxFuture<'_, ObservedVersion> {
+        Box::pin(async move {
+            let deadline = Instant::now() + VERSION_LIMIT.max(self.deployment.restart_limit() / 4);
+            let version = loop {
+                match self.ask_version(node, deadline).await {
+                    Ok(version) => break version,
+                    Err(why) if Instant::now() + VERSION_PAUSE >= deadline => {
+                        tracing::debug!(%node, %why, "a node reports no version");
+                        break None;
+                    }
+                    Err(_) => tokio::time::sleep(VERSION_PAUSE).await,
+                }
+            };
+            let program = self.run_blocking(move |deployment| {
+                let pid = deployment.inner.process_log.lock().pid(node);
+                Ok(pid.and_then(|pid| deployment.launcher().program(NodeProcess { node, pid })))
+            });
+            ObservedVersion::new(version, program.await.ok().flatten())
+        })
+    }
+}

@@ -1,0 +1,203 @@
+//! Sends messages to the harness, and the files of the nodes as they grow.
+
+use crate::deployment::assertions::{self, LibraryWatch, Tail};
+use crate::deployment::hosts::protocol::{self, CHUNK_BYTES, FromAgent, OutputFile, Pipe};
+use crate::recording::logs::FileWatch;
+use crate::recording::ring::machine_time;
+use history::NodeId;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The least time between two looks at the files.
+const PAUSE: Duration = Duration::from_millis(1);
+/// How much of one file is sent at a time, so that a flood of output does not hold up the other logs.
+const TURN_BYTES: u64 = 1 << 20;
+/// For how long the backlog of a log may hold up the news of an exit. The supervisor's replies wait behind that news,
+/// so nodes that end together share this time. It comes back at half the speed of the clock.
+const BACKLOG_LIMIT: Duration = Duration::from_secs(2);
+
+/// The way to the harness. A sender waits while the harness does not read, so nothing piles up here.
+pub(super) struct Outbox(Mutex<Option<Pipe>>);
+
+impl Outbox {
+    pub(super) fn new(pipe: Pipe) -> Self {
+        Self(Mutex::new(Some(pipe)))
+    }
+
+    pub(super) fn send(&self, message: &FromAgent, bytes: &[u8]) -> io::Result<()> {
+        let mut pipe = self.0.lock();
+        let sent = protocol::send(pipe.as_mut().ok_or(io::ErrorKind::BrokenPipe)?, message, bytes);
+        // Nothing may follow half a frame.
+        sent.inspect_err(|_| *pipe = None)
+    }
+}
+
+/// The files that the nodes write.
+pub(super) struct Tails {
+    /// Each log, with how much of it has been sent.
+    logs: BTreeMap<NodeId, (PathBuf, Mutex<u64>)>,
+    /// Only this machine can see that assertions were overwritten, so they are sent as the lines of a [`Tail`].
+    assertions: BTreeMap<NodeId, Mutex<[Tail; 2]>>,
+    library: Option<LibraryWatch>,
+    outbox: Arc<Outbox>,
+    /// How much of [`BACKLOG_LIMIT`] was used, and when.
+    waited: Mutex<(Duration, Instant)>,
+}
+
+impl Tails {
+    /// Begins to follow the log and the assertions of each node, until the harness is gone.
+    pub(super) fn start(
+        files: impl Iterator<Item = (NodeId, PathBuf, PathBuf)>,
+        outbox: Arc<Outbox>,
+    ) -> io::Result<Arc<Self>> {
+        let mut paths = Vec::new();
+        let follow = |(node, log, sdk_file): (NodeId, PathBuf, PathBuf)| {
+            let files = assertions::files(sdk_file);
+            paths.extend(files.iter().chain([&log]).cloned());
+            let tails = Mutex::new(files.map(Tail::new));
+            ((node, (log, Mutex::new(0))), (node, tails))
+        };
+        let (logs, assertions) = files.map(follow).unzip();
+        let waited = Mutex::new((Duration::ZERO, Instant::now()));
+        let tails =
+            Arc::new(Self { logs, assertions, library: LibraryWatch::start(), outbox, waited });
+        let followed = Arc::clone(&tails);
+        std::thread::Builder::new().name("tails".to_owned()).spawn(move || {
+            let send_lines = |node: &NodeId| followed.send_assertions(*node, Tail::read).is_ok();
+            let mut watch = FileWatch::new(PAUSE);
+            while let Ok(has_more) = followed.send(None)
+                && followed.assertions.keys().all(send_lines)
+            {
+                watch.wait(has_more, || paths.clone());
+            }
+        })?;
+        Ok(tails)
+    }
+
+    /// Sends what a node has written before its exit, because the harness quotes the last lines as the reason.
+    pub(super) fn send_last_lines(&self, node: NodeId) -> io::Result<()> {
+        let mut waited = self.waited.lock();
+        let (used, began) = (waited.0.saturating_sub(waited.1.elapsed() / 2), Instant::now());
+        while used + began.elapsed() < BACKLOG_LIMIT && self.send(Some(node))? {}
+        *waited = (used + began.elapsed(), Instant::now());
+        self.finish_assertions(node)
+    }
+
+    /// Sends all that is left, after the nodes have ended.
+    pub(super) fn send_rest(&self) -> io::Result<()> {
+        while self.send(None)? {}
+        self.assertions.keys().try_for_each(|node| self.finish_assertions(*node))
+    }
+
+    fn finish_assertions(&self, node: NodeId) -> io::Result<()> {
+        self.send_assertions(node, |tail, on_line| {
+            tail.finish(false, on_line);
+            self.library.iter().filter_map(LibraryWatch::gap).for_each(|line| on_line(&line));
+        })
+    }
+
+    /// Sends the lines that `read` takes from each file of a node's assertions.
+    fn send_assertions(
+        &self,
+        node: NodeId,
+        read: impl Fn(&mut Tail, &mut dyn FnMut(&[u8])),
+    ) -> io::Result<()> {
+        let Some(tails) = self.assertions.get(&node) else { return Ok(()) };
+        let (file, mut tails) = (OutputFile::Assertions, tails.lock());
+        let message = FromAgent::Output { node, file, time: machine_time() };
+        let (mut lines, mut sent) = (Vec::new(), Ok(()));
+        let send = |lines: &[u8]| {
+            lines.chunks(CHUNK_BYTES).try_for_each(|chunk| self.outbox.send(&message, chunk))
+        };
+        for tail in tails.iter_mut() {
+            read(tail, &mut |line| {
+                lines.extend(line.iter().chain(b"\n"));
+                if lines.len() >= CHUNK_BYTES {
+                    // The outbox stays closed after an error.
+                    sent = send(&std::mem::take(&mut lines));
+                }
+            });
+        }
+        sent.and_then(|()| send(&lines))
+    }
+
+    /// Sends what one node, or else every node, has logged so far. Returns whether more is left of a very long backlog.
+    fn send(&self, only: Option<NodeId>) -> io::Result<bool> {
+        let (file, mut has_more) = (OutputFile::Log, false);
+        for (&node, (path, sent)) in &self.logs {
+            if only.is_some_and(|only| only != node) {
+                continue;
+            }
+            let mut sent = sent.lock();
+            let length = fs::metadata(path).map_or(*sent, |about| about.len());
+            // The clock is read after the length, so that the stamp is not early.
+            let time = machine_time();
+            // A shell's `>/dev/stderr` empties the log.
+            if length < *sent {
+                *sent = 0;
+            }
+            let end = length.min(*sent + TURN_BYTES);
+            while *sent < end {
+                let mut bytes = vec![0; CHUNK_BYTES.min((end - *sent) as usize)];
+                let read = File::open(path).and_then(|file| file.read_at(&mut bytes, *sent));
+                let Ok(count @ 1..) = read else { break };
+                self.outbox.send(&FromAgent::Output { node, file, time }, &bytes[..count])?;
+                *sent += count as u64;
+            }
+            has_more |= *sent == end && end < length;
+        }
+        Ok(has_more)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns what an exit sends of a long log, if earlier exits have waited for `used`, and did so `age` ago.
+    fn sent_at_exit(used: Duration, age: Duration, assertions: &str) -> Vec<u8> {
+        let folder = tempfile::tempdir().unwrap();
+        let [log, sent, sdk_file] = ["log", "sent", "sdk"].map(|name| folder.path().join(name));
+        if !assertions.is_empty() {
+            fs::write(folder.path().join("sdk.jsonl"), assertions).unwrap();
+        }
+        fs::write(&log, "\n".repeat(TURN_BYTES as usize) + "the reason").unwrap();
+        let pipe = Pipe { end: File::create(&sent).unwrap().into(), limit: BACKLOG_LIMIT };
+        let tails = Tails {
+            logs: BTreeMap::from([(NodeId(1), (log, Mutex::new(0)))]),
+            assertions: BTreeMap::from([(
+                NodeId(1),
+                Mutex::new(assertions::files(sdk_file).map(Tail::new)),
+            )]),
+            library: None,
+            outbox: Arc::new(Outbox::new(pipe)),
+            waited: Mutex::new((used, Instant::now().checked_sub(age).unwrap())),
+        };
+        tails.send_last_lines(NodeId(1)).unwrap();
+        assert!(tails.waited.lock().0 > Duration::ZERO, "the wait is charged");
+        fs::read(sent).unwrap()
+    }
+
+    #[test]
+    fn the_last_line_of_a_long_log_is_sent_before_the_exit() {
+        assert!(sent_at_exit(Duration::ZERO, Duration::ZERO, "").ends_with(b"the reason"));
+        assert!(sent_at_exit(BACKLOG_LIMIT, 2 * BACKLOG_LIMIT, "").ends_with(b"the reason"));
+    }
+
+    #[test]
+    fn nodes_that_end_together_share_the_wait_for_their_logs() {
+        assert!(sent_at_exit(10 * BACKLOG_LIMIT, Duration::ZERO, "").is_empty());
+    }
+
+    #[test]
+    fn an_exit_sends_all_assertions_and_says_that_the_last_one_is_torn() {
+        let sent = sent_at_exit(10 * BACKLOG_LIMIT, Duration::ZERO, "[1]\n[2");
+        assert!(String::from_utf8_lossy(&sent).contains("[1]\n{\"harness_gap\""));
+    }
+}

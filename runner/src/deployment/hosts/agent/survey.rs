@@ -1,0 +1,41 @@
+//! Reads the system on this host, and checks what the host has and allows.
+
+use super::cache::Cache;
+use crate::deployment::hosts::protocol::{HostFacts, SystemCopy};
+use crate::systems::described::ClientKind;
+use crate::systems::{Installation, Selection, SharedSystem, Side};
+use faults::Fault;
+use records::values::exit::Failure;
+use std::time::Duration;
+
+/// Returns the system and the facts of this host.
+///
+/// # Errors
+/// The host lacks a program, or does not allow namespaces.
+pub(super) fn survey(
+    copy: &SystemCopy,
+    cache: &Cache,
+) -> Result<(SharedSystem, HostFacts), Failure> {
+    let mut system = SharedSystem::load(
+        &Selection {
+            name: cache.path(&copy.system).display().to_string(),
+            program: copy.program.as_ref().map(|program| cache.path(program)),
+            arguments: copy.arguments.clone(),
+            isolation: copy.isolation,
+        },
+        ClientKind::Unused,
+    )?;
+    if let Some(scaling) = system.profile().scaling.filter(|_| copy.has_shards) {
+        system = SharedSystem::Static(scaling.sharded);
+    }
+    let Installation { version, warning } = system.check_side(Side::Nodes)?;
+    faults::packets::probe().map_err(|error| {
+        Failure::usage(format!("nodes need network namespaces, but {}", error.reason()))
+            .hint("log in as root, or allow user namespaces there (user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)")
+    })?;
+    let obstacle =
+        |fault: &&dyn Fault| Some((fault.name().to_owned(), fault.check_prerequisites().err()?));
+    let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
+    let (cache, round_trip) = (cache.root.clone(), Duration::ZERO);
+    Ok((system, HostFacts { version, warning, obstacles, cache, round_trip }))
+}

@@ -1,0 +1,135 @@
+//! Runs the nodes on other hosts: `harness run --hosts a,b,c`.
+//!
+//! ```text
+//!  harness ──ssh──▶ agent ──▶ supervisor ──▶ n1, n4      requests, logs and files
+//!     ╰────UDP────▶   ╰──UDP──▶ the other agents         packets
+//! ```
+//!
+//! An *agent* is this same program on a host. It reads the same system, and does for its nodes what the local launcher
+//! does on one machine. Commands are filled in there, so no path of this machine has to exist on a host. Clients, the
+//! nemesis and the recorder stay here, and the history has one clock.
+//!
+//! | read | for |
+//! |---|---|
+//! | `names` | what `--hosts` names |
+//! | `ssh` | how the agent gets to a host and starts |
+//! | `protocol`, `connection` | what the harness and an agent say to each other |
+//! | `survey` | what is copied and checked before a plan is made |
+//! | `archive` | how folders travel |
+//! | `clock` | how the time of a host becomes the time of the run |
+//! | `fleet` | all hosts of one run, and what happens when one is lost |
+//! | `launcher` | the fleet as a launcher |
+//! | `paths` | whether datagrams pass between all machines |
+//! | `agent` | the other end |
+//!
+//! Invariants:
+//!
+//! - The loss of any host ends all connections, and every later request fails at once.
+//! - An agent ends when its connection does, or falls silent. Its supervisor then kills the nodes, and the shell that has
+//!   started the agent removes the run's folder.
+
+pub mod agent;
+mod archive;
+mod clock;
+mod connection;
+mod fleet;
+mod launcher;
+mod names;
+mod paths;
+mod protocol;
+mod ssh;
+mod ssh_options;
+mod survey;
+
+pub(crate) use names::names;
+pub(crate) use protocol::HostFacts;
+pub(crate) use survey::{HostSetup, survey};
+
+use super::launcher::{FileKind, OnWait};
+use super::traffic;
+use super::{Clock, DeployError, Deployment, StartSettings};
+use crate::systems::Addressing;
+use faults::packets::{Layout, PacketNetwork};
+use fleet::Fleet;
+use launcher::HostLauncher;
+use protocol::{NodeRequest, Orders, Request};
+use records::values::exit::Failure;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::sync::Arc;
+
+/// Starts the nodes on the hosts, and waits until they are ready.
+pub(super) fn start(
+    setup: &HostSetup,
+    settings: StartSettings,
+    clock: Clock,
+    on_wait: OnWait<'_>,
+) -> Result<Deployment, Failure> {
+    on_wait("for the hosts".to_owned());
+    let fleet = Fleet::new(survey::take_connections(setup)?, &settings, &clock)?;
+    let started = join(&fleet, &settings).and_then(|network| {
+        let asked = Arc::clone(&fleet);
+        let is_listening =
+            move |node, at| asked.ask(node, NodeRequest::IsListening(at)).unwrap_or(false);
+        let started = Deployment::launch(settings, clock, on_wait, |settings, _| {
+            let traffic =
+                traffic::hosts::start(Arc::clone(&network), settings, Box::new(is_listening))?;
+            Ok((Box::new(HostLauncher::new(Arc::clone(&fleet), network, settings)), traffic))
+        });
+        started.map_err(|error| {
+            let host = match &error {
+                DeployError::NotReady { node, .. } => fleet.host_of(*node),
+                _ => None,
+            };
+            let hint = host.map(|host| {
+                format!("it ran on the host {host}, which has only the files that `harness help hosts` lists as copied")
+            });
+            hint.into_iter().fold(Failure::from(error), Failure::hint)
+        })
+    });
+    started.map_err(|failure| {
+        let failure = fleet.loss().unwrap_or(failure);
+        // The files may explain the failure, but their absence must not hide it.
+        let _ = (fleet.close(), fleet.fetch(FileKind::Other), fleet.fetch(FileKind::Data));
+        fleet.leave();
+        failure
+    })
+}
+
+/// Joins all machines by one packet network, and lets the agents prepare for their nodes.
+fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwork>, Failure> {
+    let failed = |error: &dyn std::fmt::Display| {
+        Failure::environment(format!("the network between the hosts cannot start: {error}"))
+    };
+    let ports: Vec<SocketAddr> =
+        fleet.ask_all(|_| Request::Listen).map_err(|error| failed(&error))?;
+    if ports.iter().any(SocketAddr::is_ipv4) && ports.iter().any(SocketAddr::is_ipv6) {
+        return Err(Failure::usage(
+            "`ssh` reaches some hosts by IPv4 and others by IPv6, so they cannot reach each other",
+        )
+        .hint("choose one for all of them in ~/.ssh/config, such as `AddressFamily inet`"));
+    }
+    let any = match ports.first() {
+        Some(SocketAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    };
+    let socket = UdpSocket::bind(SocketAddr::new(any, 0)).map_err(|error| failed(&error))?;
+    let base = traffic::hosts::base_rules(settings);
+    let addresses = fleet.addresses(&ports);
+    let mut layout =
+        Layout::new(fleet.parts(), addresses, &base).map_err(|error| failed(&error))?;
+    if settings.capture.is_some() || settings.system.profile().nodes.addressing == Addressing::Pairs
+    {
+        layout = layout.central();
+    }
+    let others = Box::new(paths::Agents(Arc::clone(fleet)));
+    let network = PacketNetwork::start_main(&layout, socket, base, others);
+    let network = Arc::new(network.map_err(|error| failed(&error))?);
+    let (has_disks, secrets) = (settings.has_disks, settings.system.secrets());
+    let orders =
+        |part| Orders { layout: layout.clone(), part, has_disks, secrets: secrets.all().to_vec() };
+    let deployed = fleet.ask_all::<()>(|part| Request::Deploy(Box::new(orders(part))));
+    deployed.map_err(|error| Failure::environment(error.to_string()))?;
+    paths::check(fleet, &network, &ports)?;
+    paths::watch(fleet, &network).map_err(|error| failed(&error))?;
+    Ok(network)
+}

@@ -1,0 +1,132 @@
+//! Connects to the hosts before a plan is made: copies the system there, and asks what each host allows.
+//!
+//! The answers are kept until this process ends. The connections are kept for the first run, so that it needs no second
+//! one. Each further run of a series connects anew.
+
+use super::archive::Bundle;
+use super::connection::{CALL_LIMIT, Connection, TRANSFER_LIMIT};
+use super::protocol::{self, HostFacts, Place, Request, SystemCopy, ToAgent, Unfit};
+use crate::deployment::launcher::LaunchError;
+use crate::deployment::side_by_side;
+use crate::systems::{Selection, is_file};
+use parking_lot::Mutex;
+use records::values::exit::Failure;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a host may take to remove a run that has not begun.
+const LEAVE_LIMIT: Duration = Duration::from_secs(3);
+
+/// The hosts of a run, and the system that they are to run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HostSetup {
+    pub(crate) hosts: Vec<String>,
+    pub(crate) selection: Selection,
+    pub(crate) has_shards: bool,
+}
+
+/// The facts of each host, and the connections until a run takes them.
+type Surveyed = (Vec<HostFacts>, Option<Vec<Arc<Connection>>>);
+
+static SURVEYED: Mutex<BTreeMap<HostSetup, Surveyed>> = Mutex::new(BTreeMap::new());
+
+/// Returns the facts of each host.
+///
+/// # Errors
+/// A host cannot be reached, or cannot run the system.
+pub(crate) fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
+    let mut surveyed = SURVEYED.lock();
+    if let Some((facts, _)) = surveyed.get(setup) {
+        return Ok(facts.clone());
+    }
+    let (connections, facts): (_, Vec<HostFacts>) = connect_all(setup)?.into_iter().unzip();
+    surveyed.insert(setup.clone(), (facts.clone(), Some(connections)));
+    Ok(facts)
+}
+
+/// Returns a connection to each host. Each agent has read the system and has no run yet.
+pub(super) fn take_connections(setup: &HostSetup) -> Result<Vec<Arc<Connection>>, Failure> {
+    let kept = SURVEYED.lock().get_mut(setup).and_then(|(_, connections)| connections.take());
+    kept.map_or_else(|| Ok(connect_all(setup)?.into_iter().map(|(one, _)| one).collect()), Ok)
+}
+
+fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, Failure> {
+    let (system, bundles) = &copy_of(setup)?;
+    let connect = |host: &String| {
+        let connection = Connection::open(host)?;
+        let facts = examine(&connection, system, bundles);
+        Ok((connection, facts))
+    };
+    let results: Vec<Result<_, Failure>> = side_by_side(setup.hosts.iter(), connect);
+    let connections: Vec<_> = results.iter().flatten().map(|(one, _)| Arc::clone(one)).collect();
+    let (mut fit, mut failures) = (Vec::new(), Vec::new());
+    for result in results {
+        match result.and_then(|(connection, facts)| Ok((connection, facts?))) {
+            Ok(one) => fit.push(one),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    let mut failures = failures.into_iter();
+    let Some(first) = failures.next() else { return Ok(fit) };
+    connections.iter().for_each(|connection| connection.close());
+    connections.iter().for_each(|connection| connection.ssh.end(LEAVE_LIMIT));
+    Err(first.details(failures.map(|other| format!("also: {}", other.message))))
+}
+
+/// Returns how an agent finds the system, and the files that it needs for that.
+fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
+    let Selection { name, program, arguments, isolation } = setup.selection.clone();
+    let mut bundles = Vec::new();
+    let mut copy = |path: &Path, bundle: fn(&Path) -> std::io::Result<Bundle>| {
+        let bundle = bundle(&std::path::absolute(path)?)?;
+        let file = path.file_name().unwrap_or_default().into();
+        let place = Place::Copied { copy: bundle.name.clone(), file };
+        bundles.push(bundle);
+        Ok::<_, std::io::Error>(place)
+    };
+    let system = match is_file(&name) {
+        false => Place::Named(name.into()),
+        true => copy(Path::new(&name), Bundle::around).map_err(|error| {
+            Failure::usage(format!("the folder of {name} cannot be copied to the hosts: {error}"))
+                .hint("move the file, and what its nodes need, to a folder of their own")
+        })?,
+    };
+    let program = program.map(|path| match path.components().count() {
+        1 => Ok(Place::Named(path)),
+        _ => copy(&path, Bundle::of_file).map_err(|error| {
+            Failure::usage(format!("`--bin {}` cannot be copied to the hosts: {error}", path.display()))
+                .hint("a path means a file of this machine; a name alone is looked up on the PATH of each host")
+        }),
+    });
+    let (program, has_shards) = (program.transpose()?, setup.has_shards);
+    Ok((SystemCopy { system, program, arguments, isolation, has_shards }, bundles))
+}
+
+/// Sends a host the bundles that it lacks, and lets it check itself.
+fn examine(
+    connection: &Connection,
+    system: &SystemCopy,
+    bundles: &[Bundle],
+) -> Result<HostFacts, Failure> {
+    let host = &connection.host;
+    let send = |bundle: &Bundle| -> Result<(), LaunchError> {
+        if connection.begin(Request::Has(bundle.name.clone())).wait(CALL_LIMIT)? {
+            return Ok(());
+        }
+        let sent = bundle.pack(protocol::chunks(|bytes| connection.send(&ToAgent::Archive, bytes)));
+        sent.map_err(|error| LaunchError::Refused(error.to_string()))?;
+        connection.begin(Request::Store(bundle.name.clone())).wait(TRANSFER_LIMIT)
+    };
+    let ask = |()| connection.begin(Request::Survey(system.clone())).wait(CALL_LIMIT);
+    let answer: Result<HostFacts, Unfit> =
+        bundles.iter().try_for_each(send).and_then(ask).map_err(|error| {
+            let why = format!("the system cannot be copied to the host {host}: {error}");
+            connection.loss().unwrap_or(Failure::environment(why))
+        })?;
+    let round_trip = connection.clock.lock().round_trip();
+    answer.map(|facts| HostFacts { round_trip, ..facts }).map_err(|(why, hints)| {
+        hints.into_iter().fold(Failure::usage(format!("on the host {host}: {why}")), Failure::hint)
+    })
+}

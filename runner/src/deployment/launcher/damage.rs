@@ -1,0 +1,363 @@
+//! Damages a file in a data folder and undoes the damage, or wipes the folder.
+//!
+//! The place is always among the written data. Damage to the zeros of a preallocated file would test nothing.
+
+use faults::Random;
+use faults::disk::Confined;
+use faults::disk::{FlippedBit, TruncatedFile, data_ranges};
+use std::fs::{self, File};
+use std::io::{Error, ErrorKind, Result};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// How many of the newest files a node may still write to: its log, the log's next file and a snapshot.
+const LIVE_FILES: usize = 3;
+/// How often damage that may be anywhere prefers the live files, in percent. A server can have hundreds of others.
+const LIVE_PERCENT: u64 = 60;
+/// How far damage at rest stays from the last non-zero byte of its file, in bytes. In a file with less than twice as
+/// much data, it stays in the first half.
+const MARGIN_BYTES: usize = 64 * 1024;
+/// A block of this many bytes counts as written if one of them is not zero.
+const BLOCK_BYTES: usize = 16;
+/// How many bytes before the damage must be unchanged for the damage to be undone.
+const WITNESS_BYTES: u64 = 32;
+/// The ID of the random stream that chooses the place.
+const DAMAGE_STREAM: u64 = 1;
+/// How many files behind a link are searched for data of the node.
+const MAX_LINKED_FILES: usize = 10_000;
+
+/// Where damage may be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// In files that the node no longer writes to, and not near their ends. There, damage looks like a torn write.
+    AtRest,
+    /// Like `AtRest`, for a node with a second log. The files whose names begin with this prefix belong to that log, and
+    /// each log has live files of its own.
+    AtRestBeside(&'static str),
+    /// In any file, at any byte.
+    Anywhere,
+}
+
+/// A byte of a file that was chosen for damage.
+pub(super) struct Place {
+    folder: Confined,
+    /// The path relative to the data folder.
+    path: PathBuf,
+    file: File,
+    offset: u64,
+    bit: u8,
+}
+
+/// What is needed to undo damage.
+pub(super) struct Undo {
+    folder: Confined,
+    path: PathBuf,
+    offset: u64,
+    /// The bytes that the damage replaced or removed.
+    original: Vec<Extent>,
+    /// The length of the file before a truncation.
+    length: Option<u64>,
+    /// The bytes up to and including `offset`, as the damage left them.
+    witness: Vec<u8>,
+}
+
+/// Bytes of a file with their offset. A sparse file may be far larger than the memory, so holes are never read.
+type Extent = (u64, Vec<u8>);
+
+impl Place {
+    /// Chooses a place in `folder` or below it. Returns `None` if no file has one within `reach`. Files behind
+    /// links and mounts are left out.
+    pub(super) fn choose(folder: &Confined, reach: Reach, seed: u64) -> Result<Option<Self>> {
+        let mut random = Random::new(seed, DAMAGE_STREAM);
+        for path in unless_refused(candidates(folder, reach, &mut random))?.unwrap_or_default() {
+            let extents = read_from(&File::open(folder.join(&path).path())?, 0)?;
+            let content: Vec<u8> =
+                Vec::from_iter(extents.iter().map(|(_, bytes)| &bytes[..])).concat();
+            let mut offsets = extents.iter().flat_map(|(at, bytes)| *at..at + bytes.len() as u64);
+            if let Some(offset) =
+                choose_offset(&content, reach, &mut random).and_then(|n| offsets.nth(n))
+                && let Some(file) = unless_refused(folder.edit(&path))?
+            {
+                let (folder, bit) = (folder.clone(), random.below(8) as u8);
+                return Ok(Some(Self { folder, path, file, offset, bit }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Flips a bit at this place, with one sync.
+    pub(super) fn flip(self) -> Result<(FlippedBit, Undo)> {
+        let (offset, byte) = (self.offset, read(&self.file, self.offset..self.offset + 1)?);
+        self.file.write_all_at(&[byte[0] ^ (1 << self.bit)], offset)?;
+        Ok((
+            FlippedBit { file: self.name(), offset, bit: self.bit },
+            self.finish(vec![(offset, byte)], None)?,
+        ))
+    }
+
+    /// Cuts the file off at this place, with one sync.
+    pub(super) fn truncate(self) -> Result<(TruncatedFile, Undo)> {
+        let (length, before) = (self.offset, self.file.metadata()?.len());
+        let original = read_from(&self.file, length)?;
+        self.file.set_len(length)?;
+        let truncated = TruncatedFile { file: self.name(), length, removed: before - length };
+        Ok((truncated, self.finish(original, Some(before))?))
+    }
+
+    fn name(&self) -> String {
+        self.path.display().to_string()
+    }
+
+    fn finish(self, original: Vec<Extent>, length: Option<u64>) -> Result<Undo> {
+        let Self { folder, path, file, offset, .. } = self;
+        file.sync_all()?;
+        Ok(Undo { folder, path, offset, original, length, witness: witness(&file, offset)? })
+    }
+}
+
+impl Undo {
+    /// Restores the original bytes, with one sync. Does nothing and returns `false` if the node has since removed the
+    /// file or rewritten the place.
+    pub(super) fn apply(&self) -> Result<bool> {
+        let is_unchanged = match File::open(self.folder.join(&self.path).path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => false,
+            file => witness(&file?, self.offset)? == self.witness,
+        };
+        if is_unchanged {
+            let file = self.folder.edit(&self.path)?;
+            self.original.iter().try_for_each(|(at, bytes)| file.write_all_at(bytes, *at))?;
+            self.length.map_or(Ok(()), |length| file.set_len(length))?;
+            file.sync_all()?;
+        }
+        Ok(is_unchanged)
+    }
+}
+
+/// Empties a data folder durably, and returns whether it held a file. The folder stays, because a disk may be mounted there.
+///
+/// Removes nothing if a part of the data is out of reach: on a mount, or behind a link to something that has changed
+/// `since` the run began. No system claims to survive the loss of only the other part.
+pub(super) fn wipe(folder: &Confined, since: SystemTime) -> Result<bool> {
+    let advise = |error: Error| match error.kind() {
+        ErrorKind::CrossesDevices => Error::other(format!(
+            "{error}, and the harness deletes nothing outside its run folder; keep the data in {{data}} itself, and \
+             choose the drive with `--results`"
+        )),
+        _ => error,
+    };
+    let mut has_files = false;
+    for (path, about) in folder.walk().map_err(advise)? {
+        let (path, about) = (folder.join(path).path(), about.map_err(advise)?);
+        has_files |= about.is_file();
+        if about.is_symlink() && leads_to_data(&path, &folder.path(), since) {
+            let what =
+                format!("{} links to files that may have changed in this run", path.display());
+            return Err(advise(Error::new(ErrorKind::CrossesDevices, what)));
+        }
+    }
+    folder.clear(&[]).map_err(advise)?;
+    // Without this sync, a later power loss would restore the deleted directory entries.
+    File::open(folder.path())?.sync_all().map(|()| has_files)
+}
+
+/// Returns whether a link leads out of the node's folder, to a file that has changed `since` or to too many to tell.
+fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
+    let node = data.parent().and_then(|node| node.canonicalize().ok());
+    // `canonicalize` leaves the namespace of a simulated disk, and so would not find the link itself.
+    let target = fs::read_link(link).and_then(|to| link.with_file_name(to).canonicalize()).ok();
+    let mut next =
+        Vec::from_iter(target.filter(|to| node.is_none_or(|node| !to.starts_with(node))));
+    for _ in 0..MAX_LINKED_FILES {
+        let Some(path) = next.pop() else { break };
+        let Ok(about) = path.symlink_metadata() else { continue };
+        if about.is_dir() {
+            next.extend(fs::read_dir(path).into_iter().flatten().flatten().map(|one| one.path()));
+        } else if about.is_file() && about.modified().is_ok_and(|time| time >= since) {
+            return true;
+        }
+    }
+    !next.is_empty()
+}
+
+fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::CrossesDevices => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// Returns the regular files and the directories below `folder`, and the folder itself.
+pub(super) fn walk(folder: &Path) -> Result<Vec<(PathBuf, fs::Metadata)>> {
+    let entries = Confined::new(folder, 0).walk()?.into_iter();
+    let below = entries.filter_map(|(path, about)| Some((folder.join(path), about.ok()?)));
+    let all = [(folder.to_owned(), fs::metadata(folder)?)].into_iter().chain(below);
+    Ok(all.filter(|(_, about)| about.is_dir() || about.is_file()).collect())
+}
+
+/// Returns the non-empty files within `reach`, in the order in which they are tried.
+fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Vec<PathBuf>> {
+    let entries = folder.walk()?.into_iter().filter_map(|(path, about)| Some((path, about.ok()?)));
+    let files = entries.filter(|(_, file)| file.is_file() && file.len() > 0);
+    let mut files: Vec<_> = files.map(|(path, file)| (file.modified().ok(), path)).collect();
+    files.sort();
+    let mut older: Vec<PathBuf> = files.into_iter().map(|(_, path)| path).collect();
+    if let Reach::AtRestBeside(prefix) = reach {
+        let is_second = |path: &PathBuf| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
+        };
+        let mut logs =
+            <[Vec<PathBuf>; 2]>::from(older.into_iter().partition::<Vec<_>, _>(is_second));
+        logs.iter_mut().for_each(|log| log.truncate(log.len().saturating_sub(LIVE_FILES)));
+        let mut older = logs.concat();
+        random.shuffle(&mut older);
+        return Ok(older);
+    }
+    let mut live = older.split_off(older.len().saturating_sub(LIVE_FILES));
+    random.shuffle(&mut older);
+    if reach == Reach::AtRest {
+        return Ok(older);
+    }
+    random.shuffle(&mut live);
+    Ok(if random.chance(LIVE_PERCENT) { [live, older] } else { [older, live] }.concat())
+}
+
+fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<usize> {
+    let extent = content.iter().rposition(|byte| *byte != 0)? + 1;
+    let (end, block) = match reach {
+        Reach::AtRest | Reach::AtRestBeside(_) => (extent - MARGIN_BYTES.min(extent / 2), 1),
+        Reach::Anywhere => (extent, BLOCK_BYTES),
+    };
+    let blocks = content[..end].chunks(block).enumerate();
+    let mut written = blocks.filter(|(_, bytes)| bytes.iter().any(|byte| *byte != 0));
+    let chosen = random.below(written.clone().count() as u64);
+    let (number, bytes) = written.nth(chosen as usize)?;
+    Some(number * block + random.below(bytes.len() as u64) as usize)
+}
+
+fn witness(file: &File, offset: u64) -> Result<Vec<u8>> {
+    read(file, offset.saturating_sub(WITNESS_BYTES)..file.metadata()?.len().min(offset + 1))
+}
+
+fn read_from(file: &File, offset: u64) -> Result<Vec<Extent>> {
+    let ranges = data_ranges(file)?.into_iter().map(|range| range.start.max(offset)..range.end);
+    ranges.map(|range| Ok((range.start, read(file, range)?))).collect()
+}
+
+fn read(file: &File, range: Range<u64>) -> Result<Vec<u8>> {
+    let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
+    file.read_exact_at(&mut bytes, range.start).map(|()| bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    /// Returns a folder with one preallocated log in a subfolder, and its path and content.
+    fn live_log() -> (tempfile::TempDir, PathBuf, Vec<u8>) {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, content) =
+            (folder.path().join("wal/log"), [&[7, 0, 0, 9][..], &[0; 999]].concat());
+        fs::create_dir(folder.path().join("wal")).unwrap();
+        fs::write(&path, &content).unwrap();
+        std::os::unix::fs::symlink("wal/log", folder.path().join("link")).unwrap();
+        (folder, path, content)
+    }
+
+    #[test]
+    fn damage_anywhere_reaches_every_written_byte_of_a_live_log() {
+        let (folder, path, content) = live_log();
+        let choose =
+            |reach, seed| Place::choose(&Confined::entry(folder.path()), reach, seed).unwrap();
+        assert!(choose(Reach::AtRest, 1).is_none());
+        let mut offsets = BTreeSet::new();
+        for seed in 0..30 {
+            let (flipped, undo) = choose(Reach::Anywhere, seed).unwrap().flip().unwrap();
+            let mut damaged = content.clone();
+            damaged[flipped.offset as usize] ^= 1 << flipped.bit;
+            assert_eq!((flipped.file.as_str(), fs::read(&path).unwrap()), ("wal/log", damaged));
+            assert!(undo.apply().unwrap());
+            offsets.insert(flipped.offset);
+        }
+        assert_eq!(offsets, BTreeSet::from([0, 1, 2, 3]));
+    }
+
+    #[test]
+    fn a_busy_log_does_not_make_the_live_files_of_an_idle_one_look_old() {
+        let folder = tempfile::tempdir().unwrap();
+        for (second, name) in (0..).zip(["a1", "a2", "a3", "a4", "b1", "b2", "b3", "b4"]) {
+            let path = folder.path().join(name);
+            fs::write(&path, [1; 8]).unwrap();
+            let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+            File::open(path).unwrap().set_modified(time).unwrap();
+        }
+        let chosen = |seed| {
+            Place::choose(&Confined::entry(folder.path()), Reach::AtRestBeside("b"), seed)
+                .unwrap()
+                .unwrap()
+                .name()
+        };
+        assert_eq!(Vec::from_iter((0..30).map(chosen).collect::<BTreeSet<_>>()), ["a1", "b1"]);
+    }
+
+    #[test]
+    fn data_behind_a_link_is_neither_damaged_nor_wiped() {
+        for link in ["nodes", "nodes/n1", "nodes/n1/data", "nodes/n1/data/wal"] {
+            let [run, user] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            let (at, file) = (run.path().join(link), user.path().join("nodes/n1/data/wal/log"));
+            for path in [&at, &file] {
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+            }
+            fs::write(&file, "keep").unwrap();
+            std::os::unix::fs::symlink(user.path().join(link), at).unwrap();
+            let data = records::confine(&run.path().join("nodes/n1/data"));
+            assert!(Place::choose(&data, Reach::Anywhere, 1).unwrap().is_none());
+            let refusal = wipe(&data, SystemTime::UNIX_EPOCH).unwrap_err().to_string();
+            assert!(
+                refusal.contains(&format!("{link} ")) && refusal.contains("--results"),
+                "{refusal}"
+            );
+            // A link to files that the node only reads is removed.
+            let later = SystemTime::now() + std::time::Duration::from_secs(1);
+            assert_eq!(wipe(&data, later).ok(), link.ends_with("wal").then_some(false));
+            assert_eq!(fs::read(file).unwrap(), b"keep");
+        }
+    }
+
+    #[test]
+    fn a_file_that_is_larger_than_the_memory_is_cut_and_restored() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, far) = (Confined::entry(folder.path()), 1 << 39);
+        let file = data.join("map").create().unwrap();
+        file.set_len(2 * far).and(file.write_all_at(&[7], far)).unwrap();
+        let (cut, undo) =
+            Place::choose(&data, Reach::Anywhere, 1).unwrap().unwrap().truncate().unwrap();
+        assert_eq!((cut.length, cut.removed, undo.apply().unwrap()), (far, far, true));
+        assert_eq!(
+            (file.metadata().unwrap().len(), read(&file, far..far + 1).unwrap()),
+            (2 * far, vec![7])
+        );
+    }
+
+    #[test]
+    fn a_truncation_is_undone_unless_the_node_has_appended() {
+        for has_appended in [false, true] {
+            let (folder, path, content) = live_log();
+            let place = Place::choose(&Confined::entry(folder.path()), Reach::Anywhere, 1)
+                .unwrap()
+                .unwrap();
+            let (truncated, undo) = place.truncate().unwrap();
+            let mut left = fs::read(&path).unwrap();
+            assert_eq!(left, content[..truncated.length as usize]);
+            assert_eq!(truncated.length + truncated.removed, 1003);
+            if has_appended {
+                left.push(5);
+                fs::write(&path, &left).unwrap();
+            }
+            assert_eq!(undo.apply().unwrap(), !has_appended);
+            assert_eq!(fs::read(&path).unwrap(), if has_appended { left } else { content });
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Runs the commands of a system's own faults, and keeps what `inject` leaves in the background until the heal.
+
+use crate::systems::{Background, RetriedCommand};
+use faults::{CommandCall, CommandStep};
+use history::NodeId;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
+/// The background processes of the current faults, by node and class.
+#[derive(Default)]
+pub struct FaultCommands(Mutex<BTreeMap<(NodeId, String), Background>>);
+
+impl FaultCommands {
+    /// Does the work of `Launcher::run_fault_command`. A step without a command succeeds.
+    pub(super) fn run(
+        &self,
+        node: NodeId,
+        call: &CommandCall,
+        command: Option<RetriedCommand>,
+        is_over: &dyn Fn() -> bool,
+    ) -> Result<Option<String>, String> {
+        let key = || (node, call.class.clone());
+        let output = match command {
+            Some(command) if call.step == CommandStep::Inject => {
+                let begun = command.attempt_lasting(is_over);
+                let begun = begun.map_err(|error| format!("cannot be started: {error}"))?;
+                let Some((output, background)) = begun else { return Ok(None) };
+                self.0.lock().insert(key(), background);
+                Some(output)
+            }
+            command => command.map(|command| command.attempt(is_over)),
+        };
+        match output {
+            Some(output) if output.is_cancelled() => Ok(None),
+            Some(output) if !output.is_success() => Err(output.failure()),
+            output => {
+                if call.step == CommandStep::Heal {
+                    self.0.lock().remove(&key());
+                }
+                Ok(Some(output.map(|output| output.last_line()).unwrap_or_default()))
+            }
+        }
+    }
+
+    /// Kills the background processes beside a node, or beside all nodes.
+    pub(in crate::deployment) fn end(&self, node: Option<NodeId>) {
+        self.0.lock().retain(|(beside, _), _| node.is_some_and(|node| node != *beside));
+    }
+}

@@ -1,0 +1,88 @@
+//! Creates the folders of a node that a file describes, and writes its configuration files.
+
+use crate::deployment::assertions;
+use crate::systems::{Account, Lifecycle, NodeFile, NodeSpec};
+use faults::disk::Confined;
+use records::{confine, node_assertions, shared_folder};
+use std::fs::{File, Metadata, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::path::Path;
+
+/// Writes a node's files in its data folder, or else creates its own folder with the other files. `data` is the path by
+/// which this process reaches the data folder.
+pub(super) fn write_all(
+    lifecycle: &Lifecycle,
+    spec: &NodeSpec,
+    data: &Confined,
+    in_data: bool,
+) -> Result<(), String> {
+    let Some(workplace) = lifecycle.workplace(spec.node, &spec.data) else { return Ok(()) };
+    let account = workplace.account.as_ref();
+    let failed = |path: &Path, error: io::Error| {
+        format!("cannot create {} for {}: {error}", path.display(), spec.node)
+    };
+    let work = confine(&workplace.folder);
+    if !in_data {
+        for folder in [&work, data] {
+            let created = folder.create_folder().and_then(|folder| give(&folder, account));
+            created.map_err(|error| failed(&folder.path(), error))?;
+        }
+        let kept = assertions::files(node_assertions(&spec.data, true));
+        work.clear(&kept).map_err(|error| failed(&workplace.folder, error))?;
+    }
+    if !in_data && lifecycle.shares_folder() {
+        // `setup` and each kind of node may run as another user.
+        let (shared, mode) = (shared_folder(&spec.data), Permissions::from_mode(0o777));
+        let created = confine(&shared).create_folder().and_then(|one| one.set_permissions(mode));
+        created.map_err(|error| failed(&shared, error))?;
+    }
+    let folder = if in_data { data } else { &work };
+    let files = lifecycle.files(spec);
+    files.iter().filter(|file| file.is_data == in_data).try_for_each(|file| {
+        write(folder, file, account).map(drop).map_err(|error| failed(&file.path, error))
+    })
+}
+
+/// Writes the files that differ between two variants of a node. The others stay, because a server may have changed them.
+pub(super) fn write_changed(
+    lifecycle: &Lifecycle,
+    old: &NodeSpec,
+    new: &NodeSpec,
+    data: &Confined,
+) -> Result<(), String> {
+    let Some(workplace) = lifecycle.workplace(new.node, &new.data) else { return Ok(()) };
+    let (before, work) = (lifecycle.files(old), confine(&workplace.folder));
+    lifecycle.files(new).iter().filter(|file| !before.contains(file)).try_for_each(|file| {
+        let folder = if file.is_data { data } else { &work };
+        // A later power loss must not take the file away.
+        write(folder, file, workplace.account.as_ref())
+            .and_then(|written| written.iter().try_for_each(File::sync_all))
+            .map_err(|error| {
+                format!("cannot write {} for {}: {error}", file.path.display(), new.node)
+            })
+    })
+}
+
+/// Writes a file below `folder`, and returns it with its folders. A script, which begins with `#!`, becomes executable.
+fn write(folder: &Confined, file: &NodeFile, account: Option<&Account>) -> io::Result<Vec<File>> {
+    let folders = file.path.ancestors().skip(1).map(|path| folder.join(path).create_folder());
+    let mut written = folders.collect::<io::Result<Vec<File>>>()?;
+    let target = folder.join(&file.path);
+    let old = target.path().symlink_metadata().ok().filter(Metadata::is_file);
+    let mut new = target.create()?;
+    // The mode of a new file shows the umask.
+    let readable = new.metadata()?.mode() & 0o644;
+    let executable = if file.text.starts_with("#!") { (readable & 0o444) >> 2 } else { 0 };
+    new.set_permissions(Permissions::from_mode(
+        old.map_or(readable | executable, |old| old.mode()),
+    ))?;
+    new.write_all(file.text.as_bytes())?;
+    written.insert(0, new);
+    written.iter().try_for_each(|one| give(one, account))?;
+    Ok(written)
+}
+
+fn give(file: &File, account: Option<&Account>) -> io::Result<()> {
+    account.map_or(Ok(()), |account| fchown(file, Some(account.uid), Some(account.gid)))
+}

@@ -1,0 +1,389 @@
+//! Searches the nodes' logs for the cause of an exit, and for the panics and protocol violations
+//! that affect the verdict.
+
+use super::Deployment;
+use super::supervisor::LEFT_PROCESSES;
+use crate::systems::ProtocolMarks;
+use history::NodeId;
+use records::ExitCause;
+use records::fatal_error::{self, is_rust_panic};
+use records::lost_output::{LostOutput, OutputTotals};
+use records::values::text::without_colours;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::path::Path;
+
+/// How many bytes at the end of a log to search for a fatal error. Stack traces can be long.
+const TAIL_BYTES: u64 = 1 << 20;
+/// The maximum length of a line in a report, in characters.
+const LINE_LIMIT: usize = 500;
+/// The maximum number of panics to report per node.
+const PANIC_LIMIT: usize = 10;
+/// How Go begins to report a panic, and an error that no program can recover from, such as a race on a map.
+const GO_STARTS: [&str; 2] = ["panic: ", "fatal error: "];
+/// How many lines of a Go panic show whether it was fatal.
+const GO_TRACE_LINES: usize = 12;
+/// The maximum number of protocol violations to quote per node. All of them are counted.
+const VIOLATION_LIMIT: usize = 10;
+
+/// A panic in a node's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Panic {
+    /// The node.
+    pub node: NodeId,
+    /// The line that reports the panic. For a Rust panic, also the next line, which holds the
+    /// message.
+    pub lines: Vec<String>,
+}
+
+/// The output of one process of a node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ProcessOutput<'a> {
+    /// The log, which also holds the output of earlier processes.
+    pub(super) log: &'a Path,
+    /// Where the output of the process begins in the log, in bytes.
+    pub(super) start: u64,
+    /// The token of the run. Lines that contain it are the harness's own and are left out.
+    pub(super) token: &'a str,
+}
+
+/// The byte offset up to which each node's log has been searched for panics.
+#[derive(Clone, Debug, Default)]
+pub struct PanicSearch(BTreeMap<NodeId, u64>);
+
+/// The protocol violations and the lost output of a node, as its log reports them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProtocolReport {
+    /// The number of protocol violations. This is a lower bound if some output was not read.
+    pub broken: u64,
+    /// Descriptions of the first few violations.
+    pub lines: Vec<String>,
+    /// Output that was lost or not read.
+    pub unread: LostOutput,
+}
+
+impl Deployment {
+    /// Returns what each node's log reports about its protocol. The list is empty if the system's
+    /// nodes have no protocol checker.
+    #[must_use]
+    pub fn protocol_reports(&self) -> Vec<(NodeId, ProtocolReport)> {
+        let token = &self.inner.settings.node.token;
+        let Some(marks) = (self.tested_system().profile().nodes.protocol_marks)(token) else {
+            return Vec::new();
+        };
+        self.logs().map(|(node, log)| (node, protocol_report(log, &marks))).collect()
+    }
+
+    pub(super) fn logs(&self) -> impl Iterator<Item = (NodeId, &Path)> {
+        self.inner.settings.nodes.iter().map(|(node, paths)| (*node, paths.log.as_path()))
+    }
+
+    /// Returns how many bytes of a node's log can show a crash. What the node of a file logs after it was told to stop
+    /// does not count.
+    pub(super) fn judged_length(&self, node: NodeId) -> u64 {
+        let stopped_at = self.inner.process_log.lock().stopped_at(node);
+        stopped_at.filter(|_| self.tested_system().lifecycle().is_some()).unwrap_or(u64::MAX)
+    }
+
+    /// Returns whether any node has exited unexpectedly, or has panicked since the last call with
+    /// the same `search`.
+    #[must_use]
+    pub fn has_crashed(&self, search: &mut PanicSearch) -> bool {
+        let marks = &self.tested_system().profile().nodes.crash_marks;
+        let panicked = self.logs().filter(|(node, log)| {
+            let searched = search.0.entry(*node).or_default();
+            // A log that cannot be read is searched again later.
+            has_new_panic(log, searched, marks).unwrap_or(false)
+        });
+        panicked.count() > 0 || self.exits().iter().any(|exit| exit.cause == ExitCause::Unexplained)
+    }
+}
+
+/// Returns up to `count` lines that best explain why a process ended: its fatal error, or else its
+/// last lines. Empty if the log cannot be read.
+pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String> {
+    let ProcessOutput { log, start, token } = output;
+    let text = tail(log, start).unwrap_or_default();
+    let is_own = |line: &&str| !token.is_empty() && line.contains(token);
+    let lines: Vec<&str> =
+        text.lines().filter(|line| !line.trim().is_empty() && !is_own(line)).collect();
+    fatal_error::excerpt(&lines, count).into_iter().map(shorten).collect()
+}
+
+/// Returns the lines of a whole log that best explain a failure.
+pub(super) fn last_lines(log: &Path) -> Vec<String> {
+    exit_lines(ProcessOutput { log, start: 0, token: "" }, super::LOG_LINES)
+}
+
+/// Returns whether the supervisor has marked the log after `start` with [`LEFT_PROCESSES`].
+pub(super) fn has_left_processes(log: &Path, start: u64) -> bool {
+    tail(log, start).is_ok_and(|text| text.contains(LEFT_PROCESSES))
+}
+
+/// Reads the tail of a file, starting no earlier than `start`.
+pub(super) fn tail(path: &Path, start: u64) -> io::Result<String> {
+    let mut file = File::open(path)?;
+    let length = file.metadata()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES).max(start)))?;
+    let mut bytes = Vec::new();
+    file.take(TAIL_BYTES).read_to_end(&mut bytes)?;
+    Ok(plain(&bytes))
+}
+
+/// Returns output as a reader sees it.
+fn plain(bytes: &[u8]) -> String {
+    without_colours(&String::from_utf8_lossy(bytes)).into_owned()
+}
+
+/// Searches the part of a log after `searched` for a panic, and moves `searched` to the end of the
+/// last complete line.
+fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -> io::Result<bool> {
+    let mut file = File::open(path)?;
+    file.seek(SeekFrom::Start(*searched))?;
+    let mut lines = BufReader::new(file);
+    let mut line = Vec::new();
+    loop {
+        line.clear();
+        let length = lines.read_until(b'\n', &mut line)?;
+        if line.last() != Some(&b'\n') {
+            return Ok(false);
+        }
+        *searched += length as u64;
+        if is_panic(&plain(&line), marks) {
+            return Ok(true);
+        }
+    }
+}
+
+/// Returns whether a line reports a panic or contains one of the system's own crash markers.
+fn is_panic(line: &str, marks: &[String]) -> bool {
+    is_rust_panic(line) || marks.iter().any(|mark| line.contains(mark.as_str()))
+}
+
+/// Returns the first panics in the first `length` bytes of a node's log, and lines that contain one of the system's own crash
+/// markers. Empty if the log cannot be read. Unless the node `may_abort`, aborts count too: a wrapper may have started the
+/// server again, so that no exit was seen.
+pub(super) fn panics(
+    node: NodeId,
+    path: &Path,
+    length: u64,
+    marks: &[String],
+    may_abort: bool,
+) -> Vec<Panic> {
+    let Ok(file) = File::open(path) else { return Vec::new() };
+    let mut lines = BufReader::new(file.take(length)).split(b'\n').map_while(Result::ok);
+    let (mut found, mut go_panic) = (Vec::new(), None::<Vec<String>>);
+    let judge = |trace: Vec<String>| {
+        fatal_error::ends_go_program(&trace).then(|| Panic { node, lines: trace[..1].to_vec() })
+    };
+    while let Some(line) = lines.next() {
+        if found.len() >= PANIC_LIMIT {
+            break;
+        }
+        let text = plain(&line);
+        let is_go =
+            GO_STARTS.iter().any(|start| text.starts_with(start)) && !is_panic(&text, marks);
+        let complete = go_panic.take_if(|trace| is_go || trace.len() == GO_TRACE_LINES);
+        found.extend(complete.and_then(judge));
+        go_panic.iter_mut().for_each(|trace| trace.push(shorten(&text)));
+        if is_go {
+            go_panic = (!may_abort).then(|| vec![shorten(&text)]);
+        } else if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
+            // Only a Rust panic has its message in the next line.
+            let message = if is_rust_panic(&text) { lines.next() } else { None };
+            let message = message.map(|line| shorten(&plain(&line)));
+            let lines = std::iter::once(shorten(&text)).chain(message).collect();
+            found.push(Panic { node, lines });
+        }
+    }
+    found.extend(go_panic.and_then(judge));
+    found
+}
+
+/// Builds a report from the protocol checker's markers in a node's log. A marker may appear
+/// anywhere in a line, because the node may have left its own line unfinished. Two start markers
+/// with no end marker in between mean that some output of the earlier process was not checked. The
+/// totals in an end marker include violations beyond the logging limit.
+fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
+    let unread = LostOutput { end: true, ..LostOutput::default() };
+    let mut report = ProtocolReport { unread, ..ProtocolReport::default() };
+    // `open`: the last start marker has no end marker yet. `marked`: the number of violations
+    // logged since that start marker.
+    let (mut open, mut marked) = (false, 0);
+    let Ok(file) = File::open(path) else { return report };
+    for line in BufReader::new(file).split(b'\n') {
+        let Ok(line) = line else {
+            report.unread.end = true;
+            return report;
+        };
+        let text = String::from_utf8_lossy(&line);
+        if let Some((_, words)) = text.split_once(&marks.broken) {
+            report.broken += 1;
+            marked += 1;
+            if report.lines.len() < VIOLATION_LIMIT && !report.lines.iter().any(|one| one == words)
+            {
+                report.lines.push(shorten(words));
+            }
+        } else if text.contains(&marks.begun) {
+            report.unread.killed_lives += u64::from(open);
+            report.unread.end = true;
+            (open, marked) = (true, 0);
+        } else if let Some((_, counts)) = text.split_once(&marks.ended) {
+            // An incomplete end marker does not count.
+            let Ok(counts) = serde_json::from_str::<OutputTotals>(counts) else { continue };
+            report.broken += counts.broken.saturating_sub(marked);
+            report.unread.too_long += counts.too_long;
+            report.unread.dropped += counts.dropped;
+            report.unread.end = false;
+            open = false;
+        }
+    }
+    report
+}
+
+fn shorten(line: &str) -> String {
+    line.trim_end().chars().take(LINE_LIMIT).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+
+    fn file(content: &str) -> tempfile::NamedTempFile {
+        let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
+        file.write_all(content.as_bytes()).expect("room for it");
+        file
+    }
+
+    #[test]
+    fn without_a_fatal_error_the_last_lines_are_told() {
+        let lines = |text: &str, count| {
+            let log = file(text);
+            exit_lines(ProcessOutput { log: log.path(), start: 0, token: "" }, count)
+        };
+        assert_eq!(lines("one\ntwo\n\nthree\nfour", 2), ["three", "four"]);
+        assert_eq!(lines("one\ntwo\n\nthree\nfour", 9).len(), 4);
+        assert_eq!(lines(&"x".repeat(100_000), 5)[0].len(), LINE_LIMIT);
+        let missing = ProcessOutput { log: Path::new("/nonexistent"), start: 0, token: "" };
+        assert!(exit_lines(missing, 2).is_empty());
+    }
+
+    #[test]
+    fn words_about_the_protocol_are_counted_and_the_first_of_them_told() {
+        let [broken, begun, ended] = ["[7] broken: ", "[7] begun", "[7] ended"].map(str::to_owned);
+        let marks = ProtocolMarks { broken, begun, ended };
+        let mut text = "[7] begun\nhalf a line[7] broken: it is empty\n".to_owned();
+        (0..15).for_each(|number| text.push_str(&format!("[7] broken: {number}\n")));
+        let found = protocol_report(file(&text).path(), &marks);
+        assert_eq!((found.broken, found.lines.len()), (16, VIOLATION_LIMIT));
+        assert_eq!(found.lines[0], "it is empty");
+        // These lines lack the token, so the node itself wrote them. They do not count.
+        let own = format!("[7] begun\nbroken: x\n[8] broken: y\n[7] ended{}\n", counts(0, 0, 0));
+        assert_eq!(protocol_report(file(&own).path(), &marks), ProtocolReport::default());
+        // The totals in each end marker include violations that were not logged.
+        let first = format!("[7] begun\n[7] broken: x\n[7] ended{}\n", counts(7, 2, 3));
+        let second = format!("[7] begun\n[7] broken: y\n[7] ended{}\n", counts(1, 0, 4));
+        let found = protocol_report(file(&format!("{first}{second}")).path(), &marks);
+        let unread = LostOutput { too_long: 2, dropped: 7, ..LostOutput::default() };
+        assert_eq!((found.broken, found.unread), (8, unread));
+    }
+
+    fn counts(broken: u64, too_long: u64, dropped: u64) -> String {
+        serde_json::to_string(&OutputTotals { broken, too_long, dropped }).expect("numbers")
+    }
+
+    #[test]
+    fn who_did_not_read_to_the_end_of_the_last_process_may_have_missed_something() {
+        let marks = ["broken", "begun", "ended"].map(|word| format!("[7] {word}"));
+        let [broken, begun, ended] = marks;
+        let marks = ProtocolMarks { broken, begun, ended };
+        for (text, end, killed_lives) in [
+            ("", true, 0),
+            ("[7] begun\n", true, 0),
+            ("[7] begun\n[7] ended#\n", false, 0),
+            // The checker was killed and restarted.
+            ("[7] begun\n[7] begun\n[7] begun\n[7] ended#\n", false, 2),
+            ("[7] begun\n[7] ended#\n[7] begun\n", true, 0),
+            ("[7] begun\n[7] begun\n", true, 1),
+            ("[7] begun\nended#\n", true, 0),
+            // The end marker is incomplete.
+            ("[7] begun\n[7] ended{\"broken\":", true, 0),
+        ] {
+            let unread = LostOutput { end, killed_lives, ..LostOutput::default() };
+            let text = text.replace('#', &counts(0, 0, 0));
+            assert_eq!(protocol_report(file(&text).path(), &marks).unread, unread, "{text}");
+        }
+        assert!(protocol_report(Path::new("/nonexistent"), &marks).unread.end);
+    }
+
+    #[test]
+    fn the_end_of_a_process_is_told_by_its_own_fatal_error() {
+        let earlier = "panic: of an earlier process\n";
+        let frames: String = (0..4000).map(|number| format!("  {number}: frame\n")).collect();
+        let panic =
+            format!("thread 'main' panicked at src/a.rs:1:2:\nboom\nstack backtrace:\n{frames}");
+        let log = file(&format!("{earlier}ready\n{panic}[7] all was read\n"));
+        let start = earlier.len() as u64;
+        let output = ProcessOutput { log: log.path(), start, token: "[7]" };
+        assert_eq!(exit_lines(output, 2), ["thread 'main' panicked at src/a.rs:1:2:", "boom"]);
+        let quiet = file(&format!("{earlier}ready\nno such file\n[7] all was read\n"));
+        let of = |start| ProcessOutput { log: quiet.path(), start, token: "[7]" };
+        assert_eq!(exit_lines(of(start), 5), ["ready", "no such file"]);
+        assert_eq!(exit_lines(of(0), 5)[0], earlier.trim_end());
+    }
+
+    #[test]
+    fn a_panic_is_new_only_once() {
+        let mut log = file("fine\nthread 'a' panicked at src/a.rs:1:2:\nboom\nthread 'b' pan");
+        let (mut searched, marks) = (0, ["CRASH".to_owned()]);
+        let mut is_new = |log: &tempfile::NamedTempFile| {
+            has_new_panic(log.path(), &mut searched, &marks).unwrap()
+        };
+        assert!(is_new(&log));
+        assert!(!is_new(&log) && !is_new(&log), "half a line");
+        log.write_all(b"icked at src/b.rs:1:2:\nboom\n").unwrap();
+        assert!(is_new(&log) && !is_new(&log));
+        log.write_all(b"1.5 s CRASH of a part\n").unwrap();
+        assert!(is_new(&log) && !is_new(&log));
+    }
+
+    #[test]
+    fn a_panic_is_found_with_its_message() {
+        let log = file("fine\nthread 'main' (7) panicked at src/a.rs:1:2:\nboom\nnote: run with\n");
+        let found = panics(NodeId(2), log.path(), u64::MAX, &[], true);
+        assert_eq!(found.len(), 1);
+        assert_eq!(found[0].lines[1], "boom");
+        assert!(
+            panics(NodeId(2), log.path(), 5, &[], true).is_empty(),
+            "it was told to stop before"
+        );
+        let own = panics(
+            NodeId(2),
+            log.path(),
+            u64::MAX,
+            &["fine".to_owned(), "absent".to_owned()],
+            true,
+        );
+        assert_eq!(own[0].lines, ["fine"], "the next line is another matter");
+        let log = file(
+            "panic: recovered\ngoroutine 7 [running]:\nruntime/debug.Stack()\n\
+            \x1b[31mpanic\x1b[0m: y\n\ngoroutine 1 [running]:\nmain.main()\nstarted again\n\
+            panic: handled\ngoroutine 8 [running]:\nmain.guard()\n\ta.go:1\npanic({0x1})\npanic: no trace\n",
+        );
+        let count = |may_abort| panics(NodeId(2), log.path(), u64::MAX, &[], may_abort).len();
+        assert_eq!([false, true].map(count), [1, 0]);
+    }
+
+    #[test]
+    fn a_fatal_error_of_go_counts_although_a_wrapper_has_started_the_server_again() {
+        let log = file(
+            "fatal error: concurrent map writes\n\ngoroutine 9 [running]:\nmain.put()\nstarted again\n\
+            fatal error: the program's own words\nstarted again\n",
+        );
+        let found = panics(NodeId(1), log.path(), u64::MAX, &[], false);
+        let lines = Vec::from_iter(found.into_iter().flat_map(|panic| panic.lines));
+        assert_eq!(lines, ["fatal error: concurrent map writes"]);
+    }
+}

@@ -1,0 +1,600 @@
+//! Records what happened to each process and why. Only [`ProcessLog`] knows which exits the harness
+//! caused.
+
+use super::Clock;
+use super::launcher::{ExitStatus, ProcessExit};
+use super::leak::NodeProcess;
+use super::logs::{ProcessOutput, exit_lines, has_left_processes};
+use crate::systems::NodeAddresses;
+use history::{Nanos, NodeId};
+use records::ExitCause;
+use records::fatal_error::{Uncaught, uncaught};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// The exit codes with which a node may react to its removal from the cluster: EX_CONFIG, or this
+/// program's own error code.
+const REMOVED_EXIT_CODES: [i32; 2] = [78, 255];
+/// How many log lines to keep for an exit that the harness did not cause.
+const LOG_LINES: usize = 20;
+
+/// A command that waits for its server in the background ends at most this long after the node is ready. A later end is
+/// that of the server itself.
+const BACKGROUND_NANOS: u64 = 5_000_000_000;
+
+/// A change of a node's state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NodeEvent {
+    /// The node became ready.
+    Ready {
+        /// The node.
+        node: NodeId,
+        /// The process ID of the node.
+        pid: i32,
+        /// When the harness received the node's ready line.
+        at: Nanos,
+    },
+    /// The node's process ended.
+    Exit(NodeExit),
+}
+
+/// The exit of a node's process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeExit {
+    /// The node.
+    pub node: NodeId,
+    /// The ID of the process. It has been reaped, so another process may have this ID.
+    pub pid: i32,
+    /// When the harness learned of the exit.
+    pub at: Nanos,
+    /// How the process ended.
+    pub status: ExitStatus,
+    /// Why the process ended.
+    pub cause: ExitCause,
+    /// The lines of the node's log that best explain why it ended: its fatal error, or else the
+    /// last lines. Empty if the cause is [`ExitCause::Fault`] or [`ExitCause::Stop`].
+    pub log: Vec<String>,
+}
+
+/// An action of the harness that may end a process. It is recorded before the action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Intent {
+    /// A fault kills the process.
+    Kill,
+    /// A fault tells the node to shut down, and kills it if it does not.
+    Shutdown,
+    /// The node is being removed from the cluster. It may learn of this and exit before it is
+    /// killed.
+    Remove,
+    /// The run is over, and the node is told to stop.
+    Stop,
+    /// The run is over, and the node is killed, either right away or after it failed to stop in
+    /// time.
+    Force,
+    /// The node did not become ready after a restart. It is killed so that the next restart really
+    /// starts it.
+    KillUnready,
+    /// A fault gives the node a valid reason to exit, such as a failed sync or a damaged file.
+    PermitExit,
+    /// Like `PermitExit`, for a server that may refuse damaged files by `abort` or with any exit code.
+    PermitAbort,
+    /// A fault has told the node to leave or to stop. It may end with any code, or by a signal that asks for its
+    /// end, but must not panic.
+    Leave,
+}
+
+#[derive(Clone, Debug, Default)]
+struct NodeState {
+    /// The running process, if there is one.
+    pid: Option<i32>,
+    addresses: Option<NodeAddresses>,
+    ready_at: Option<Nanos>,
+    /// The harness's actions that may end this process, in order. A later action does not cancel an
+    /// earlier one.
+    intents: Vec<Intent>,
+    paused: bool,
+}
+
+/// Called for each event when it happens, on the thread that learns of the event.
+pub type EventListener = Box<dyn Fn(&NodeEvent) + Send>;
+
+/// The processes of one deployment.
+pub(super) struct ProcessLog {
+    nodes: BTreeMap<NodeId, NodeState>,
+    /// Each node's log, and its length when the node's last process was started.
+    outputs: BTreeMap<NodeId, (PathBuf, u64)>,
+    /// The length of each node's log when the node was told to stop.
+    stopped_at: BTreeMap<NodeId, u64>,
+    /// The token of the run, which marks the harness's own lines in the logs.
+    token: String,
+    events: Vec<NodeEvent>,
+    listener: Option<EventListener>,
+    /// Exits of processes that are not registered yet. If a process ends at once,
+    /// its exit is reported before the reply to the request that started it.
+    early_exits: BTreeMap<(NodeId, i32), ProcessExit>,
+    /// Nodes with damaged files. Their processes may refuse to start.
+    damaged: BTreeSet<NodeId>,
+    /// The nodes whose processes have [`Intent::Leave`] from their start.
+    leaving: BTreeSet<NodeId>,
+    /// The nodes whose syncs have ever failed, or whose files were ever damaged.
+    bad_disks: BTreeSet<NodeId>,
+    /// The ways in which a process on damaged files may end.
+    refusals: &'static [Intent],
+    /// The nodes whose commands succeeded and left processes behind.
+    in_background: BTreeSet<NodeId>,
+    clock: Clock,
+}
+
+impl ProcessLog {
+    pub(super) fn new(token: String, clock: Clock) -> Self {
+        Self {
+            nodes: BTreeMap::new(),
+            outputs: BTreeMap::new(),
+            stopped_at: BTreeMap::new(),
+            token,
+            events: Vec::new(),
+            listener: None,
+            early_exits: BTreeMap::new(),
+            damaged: BTreeSet::new(),
+            leaving: BTreeSet::new(),
+            bad_disks: BTreeSet::new(),
+            refusals: &[Intent::PermitExit],
+            in_background: BTreeSet::new(),
+            clock,
+        }
+    }
+
+    /// Records that a process is about to be started. Its output will begin at the current end of
+    /// the log.
+    pub(super) fn starting(&mut self, node: NodeId, log: &Path) {
+        self.outputs.insert(node, (log.to_owned(), length(log)));
+    }
+
+    /// Forgets the exit of a process that ran in the place of a node, and was never registered.
+    pub(super) fn forget_exit(&mut self, process: NodeProcess) {
+        self.early_exits.remove(&(process.node, process.pid));
+    }
+
+    /// Returns the length of a node's log when the node was told to stop, if it was.
+    pub(super) fn stopped_at(&self, node: NodeId) -> Option<u64> {
+        self.stopped_at.get(&node).copied()
+    }
+
+    /// Returns up to `count` lines that best explain why the node's last process ended.
+    pub(super) fn exit_lines(&self, node: NodeId, count: usize) -> Vec<String> {
+        let Some((log, start)) = self.outputs.get(&node) else { return Vec::new() };
+        exit_lines(ProcessOutput { log, start: *start, token: &self.token }, count)
+    }
+
+    pub(super) fn spawned(&mut self, node: NodeId, pid: i32) {
+        let mut intents =
+            if self.damaged.contains(&node) { self.refusals.to_vec() } else { Vec::new() };
+        intents.extend(self.may_exit(node).then_some(Intent::Leave));
+        self.nodes.insert(node, NodeState { pid: Some(pid), intents, ..NodeState::default() });
+        if let Some(exit) = self.early_exits.remove(&(node, pid)) {
+            self.exited(exit);
+        }
+    }
+
+    /// Records that a process is ready. Returns `false` if it has already ended.
+    pub(super) fn ready(&mut self, node: NodeId, pid: i32, addresses: NodeAddresses) -> bool {
+        let at = (self.clock)();
+        let Some(state) = self.nodes.get_mut(&node).filter(|state| state.pid == Some(pid)) else {
+            return false;
+        };
+        (state.addresses, state.ready_at) = (Some(addresses), Some(at));
+        self.push(NodeEvent::Ready { node, pid, at });
+        true
+    }
+
+    /// Calls `listener` for every event so far, and for each further event when it happens.
+    pub(super) fn set_listener(&mut self, listener: EventListener) {
+        self.events.iter().for_each(&listener);
+        self.listener = Some(listener);
+    }
+
+    fn push(&mut self, event: NodeEvent) {
+        if let Some(listener) = &self.listener {
+            listener(&event);
+        }
+        self.events.push(event);
+    }
+
+    /// Records an action that may end a node's running process. Must be called before the action.
+    /// Returns the process ID.
+    pub(super) fn record_intent(&mut self, node: NodeId, intent: Intent) -> Option<i32> {
+        if let (Intent::Stop, Some((log, _))) = (intent, self.outputs.get(&node)) {
+            self.stopped_at.entry(node).or_insert_with(|| length(log));
+        }
+        self.bad_disks.extend((intent == Intent::PermitExit).then_some(node));
+        let state = self.nodes.get_mut(&node)?;
+        let over = state.intents.iter().any(|one| matches!(one, Intent::Stop | Intent::Force));
+        let intent = if over && intent == Intent::KillUnready { Intent::Force } else { intent };
+        state.intents.push(intent);
+        state.pid
+    }
+
+    /// Says whether a fault lets the node's current and later processes end by themselves.
+    pub(super) fn permit_exit(&mut self, node: NodeId, is_permitted: bool) {
+        if is_permitted && self.leaving.insert(node) {
+            self.record_intent(node, Intent::Leave);
+        } else if !is_permitted && self.leaving.remove(&node) {
+            self.forget_intent(node, Intent::Leave);
+        }
+    }
+
+    pub(super) fn may_exit(&self, node: NodeId) -> bool {
+        self.leaving.contains(&node)
+    }
+
+    /// Lets processes on damaged files also abort, which is how many servers refuse them.
+    pub(super) fn permit_aborts(&mut self) {
+        self.refusals = &[Intent::PermitExit, Intent::PermitAbort];
+    }
+
+    pub(super) fn had_bad_disk(&self, node: NodeId) -> bool {
+        self.bad_disks.contains(&node)
+    }
+
+    pub(super) fn damaged(&self) -> Vec<NodeId> {
+        self.damaged.iter().copied().collect()
+    }
+
+    /// Records whether the files of a node are damaged.
+    pub(super) fn set_damaged(&mut self, node: NodeId, damaged: bool) {
+        if damaged {
+            self.damaged.insert(node);
+            self.bad_disks.insert(node);
+        } else {
+            self.damaged.remove(&node);
+        }
+    }
+
+    /// Removes one record of an intent that is known to have had no effect. Any duplicate record
+    /// stays.
+    pub(super) fn forget_intent(&mut self, node: NodeId, intent: Intent) {
+        if let Some(state) = self.nodes.get_mut(&node)
+            && let Some(place) = state.intents.iter().rposition(|one| *one == intent)
+        {
+            state.intents.remove(place);
+        }
+    }
+
+    /// Returns the ID of the node's last process if it has ended and no other one is running.
+    pub(super) fn ended_pid(&self, node: NodeId) -> Option<i32> {
+        self.last_exit(node).map(|exit| exit.pid).filter(|_| self.pid(node).is_none())
+    }
+
+    /// Returns why the node's last ended process ended.
+    pub(super) fn last_cause(&self, node: NodeId) -> Option<ExitCause> {
+        self.last_exit(node).map(|exit| exit.cause.clone())
+    }
+
+    fn last_exit(&self, node: NodeId) -> Option<&NodeExit> {
+        self.events.iter().rev().find_map(|event| match event {
+            NodeEvent::Exit(exit) if exit.node == node => Some(exit),
+            _ => None,
+        })
+    }
+
+    pub(super) fn paused(&mut self, node: NodeId, paused: bool) {
+        if let Some(state) = self.nodes.get_mut(&node) {
+            state.paused = paused;
+        }
+    }
+
+    /// Records an exit. Returns `false` if the process is not registered yet. The exit is then
+    /// recorded when the process is registered.
+    pub(super) fn exited(&mut self, exit: ProcessExit) -> bool {
+        let at = (self.clock)();
+        let ProcessExit { node, pid, status } = exit;
+        let Some(state) = self.nodes.get_mut(&node).filter(|state| state.pid == Some(pid)) else {
+            self.early_exits.insert((node, pid), exit);
+            return false;
+        };
+        let state = std::mem::take(state);
+        let is_ours = state.intents.iter().any(|one| matches!(one, Intent::Kill | Intent::Force));
+        let is_killed = is_ours && status == ExitStatus::Signal(libc::SIGKILL);
+        let log = if is_killed { Vec::new() } else { self.exit_lines(node, LOG_LINES) };
+        let cause = cause(&state.intents, status, uncaught(&log));
+        tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
+        let is_starting =
+            state.ready_at.is_none_or(|ready| at.0.saturating_sub(ready.0) < BACKGROUND_NANOS);
+        if is_starting
+            && (&cause, status) == (&ExitCause::Unexplained, ExitStatus::Code(0))
+            && self.outputs.get(&node).is_some_and(|(log, start)| has_left_processes(log, *start))
+        {
+            self.in_background.insert(node);
+        }
+        let log = match cause {
+            ExitCause::Unexplained | ExitCause::Permitted | ExitCause::NotReady => log,
+            ExitCause::Fault | ExitCause::Stop => Vec::new(),
+        };
+        self.push(NodeEvent::Exit(NodeExit { node, pid, at, status, cause, log }));
+        true
+    }
+
+    pub(super) fn in_background(&self) -> &BTreeSet<NodeId> {
+        &self.in_background
+    }
+
+    pub(super) fn pid(&self, node: NodeId) -> Option<i32> {
+        self.nodes.get(&node)?.pid
+    }
+
+    pub(super) fn addresses(&self, node: NodeId) -> Option<NodeAddresses> {
+        self.nodes.get(&node)?.addresses
+    }
+
+    pub(super) fn running(&self) -> Vec<(NodeId, i32)> {
+        self.nodes.iter().filter_map(|(node, state)| Some((*node, state.pid?))).collect()
+    }
+
+    pub(super) fn live(&self) -> Vec<NodeId> {
+        let serving = |state: &NodeState| state.addresses.is_some() && !state.paused;
+        self.nodes.iter().filter(|(_, state)| serving(state)).map(|(node, _)| *node).collect()
+    }
+
+    pub(super) fn node_events(&self, from: usize) -> Vec<NodeEvent> {
+        self.events.get(from..).unwrap_or_default().to_vec()
+    }
+
+    pub(super) fn exits(&self) -> Vec<NodeExit> {
+        let exit = |event: &NodeEvent| match event {
+            NodeEvent::Exit(exit) => Some(exit.clone()),
+            NodeEvent::Ready { .. } => None,
+        };
+        self.events.iter().filter_map(exit).collect()
+    }
+}
+
+fn length(log: &Path) -> u64 {
+    std::fs::metadata(log).map_or(0, |log| log.len())
+}
+
+/// Returns the cause of an exit: the first intent that is consistent with the status and with the `error` in the log.
+///
+/// At the end of the run, a node may stop in any way, because no promise to clients depends on it. Before that, only
+/// a failing disk or a removal permits a panic. The check `crashes` decides whether the fault explains the error.
+fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> ExitCause {
+    let killed = status == ExitStatus::Signal(libc::SIGKILL);
+    // A shell reports the signal that ended its server by a code. If it hides a panic, the search of the log finds it.
+    let is_signal = |signal: i32| {
+        [ExitStatus::Signal(signal), ExitStatus::Code(128 + signal)].contains(&status)
+    };
+    let trapped = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP]
+        .into_iter()
+        .any(is_signal);
+    // A Rust program that panics ends with code 101.
+    let crashed = trapped || status == ExitStatus::Code(101);
+    let obeyed = status == ExitStatus::Code(0)
+        || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
+    let panicked = crashed || is_signal(libc::SIGABRT) || !obeyed && error == Some(Uncaught::Panic);
+    let gave_up = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
+    let aborted =
+        !trapped && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
+    // With damaged files, a node may also hang during its start.
+    let permitted = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
+    let stopped = intents.contains(&Intent::Stop);
+    let explained = intents.iter().find_map(|intent| match intent {
+        Intent::Kill if killed => Some(ExitCause::Fault),
+        Intent::Remove if panicked && gave_up && permitted => Some(ExitCause::Permitted),
+        Intent::Shutdown | Intent::Remove | Intent::Leave if panicked => None,
+        Intent::Shutdown => Some(ExitCause::Fault),
+        Intent::Remove if REMOVED_EXIT_CODES.map(ExitStatus::Code).contains(&status) => {
+            Some(ExitCause::Fault)
+        }
+        Intent::KillUnready if killed && permitted => Some(ExitCause::Permitted),
+        Intent::KillUnready if killed => Some(ExitCause::NotReady),
+        Intent::Leave if obeyed && !stopped => Some(ExitCause::Fault),
+        Intent::Stop => Some(ExitCause::Stop),
+        Intent::Force if killed => Some(ExitCause::Stop),
+        Intent::PermitExit | Intent::Leave if gave_up && !stopped => Some(ExitCause::Permitted),
+        Intent::PermitAbort if aborted && !stopped => Some(ExitCause::Permitted),
+        _ => None,
+    });
+    explained.unwrap_or(ExitCause::Unexplained)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+
+    const NODE: NodeId = NodeId(1);
+
+    fn process_log() -> ProcessLog {
+        let mut process_log = ProcessLog::new(String::new(), Arc::new(|| Nanos(7)));
+        process_log.spawned(NODE, 42);
+        process_log
+    }
+
+    fn exit(status: ExitStatus) -> ProcessExit {
+        ProcessExit { node: NODE, pid: 42, status }
+    }
+
+    #[test]
+    fn an_ended_process_is_reported_until_the_next_one_starts() {
+        let mut process_log = process_log();
+        assert_eq!(process_log.ended_pid(NODE), None);
+        process_log.exited(exit(ExitStatus::Code(78)));
+        assert_eq!(process_log.ended_pid(NODE), Some(42));
+        process_log.spawned(NODE, 43);
+        assert_eq!(process_log.ended_pid(NODE), None);
+    }
+
+    #[test]
+    fn only_what_was_asked_for_explains_an_exit() {
+        use ExitStatus::{Code, Signal};
+        use Intent::{Force, Kill, KillUnready, PermitExit, Remove, Stop};
+        let cases: [(&[Intent], _, _); 36] = [
+            (&[Stop], Code(143), ExitCause::Stop),
+            (&[Stop], Signal(2), ExitCause::Stop),
+            (&[], Code(143), ExitCause::Unexplained),
+            (&[Remove], Code(255), ExitCause::Fault),
+            (&[Remove], Code(101), ExitCause::Unexplained),
+            (&[Kill], Code(255), ExitCause::Unexplained),
+            (&[Remove, Kill], Signal(9), ExitCause::Fault),
+            (&[], Code(0), ExitCause::Unexplained),
+            (&[], Signal(9), ExitCause::Unexplained),
+            (&[], Signal(15), ExitCause::Unexplained),
+            (&[Kill], Signal(9), ExitCause::Fault),
+            (&[Kill], Signal(6), ExitCause::Unexplained),
+            (&[Kill], Signal(15), ExitCause::Unexplained),
+            (&[Kill], Code(101), ExitCause::Unexplained),
+            (&[Kill, Stop], Signal(9), ExitCause::Fault),
+            (&[KillUnready], Signal(9), ExitCause::NotReady),
+            (&[KillUnready, Stop], Signal(9), ExitCause::NotReady),
+            (&[Stop, KillUnready], Signal(9), ExitCause::Stop),
+            (&[Stop], Code(0), ExitCause::Stop),
+            (&[Stop], Signal(15), ExitCause::Stop),
+            (&[Stop], Signal(9), ExitCause::Stop),
+            (&[Stop], Code(1), ExitCause::Stop),
+            (&[Stop], Signal(11), ExitCause::Stop),
+            (&[Stop, Force], Signal(9), ExitCause::Stop),
+            (&[Stop, Force], Signal(6), ExitCause::Stop),
+            (&[PermitExit], Code(255), ExitCause::Permitted),
+            (&[Intent::PermitAbort], Signal(6), ExitCause::Permitted),
+            (&[Intent::PermitAbort], Signal(11), ExitCause::Unexplained),
+            (&[PermitExit, Intent::PermitAbort, Stop], Code(1), ExitCause::Stop),
+            (&[PermitExit], Code(0), ExitCause::Unexplained),
+            (&[PermitExit], Code(101), ExitCause::Unexplained),
+            (&[PermitExit], Signal(6), ExitCause::Unexplained),
+            (&[PermitExit, KillUnready], Signal(9), ExitCause::Permitted),
+            (&[PermitExit, KillUnready], Signal(6), ExitCause::Unexplained),
+            (&[PermitExit, Kill], Signal(9), ExitCause::Fault),
+            (&[PermitExit, Kill], Code(255), ExitCause::Permitted),
+        ];
+        for (intents, status, wanted) in cases {
+            let mut process_log = process_log();
+            for intent in intents {
+                assert_eq!(process_log.record_intent(NODE, *intent), Some(42));
+            }
+            assert!(process_log.exited(exit(status)));
+            assert_eq!(process_log.exits()[0].cause, wanted, "{intents:?} {status}");
+            assert_eq!(process_log.exits()[0].at, Nanos(7));
+        }
+    }
+
+    #[test]
+    fn a_node_that_may_stop_must_not_panic() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        for intent in [Intent::Leave, Intent::Shutdown] {
+            for (code, text) in [(1, "bye"), (2, "panic: x"), (0, "panic: x"), (134, ""), (139, "")]
+            {
+                let mut process_log = process_log();
+                process_log.outputs.insert(NODE, (log.path().to_owned(), 0));
+                std::fs::write(log.path(), text).unwrap();
+                process_log.record_intent(NODE, intent);
+                process_log.exited(exit(ExitStatus::Code(code)));
+                let is_crash = process_log.exits()[0].cause == ExitCause::Unexplained;
+                assert_eq!(is_crash, code > 1, "{intent:?} {code}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_node_on_damaged_files_may_refuse_until_they_are_mended() {
+        let mut process_log = process_log();
+        let status = ExitStatus::Code(255);
+        for (pid, damaged, wanted) in
+            [(43, true, ExitCause::Permitted), (44, false, ExitCause::Unexplained)]
+        {
+            process_log.set_damaged(NODE, damaged);
+            process_log.spawned(NODE, pid);
+            assert!(process_log.exited(ProcessExit { pid, ..exit(status) }));
+            assert_eq!(process_log.exits().last().unwrap().cause, wanted);
+        }
+    }
+
+    #[test]
+    fn a_listener_hears_of_every_change_once_and_at_once() {
+        let mut process_log = process_log();
+        assert!(process_log.exited(exit(ExitStatus::Code(1))));
+        let (heard, hearing) = std::sync::mpsc::channel();
+        process_log
+            .set_listener(Box::new(move |event| heard.send(event.clone()).expect("it listens")));
+        process_log.spawned(NODE, 43);
+        assert!(process_log.exited(ProcessExit { pid: 43, ..exit(ExitStatus::Code(2)) }));
+        assert_eq!(hearing.try_iter().collect::<Vec<_>>(), process_log.node_events(0));
+    }
+
+    #[test]
+    fn an_intent_does_not_outlive_its_process() {
+        let mut process_log = process_log();
+        process_log.record_intent(NODE, Intent::Kill);
+        assert!(process_log.exited(exit(ExitStatus::Signal(9))));
+        process_log.spawned(NODE, 43);
+        assert!(process_log.exited(ProcessExit { pid: 43, ..exit(ExitStatus::Signal(9)) }));
+        assert_eq!(process_log.exits()[1].cause, ExitCause::Unexplained);
+    }
+
+    #[test]
+    fn only_the_intent_that_came_to_nothing_is_forgotten() {
+        for (forgotten, wanted) in
+            [(Intent::Kill, ExitCause::Unexplained), (Intent::Stop, ExitCause::Fault)]
+        {
+            let mut process_log = process_log();
+            process_log.record_intent(NODE, Intent::Kill);
+            process_log.forget_intent(NODE, forgotten);
+            assert!(process_log.exited(exit(ExitStatus::Signal(9))));
+            assert_eq!(process_log.exits()[0].cause, wanted);
+        }
+    }
+
+    #[test]
+    fn a_removal_that_nobody_was_asked_for_excuses_nothing_and_an_earlier_one_does() {
+        for (earlier, wanted) in [(false, ExitCause::Unexplained), (true, ExitCause::Fault)] {
+            let mut process_log = process_log();
+            if earlier {
+                process_log.record_intent(NODE, Intent::Remove);
+            }
+            process_log.record_intent(NODE, Intent::Remove);
+            process_log.forget_intent(NODE, Intent::Remove);
+            assert!(process_log.exited(exit(ExitStatus::Code(255))));
+            assert_eq!(process_log.exits()[0].cause, wanted);
+        }
+    }
+
+    #[test]
+    fn an_exit_shows_what_the_process_itself_printed() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        std::fs::write(&log, "panic: in an earlier process\n").unwrap();
+        let mut process_log = ProcessLog::new("[7]".to_owned(), Arc::new(|| Nanos(7)));
+        process_log.starting(NODE, &log);
+        std::fs::write(&log, "panic: in an earlier process\nno space\n[7] of the harness\n")
+            .unwrap();
+        process_log.spawned(NODE, 42);
+        assert!(process_log.exited(exit(ExitStatus::Code(1))));
+        assert_eq!(process_log.exits()[0].log, ["no space"]);
+    }
+
+    #[test]
+    fn an_exit_may_be_heard_of_before_the_start() {
+        let mut process_log = process_log();
+        assert!(process_log.exited(exit(ExitStatus::Code(1))));
+        let early = ProcessExit { pid: 50, ..exit(ExitStatus::Code(3)) };
+        assert!(!process_log.exited(early));
+        process_log.spawned(NODE, 50);
+        assert_eq!(process_log.pid(NODE), None);
+        assert_eq!(process_log.exits()[1].status, ExitStatus::Code(3));
+    }
+
+    #[test]
+    fn a_node_is_live_while_it_serves_and_is_not_paused() {
+        let mut process_log = process_log();
+        assert!(process_log.live().is_empty());
+        let address = "127.0.0.1:1".parse().expect("an address");
+        let addresses = NodeAddresses { peer: address, client: address };
+        assert!(!process_log.ready(NODE, 41, addresses), "a process that is not there any more");
+        assert!(process_log.ready(NODE, 42, addresses));
+        assert_eq!(process_log.live(), [NODE]);
+        process_log.paused(NODE, true);
+        assert!(process_log.live().is_empty());
+        process_log.paused(NODE, false);
+        assert!(process_log.exited(exit(ExitStatus::Code(0))));
+        assert!(process_log.live().is_empty());
+        assert_eq!(process_log.node_events(1).len(), 1);
+    }
+}

@@ -1,0 +1,109 @@
+//! What a deployment is started from.
+
+use super::hosts::HostSetup;
+use crate::recording::recorder::RunClock;
+use crate::systems::{NodeSettings, SharedSystem, System};
+use history::{Nanos, NodeId};
+use records::RunFolder;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Returns the time since the start of the run, on the recorder's clock.
+pub type Clock = Arc<dyn Fn() -> Nanos + Send + Sync>;
+
+/// The settings of a deployment.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The system under test.
+    pub system: &'static dyn System,
+    /// The nodes and the paths of their files. The folders must exist.
+    pub nodes: BTreeMap<NodeId, NodePaths>,
+    /// The settings that all nodes share.
+    pub node: NodeSettings,
+    /// A node whose connections are slow for the whole run, without any fault.
+    pub slow_node: Option<NodeId>,
+    /// Ignored: every node can have its own clocks, without a library.
+    pub clock_shim: Option<PathBuf>,
+    /// Whether messages between nodes pass through relays, which can act on individual messages.
+    pub relays: bool,
+    /// Whether the nodes share this machine's network because namespaces are unavailable. Applies
+    /// only to nodes with one address for all peers.
+    pub shared_network: bool,
+}
+
+/// [`Settings`] with the system of a plan, and with what only a run provides.
+#[derive(Clone)]
+pub struct StartSettings {
+    pub clock: RunClock,
+    pub system: SharedSystem,
+    pub nodes: BTreeMap<NodeId, NodePaths>,
+    pub node: NodeSettings,
+    pub slow_node: Option<NodeId>,
+    pub relays: bool,
+    pub shared_network: bool,
+    /// Whether nodes in namespaces are connected by proxies instead of packets. Only the public settings ask for
+    /// that, because their callers cut links through the proxies.
+    pub has_proxies_in_namespaces: bool,
+    /// The folder of the run. Only containers, hosts and backups need it.
+    pub folder: Option<RunFolder>,
+    /// The file to which the packet network writes its packets, if any.
+    pub capture: Option<PathBuf>,
+    /// The hosts of the nodes, unless they run on this machine.
+    pub hosts: Option<HostSetup>,
+    /// Whether hosts put the data of their nodes on simulated disks. On this machine, the supervisor decides that.
+    pub has_disks: bool,
+    /// The plan's time for a recovery. With distant hosts, it is longer than the one that a system file claims.
+    pub recovery_limit: Duration,
+}
+
+impl From<Settings> for StartSettings {
+    fn from(settings: Settings) -> Self {
+        Self {
+            clock: RunClock::start(),
+            system: SharedSystem::Static(settings.system),
+            nodes: settings.nodes,
+            node: settings.node,
+            slow_node: settings.slow_node,
+            relays: settings.relays,
+            shared_network: settings.shared_network,
+            has_proxies_in_namespaces: true,
+            folder: None,
+            capture: None,
+            hosts: None,
+            has_disks: false,
+            recovery_limit: Duration::ZERO,
+        }
+    }
+}
+
+/// The paths of a node's files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodePaths {
+    /// The node's standard output and standard error, across restarts.
+    pub log: PathBuf,
+    /// The node's data directory.
+    pub data: PathBuf,
+    /// The file in which the node counts how often the code of a seeded bug ran.
+    pub marks: PathBuf,
+    /// Ignored: the clocks of a node need no file.
+    pub clock: PathBuf,
+}
+
+impl NodePaths {
+    /// Returns the paths of `node` in a run folder. They are absolute, because a node may run in
+    /// another working directory.
+    ///
+    /// # Errors
+    /// The working directory of this process cannot be read.
+    pub fn of(folder: &RunFolder, node: NodeId) -> std::io::Result<Self> {
+        Ok(Self {
+            log: std::path::absolute(folder.node_log(node))?,
+            data: std::path::absolute(folder.node_data(node))?,
+            marks: std::path::absolute(folder.node_marks(node))?,
+            clock: std::path::absolute(folder.node_clock(node))?,
+        })
+    }
+}

@@ -1,0 +1,84 @@
+//! Chooses the launcher and the traffic for a cluster.
+
+use super::OnWait;
+use crate::deployment::hosts::HostSetup;
+use crate::deployment::launcher::LocalLauncher;
+use crate::deployment::supervisor::{Mounts, Supervisor};
+use crate::deployment::{
+    Clock, DeployError, Deployment, Settings, StartSettings, containers, hosts, traffic,
+};
+use crate::systems::System;
+use records::values::exit::Failure;
+
+/// Returns how this machine's supervisor must mount simulated disks. `None` if the launcher mounts them elsewhere.
+pub fn mounts(system: &dyn System, hosts: Option<&HostSetup>) -> Option<Mounts> {
+    let has_containers = system.profile().nodes.containers.is_some();
+    hosts.is_none().then_some(if has_containers { Mounts::Shared } else { Mounts::Deferred })
+}
+
+impl StartSettings {
+    /// Returns whether the launcher notes when each part of a node's log was written.
+    pub fn has_stamped_logs(&self) -> bool {
+        self.hosts.is_some()
+    }
+}
+
+impl Deployment {
+    /// Starts the proxies and nodes, and returns once every node is ready. Blocks for up to
+    /// [`READY_LIMIT`](super::READY_LIMIT), so it must not be called on an async runtime.
+    ///
+    /// # Errors
+    /// Something cannot be started. Everything that had been started is killed.
+    pub fn start(
+        supervisor: Supervisor,
+        settings: impl Into<Settings>,
+        clock: Clock,
+    ) -> Result<Self, DeployError> {
+        Self::start_processes(supervisor, settings.into().into(), clock, &drop)
+    }
+
+    /// Like [`start`](Self::start), also for containers and hosts, and reports what it is waiting for.
+    #[doc(hidden)]
+    pub fn start_reporting(
+        supervisor: Supervisor,
+        settings: StartSettings,
+        clock: Clock,
+        on_wait: OnWait<'_>,
+    ) -> Result<Self, Failure> {
+        if let Some(setup) = settings.hosts.clone() {
+            return hosts::start(&setup, settings, clock, on_wait);
+        }
+        match &settings.system.clone().profile().nodes.containers {
+            Some(project) => containers::start(project, supervisor, settings, clock, on_wait),
+            None => Ok(Self::start_processes(supervisor, settings, clock, on_wait)?),
+        }
+    }
+
+    fn start_processes(
+        supervisor: Supervisor,
+        settings: StartSettings,
+        clock: Clock,
+        on_wait: OnWait<'_>,
+    ) -> Result<Self, DeployError> {
+        Self::launch(settings, clock, on_wait, |settings, running| {
+            let traffic = traffic::start(settings, running)?;
+            let StartSettings { system, nodes, .. } = settings;
+            let host = traffic
+                .namespaces()
+                .zip(nodes.keys().next())
+                .and_then(|(all, node)| all.handle(*node));
+            supervisor.start_disks(true, host.as_ref().and_then(|host| host.descriptors().0))?;
+            let launcher = LocalLauncher::new(supervisor, &**system, nodes)?;
+            let has_own_faults =
+                system.lifecycle().is_some_and(|one| !one.longest_fault_commands().is_zero());
+            if let Some(namespaces) = traffic.namespaces() {
+                launcher.attach_disks(namespaces)?;
+            } else if settings.has_disks && has_own_faults {
+                let why =
+                    "own faults cannot see simulated disks otherwise; leave out the disk faults";
+                return Err(DeployError::Namespaces(why.to_owned()));
+            }
+            Ok((Box::new(launcher), traffic))
+        })
+    }
+}

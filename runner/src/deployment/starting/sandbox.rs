@@ -1,0 +1,339 @@
+//! Starts a second server for a node on a crash state, while the run goes on.
+//!
+//! The sandbox has a supervisor and a packet network of its own, with the addresses and names of the live one. A server
+//! therefore runs with the command and the paths of its node. Its peers refuse all connections.
+
+use crate::deployment::launcher::{
+    ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSignal, Step,
+};
+use crate::deployment::supervisor::Supervisor;
+use crate::deployment::supervisor::confinement::{Confinement, SIGNAL_BASE};
+use crate::deployment::traffic::{self, Traffic};
+use crate::deployment::{Deployment, KILL_LIMIT, NodeProcess, StartSettings, logs};
+use crate::systems::NodeSpec;
+use faults::PowerStep;
+use faults::disk::Confined;
+use faults::disk::{Limitation, StateCommand, StateReply, WatchCommand};
+use faults::netns::VOLATILE_FOLDERS;
+use history::NodeId;
+use nix::errno::Errno;
+use nix::sys::statvfs::{FsFlags, fstatvfs};
+use records::crash_states::StateFolder;
+use records::{node_work_folder, shared_folder};
+use std::collections::BTreeMap;
+use std::fs::{self, File, FileTimes, Permissions};
+use std::io::{self, Error, Read};
+use std::net::SocketAddr;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+const WRITE_LIMIT: Duration = Duration::from_secs(60);
+const WRITE_PAUSE: Duration = Duration::from_millis(3);
+/// The most bytes that are copied from a folder beside the data.
+const COPY_LIMIT_BYTES: u64 = 256 << 20;
+/// How much of a file is copied that has changed since the state. It is usually a log.
+const CHANGED_LIMIT_BYTES: u64 = 1 << 20;
+/// The most changed files whose use is watched.
+const WATCHED_LIMIT: usize = 32;
+/// The times of files come from a coarse clock.
+const FILE_TIME_ERROR: Duration = Duration::from_millis(20);
+
+pub struct Sandbox {
+    /// Declared before the traffic, so that a server ends before its network does.
+    launcher: LocalLauncher,
+    pub traffic: Arc<dyn Traffic>,
+    pub folder: StateFolder,
+    pub live: Deployment,
+}
+
+/// A server in the sandbox. Dropping it kills the server.
+pub struct SandboxServer<'a> {
+    sandbox: &'a Sandbox,
+    process: NodeProcess,
+    port: Option<SocketAddr>,
+    earlier_packets: u64,
+}
+
+/// What the live node has changed outside its data folder since a state, each with its copy if that is watched.
+#[derive(Default)]
+pub struct LaterChanges(Vec<(PathBuf, Option<File>)>);
+
+impl Sandbox {
+    /// The error says why this run cannot have a sandbox.
+    pub fn new(live: Deployment, run: &Path, is_embedded: bool) -> io::Result<Self> {
+        if let Some(why) = obstacle(&live) {
+            return Err(Error::other(why));
+        }
+        let folder = StateFolder::new(&std::path::absolute(run)?);
+        let mut settings =
+            StartSettings { capture: None, slow_node: None, ..live.inner.settings.clone() };
+        settings.nodes.values_mut().for_each(|paths| paths.log = folder.log.path());
+        let traffic = traffic::start(&settings, Box::new(BTreeMap::new)).map_err(Error::other)?;
+        let supervisor = Supervisor::start_own(is_embedded, None).map_err(Error::other)?;
+        let mut launcher = LocalLauncher::new(supervisor, &*settings.system, &settings.nodes)
+            .map_err(Error::other)?;
+        launcher.confinement =
+            Some(Confinement { copy: folder.nodes.path(), live: folder.live.clone() });
+        Ok(Self { launcher, traffic, folder, live })
+    }
+
+    /// Sends a command to the disk of a live node.
+    pub fn tell(&self, node: NodeId, command: StateCommand) -> io::Result<StateReply> {
+        let disks = self.live.launcher().disks().ok_or(io::ErrorKind::Unsupported)?;
+        Ok(disks.watch(node, WatchCommand::States(command)).map_err(Error::other)?.state)
+    }
+
+    /// Returns how the live node would be restarted now, but in the sandbox.
+    pub fn spec(&self, node: NodeId) -> io::Result<NodeSpec> {
+        let host = self.traffic.namespaces().and_then(|all| all.handle(node));
+        if host.as_ref().is_none_or(|host| host.machine().is_none()) {
+            return Err(Error::other("this machine cannot give a server a /tmp of its own"));
+        }
+        Ok(NodeSpec { host, ..self.live.inner.spec(node).map_err(Error::other)? })
+    }
+
+    /// Fills the folder with a state. Returns what has survived in it, or `None` if there is no such state.
+    pub fn write_state(
+        &self,
+        spec: &NodeSpec,
+        is_baseline: bool,
+        form: usize,
+    ) -> io::Result<Option<String>> {
+        let (data, began) = (self.folder.copy_of(&spec.data), Instant::now());
+        self.folder.nodes.remove()?;
+        data.create_folder()?;
+        let mut command = StateCommand::Write { is_baseline, form, folder: data.path() };
+        let why = loop {
+            match self.tell(spec.node, command)? {
+                StateReply::Writing if began.elapsed() > WRITE_LIMIT => break "timeout".to_owned(),
+                StateReply::Writing => command = StateCommand::Poll,
+                StateReply::Complete(survived) => return Ok(Some(survived)),
+                StateReply::Failed(why) => break why,
+                _ => return Ok(None),
+            }
+            std::thread::sleep(WRITE_PAUSE);
+        };
+        Err(Error::other(format!("cannot write {}: {why}", data.path().display())))
+    }
+
+    /// Adds the node's other folders as they are now, to a state that was `taken` earlier.
+    pub fn copy_surroundings(
+        &self,
+        spec: &NodeSpec,
+        taken: SystemTime,
+    ) -> io::Result<LaterChanges> {
+        let mut changes = LaterChanges::default();
+        for folder in [node_work_folder(&spec.data), shared_folder(&spec.data)] {
+            if folder.exists() {
+                changes.copy(&folder, &self.folder.copy_of(&folder), taken - FILE_TIME_ERROR)?;
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Boots the node's machine, and starts its server on the folder.
+    pub fn start(&self, spec: &NodeSpec) -> io::Result<SandboxServer<'_>> {
+        let (node, system) = (spec.node, &**self.live.tested_system());
+        let network = self.traffic.packet_network().ok_or(io::ErrorKind::Unsupported)?;
+        network.switch_power(node, PowerStep::Reset).map_err(Error::other)?;
+        self.folder.log.remove()?;
+        let (earlier_packets, own) = (self.packets(), spec.addresses.map(|fixed| fixed.own));
+        let pid = self.launcher.start(system, spec, Step::Restart).map_err(|error| {
+            Error::other(format!("a sandbox needs Linux 5.12 and PID namespaces ({error})"))
+        })?;
+        self.traffic.set_upstream(node, own);
+        // The `ready` command is not run, because it would see the files of the live node.
+        let ports = system.profile().nodes.ports(node);
+        let ready = system.lifecycle().and_then(|lifecycle| lifecycle.ready_port(spec));
+        let port = ready.or(ports.client).or(ports.peers.first().copied());
+        let port = own.zip(port).map(|(own, port)| SocketAddr::new(own.client.ip(), port));
+        Ok(SandboxServer {
+            sandbox: self,
+            process: NodeProcess { node, pid },
+            port,
+            earlier_packets,
+        })
+    }
+
+    fn packets(&self) -> u64 {
+        let totals = self.traffic.packet_network().map(|network| network.totals());
+        totals.map_or(0, |totals| totals.delivered + totals.turned_back)
+    }
+
+    /// Returns the lines of the last server's log that best explain a failure.
+    pub fn log_lines(&self) -> Vec<String> {
+        logs::last_lines(&self.folder.log.path())
+    }
+
+    /// Says how the simulated disk, the sandbox or this machine may have made the last server fail.
+    pub fn own_error(&self, node: NodeId) -> Option<String> {
+        let seen = self
+            .live
+            .launcher()
+            .disks()?
+            .watch(node, WatchCommand::Limitations)
+            .unwrap_or_default();
+        if let Some(what) = seen.limitations.keys().find(|one| **one != Limitation::UnknownRange) {
+            return Some(format!("the simulated disk {what}"));
+        }
+        let (nodes, run) = (&self.folder.nodes, self.folder.live.parent()?.canonicalize().ok()?);
+        let mut targets = nodes
+            .walk()
+            .unwrap_or_default()
+            .into_iter()
+            .flat_map(|(path, _)| nodes.join(path).path().canonicalize());
+        if let Some(outside) =
+            targets.find(|to| !to.starts_with(&run) && (to.is_dir() || to.is_file()))
+        {
+            return Some(format!(
+                "its files link to {}, which may have changed",
+                outside.display()
+            ));
+        }
+        let log = logs::tail(&self.folder.log.path(), 0).ok()?.to_lowercase();
+        let errors = [Errno::EROFS, Errno::ENOSPC, Errno::EACCES, Errno::EXDEV].map(Errno::desc);
+        let error = errors.into_iter().find(|error| log.contains(&error.to_lowercase()))?;
+        Some(format!("it logged `{error}`, which its sandbox may have caused"))
+    }
+
+    /// Writes the command that starts the server on the folder. The file's own `environment` may hold passwords.
+    pub fn write_command(&self, spec: &NodeSpec) -> io::Result<()> {
+        let Some(command) = Step::Restart.command(&**self.live.tested_system(), spec) else {
+            return Ok(());
+        };
+        let [live, copy, program] =
+            [&self.folder.live, &self.folder.nodes.path(), &command.program]
+                .map(|path| path.display().to_string());
+        let variables = command.env.iter().filter(|(name, _)| name.starts_with("HARNESS_"));
+        let words = ["env".to_owned()]
+            .into_iter()
+            .chain(variables.map(|(name, value)| format!("{name}={value}")))
+            .chain([program])
+            .chain(command.args)
+            .map(|word| history::shell_word(&word.replace(&live, &copy)));
+        self.folder.command.write(Vec::from_iter(words).join(" ") + "\n")
+    }
+}
+
+/// Says why a second server could not run, or could reach the live one.
+fn obstacle(live: &Deployment) -> Option<&'static str> {
+    let system = live.tested_system();
+    let own_folders = system.lifecycle().map(|lifecycle| lifecycle.own_folders().0.len());
+    let obstacles = [
+        (live.inner.settings.hosts.is_some(), "the nodes run on other hosts"),
+        (system.profile().nodes.containers.is_some(), "the nodes are containers"),
+        (
+            live.traffic().packet_network().is_none(),
+            "they need a system file whose nodes have network namespaces",
+        ),
+        (!system.profile().reach.is_empty(), "the nodes `reach` a service outside the run"),
+        (
+            own_folders.is_some_and(|count| count < VOLATILE_FOLDERS.len()),
+            "the nodes share /run, /tmp or /dev/shm; `own_folders` in the system's file changes that",
+        ),
+    ];
+    obstacles.into_iter().find_map(|(applies, why)| applies.then_some(why))
+}
+
+impl SandboxServer<'_> {
+    /// Waits for at most `limit` until the server has ended.
+    pub fn exit(&self, limit: Duration) -> io::Result<Option<ExitStatus>> {
+        match self.sandbox.launcher.await_exit(self.process, limit) {
+            Ok(ExitStatus::Code(code)) if (1..32).contains(&(code - SIGNAL_BASE)) => {
+                Ok(Some(ExitStatus::Signal(code - SIGNAL_BASE)))
+            }
+            Err(LaunchError::Timeout { .. }) => Ok(None),
+            ended => ended.map(Some).map_err(Error::other),
+        }
+    }
+
+    pub fn is_listening(&self) -> bool {
+        self.port.is_none_or(|at| self.sandbox.traffic.is_listening(self.process.node, at))
+    }
+
+    /// Returns whether the network has carried a packet since the server was started.
+    pub fn has_traffic(&self) -> bool {
+        self.sandbox.packets() > self.earlier_packets
+    }
+}
+
+impl Drop for SandboxServer<'_> {
+    fn drop(&mut self) {
+        // The signal is refused if the server has ended. If the server stays, the next start is refused.
+        let _ = self.sandbox.launcher.signal(self.process.node, NodeSignal::Kill);
+        let _ = self.exit(KILL_LIMIT);
+    }
+}
+
+impl LaterChanges {
+    fn copy(&mut self, from: &Path, to: &Confined, since: SystemTime) -> io::Result<()> {
+        let (entries, mut copied) = (Confined::entry(from).walk()?, 0);
+        for (path, about) in [(PathBuf::new(), fs::metadata(from))].into_iter().chain(entries) {
+            let (about, source, target) = (about?, from.join(&path), to.join(&path));
+            let has_changed = || {
+                let time =
+                    |now: fs::Metadata| Duration::new(now.ctime() as u64, now.ctime_nsec() as u32);
+                !fs::metadata(&source).is_ok_and(|now| UNIX_EPOCH + time(now) < since)
+            };
+            let copy = if about.is_dir() {
+                target.create_folder()?
+            } else if about.is_file() {
+                let limit = if has_changed() { CHANGED_LIMIT_BYTES } else { COPY_LIMIT_BYTES };
+                let mut copy = target.create()?;
+                if let Ok(file) = File::open(&source) {
+                    copied += io::copy(&mut file.take(limit), &mut copy)?;
+                }
+                copy
+            } else {
+                fs::read_link(&source).map_or(Ok(()), |link| symlink(link, target.path()))?;
+                continue;
+            };
+            if copied >= COPY_LIMIT_BYTES {
+                return Err(Error::other(format!("{} is too large to copy", from.display())));
+            }
+            fchown(&copy, Some(about.uid()), Some(about.gid()))?;
+            copy.set_permissions(Permissions::from_mode(about.mode() & 0o777))?;
+            // The first read moves this time.
+            copy.set_times(
+                FileTimes::new().set_accessed(UNIX_EPOCH).set_modified(about.modified()?),
+            )?;
+            if has_changed() {
+                let shows_reads =
+                    about.is_file() && !fstatvfs(&copy)?.flags().contains(FsFlags::ST_NOATIME);
+                let is_watched = shows_reads && self.0.len() < WATCHED_LIMIT;
+                self.0.push((source, is_watched.then(|| File::open(target.path())).transpose()?));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a path whose later content the server may have seen.
+    pub fn used(&self) -> Option<&Path> {
+        let is_unread = |copy: &File| copy.metadata().is_ok_and(|about| about.atime() == 0);
+        let used = self.0.iter().find(|(_, copy)| !copy.as_ref().is_some_and(is_unread));
+        used.map(|(path, _)| path.as_path())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_has_changed_since_the_state_casts_doubt() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        Confined::new(from.path(), 0).join("index").write("7").unwrap();
+        let future = SystemTime::now() + Duration::from_secs(3600);
+        for (since, is_doubted) in [(future, false), (UNIX_EPOCH, true)] {
+            let mut changes = LaterChanges::default();
+            changes.copy(from.path(), &Confined::new(to.path(), 0).join("work"), since).unwrap();
+            assert_eq!(changes.used(), is_doubted.then_some(from.path()));
+            changes.0.retain(|(path, _)| path.is_file());
+            assert!(changes.0.iter().all(|(_, copy)| copy.is_none() || changes.used().is_none()));
+            assert_eq!(fs::read_to_string(to.path().join("work/index")).unwrap(), "7");
+            assert_eq!(changes.used().is_some(), is_doubted);
+        }
+    }
+}

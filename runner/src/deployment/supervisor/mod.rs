@@ -1,0 +1,575 @@
+//! The supervisor: a small process that owns every process of a run, so that nothing outlives the
+//! harness, however the harness ends.
+//!
+//! [`Supervisor::start`] runs this program again as `harness supervisor`, in its own session, so that
+//! signals from the terminal do not reach it. The supervisor holds one end of a socket pair and is a
+//! subreaper. It starts nodes on request, each in its own process group, and reports when they end.
+//! The harness closes the other end of the pair when it exits or is killed. The supervisor then sends
+//! SIGKILL to every process group, including stopped ones, reaps the processes and exits.
+//!
+//! There are two further safeguards. The kernel kills the nodes if the supervisor dies
+//! (`PR_SET_PDEATHSIG`), and the harness notices a dead supervisor by its closed socket.
+//!
+//! Invariants:
+//!
+//! - The harness never signals a process itself. Only the supervisor reaps the processes, so only it
+//!   can be sure that a process ID has not been reused.
+//! - Every wait has a time limit, and every line and queue has a maximum size.
+//! - The supervisor starts with an exec and not as a plain fork, so it can be started while the
+//!   threads of an async runtime exist.
+//!
+//! [`Supervisor::start_with_disks`] makes the supervisor enter its own mount namespace first. Mounts in
+//! it are invisible to other processes, and the namespace ends with its last process. The supervisor
+//! then starts `harness disk` in this namespace, and the harness talks to that process directly. If
+//! the disk process ends, the run ends too, because the nodes would otherwise fail through no fault
+//! of their own.
+//!
+//! Containers are not descendants of the supervisor. It removes them by a last command, which it runs
+//! after it has reaped everything else.
+//!
+//! The supervisor does not restart nodes, and does not decide which exits were caused by faults; the
+//! deployment does both.
+
+mod child;
+pub(super) mod confinement;
+mod disks;
+pub mod evidence;
+mod log;
+mod message;
+mod process;
+mod stop_schedule;
+mod tree;
+mod workplace;
+
+pub(crate) use message::Surroundings;
+pub use message::{NamespacePaths, NodeSignal, Spawn};
+pub use records::values::exit_status::ExitStatus;
+pub(super) use tree::NodeMarks;
+
+use crate::systems::OWN_PROGRAM;
+use crate::systems::call::wait_or_kill;
+use faults::CpuShare;
+use history::NodeId;
+use message::{LineBuffer, Notice, Request};
+use parking_lot::{Condvar, Mutex};
+use records::values::exit::{Exit, Failure};
+use records::values::secrets::Secrets;
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+/// The `argv[0]` of helper processes if the executable is not the `harness` program, but a test that links this crate.
+/// Such a process executes its command before `main`; see `testing`.
+#[doc(hidden)]
+pub const EMBEDDED_NAME: &str = "harness-embedded";
+/// The `argv[0]` of helper processes otherwise.
+const PROGRAM_NAME: &str = "harness";
+
+/// The line that the supervisor adds to the log of a child that ended with exit code 0 and left processes behind. The log
+/// also arrives from other hosts.
+pub(super) const LEFT_PROCESSES: &str =
+    "harness: the command has ended, so the processes that it left were killed\n";
+
+/// The timeout for starting the supervisor.
+const START_LIMIT: Duration = Duration::from_secs(10);
+/// The timeout for a request to the supervisor.
+const REPLY_LIMIT: Duration = Duration::from_secs(5);
+/// The timeout for the supervisor to kill all nodes and exit.
+const EXIT_LIMIT: Duration = Duration::from_secs(3);
+/// The timeout of the command that the supervisor runs at the end.
+const LAST_COMMAND_LIMIT: Duration = Duration::from_secs(120);
+/// The timeout for a write to the supervisor.
+const WRITE_LIMIT: Duration = Duration::from_secs(2);
+
+/// An error in the supervisor or in the connection to it.
+#[derive(Debug, thiserror::Error)]
+pub enum SupervisorError {
+    /// The supervisor could not be started.
+    #[error("start the supervisor: {0}")]
+    Start(#[source] std::io::Error),
+    /// The supervisor has exited, and every node died with it.
+    #[error("the supervisor is gone ({0}), and every node with it")]
+    Gone(String),
+    /// The supervisor refused a request.
+    #[error("{0}")]
+    Refused(String),
+    /// The supervisor did not answer in time, or an expected event did not happen in time.
+    #[error("{what} within {limit:?}")]
+    Timeout {
+        /// The missing event, such as "no reply …".
+        what: String,
+        /// The time limit.
+        limit: Duration,
+    },
+    /// The supervisor or one of its descendants is still alive after the end of the run.
+    #[error("the supervisor left something behind: {0}")]
+    LeftRunning(String),
+}
+
+/// The exit of a node's process, which has been reaped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProcessExit {
+    /// The node.
+    pub node: NodeId,
+    /// The process ID, which is no longer in use.
+    pub pid: i32,
+    /// How the process ended.
+    pub status: ExitStatus,
+}
+
+/// A callback that runs on the reader thread whenever a node exits.
+pub type ExitHook = Box<dyn Fn(ProcessExit) + Send + Sync>;
+
+/// The flags of the hidden `harness supervisor`.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Args {
+    /// The inherited socket to the harness
+    #[arg(long)]
+    pub socket_fd: i32,
+    /// The inherited socket for commands to the disks, if the run has simulated disks
+    #[arg(long)]
+    pub disks_fd: Option<i32>,
+}
+
+/// Runs the supervisor process until it ends.
+///
+/// # Errors
+/// A descriptor is not a socket, or a descendant of the supervisor could not be ended.
+pub fn execute(args: Args) -> Result<Exit, Failure> {
+    let fd = args.socket_fd;
+    let refused = || Failure::usage(format!("descriptor {fd} in `--socket-fd` is not a socket"));
+    if !is_socket(fd) {
+        return Err(refused());
+    }
+    // SAFETY: the descriptor is open (checked above) and was inherited for this purpose. Nothing
+    // else in this process uses it, because the process has only just started.
+    let socket = UnixStream::from(unsafe { OwnedFd::from_raw_fd(fd) });
+    let flags = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
+    nix::fcntl::fcntl(&socket, flags).map_err(|_| refused())?;
+    let disks = match args.disks_fd {
+        None => None,
+        Some(fd) if !is_socket(fd) => {
+            let message = format!("descriptor {fd} in `--disks-fd` is not a socket");
+            return Err(Failure::usage(message));
+        }
+        // SAFETY: as for `socket`: the descriptor is open, was inherited for this purpose, and is
+        // used nowhere else.
+        Some(fd) => Some(unsafe { OwnedFd::from_raw_fd(fd) }),
+    };
+    // An inherited socket would be open in every node and look like a connection between nodes. The call needs only
+    // `/proc`, which `is_socket` has just read.
+    let _ = faults::netns::descriptors::close_on_exec();
+    if process::serve(socket, disks) {
+        Ok(Exit::Valid)
+    } else {
+        Err(Failure::environment("a process of the run could not be ended"))
+    }
+}
+
+/// Returns whether a descriptor is a socket, and not one of the standard streams.
+pub(crate) fn is_socket(fd: i32) -> bool {
+    std::fs::metadata(format!("/proc/self/fd/{fd}"))
+        .is_ok_and(|data| std::os::unix::fs::FileTypeExt::is_socket(&data.file_type()))
+        && fd > 2
+}
+
+/// Which processes see the simulated disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Mounts {
+    /// Only the descendants of the supervisor. The mounts end with them.
+    Private,
+    /// The same, but the disks wait for [`Supervisor::start_disks`], because they may have to join the nodes' network.
+    Deferred,
+    /// All processes, such as a container engine. The last command must unmount the disks.
+    Shared,
+}
+
+/// The harness's connection to its supervisor. Dropping it ends every node.
+pub struct Supervisor {
+    socket: UnixStream,
+    writing: Mutex<u64>,
+    process: Mutex<Option<Child>>,
+    /// The socket to the disk process, if there is one.
+    disks: Option<UnixDatagram>,
+    disks_pid: OnceLock<i32>,
+    has_last_command: AtomicBool,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    state: Mutex<SupervisorState>,
+    changed: Condvar,
+    on_exit: Mutex<Option<ExitHook>>,
+}
+
+#[derive(Default)]
+struct SupervisorState {
+    /// Whether the supervisor has started. From then on, terminal signals cannot kill it.
+    started: bool,
+    /// Unread replies, by request ID.
+    replies: BTreeMap<u64, Result<i32, String>>,
+    /// The ready line of each running process, by process ID.
+    ready: BTreeMap<i32, String>,
+    /// How each process ended, by process ID.
+    exits: BTreeMap<i32, ProcessExit>,
+    /// Why the supervisor ended, if it did.
+    gone: Option<String>,
+}
+
+impl Supervisor {
+    /// Starts a supervisor from `executable`. Only tests use a path other than `/proc/self/exe`.
+    ///
+    /// # Errors
+    /// The process or its socket cannot be created.
+    pub fn start(executable: &Path) -> Result<Self, SupervisorError> {
+        Self::start_process(executable, PROGRAM_NAME, None)
+    }
+
+    /// Like [`start`](Self::start), but in a new mount namespace and with a process that serves the
+    /// nodes' disks.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start), and if this machine does not allow such namespaces.
+    pub fn start_with_disks(executable: &Path) -> Result<Self, SupervisorError> {
+        Self::start_process(executable, PROGRAM_NAME, Some(Mounts::Private))
+    }
+
+    /// Starts a supervisor from the executable of this process, which is a user's test if `is_embedded`.
+    #[doc(hidden)]
+    pub fn start_own(is_embedded: bool, mounts: Option<Mounts>) -> Result<Self, SupervisorError> {
+        let name = if is_embedded { EMBEDDED_NAME } else { PROGRAM_NAME };
+        Self::start_process(Path::new(OWN_PROGRAM), name, mounts)
+    }
+
+    fn start_process(
+        executable: &Path,
+        name: &str,
+        mounts: Option<Mounts>,
+    ) -> Result<Self, SupervisorError> {
+        let disks =
+            mounts.map(|_| UnixDatagram::pair()).transpose().map_err(SupervisorError::Start)?;
+        let (socket, theirs) = UnixStream::pair().map_err(SupervisorError::Start)?;
+        socket.set_write_timeout(Some(WRITE_LIMIT)).map_err(SupervisorError::Start)?;
+        let reading = socket.try_clone().map_err(SupervisorError::Start)?;
+        let (disks, their_disks) = disks.unzip();
+        let mut inherited = vec![("socket-fd", theirs.as_raw_fd())];
+        inherited.extend(their_disks.as_ref().map(|socket| ("disks-fd", socket.as_raw_fd())));
+        let process = exec(executable, name, &inherited).map_err(SupervisorError::Start)?;
+        drop((theirs, their_disks));
+        let shared = Arc::new(Shared {
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            on_exit: Mutex::default(),
+        });
+        let heard = Arc::clone(&shared);
+        std::thread::Builder::new()
+            .name("guardian".to_owned())
+            .spawn(move || heard.listen(reading))
+            .map_err(SupervisorError::Start)?;
+        let process = Mutex::new(Some(process));
+        let (writing, disks_pid, has_last_command) = Default::default();
+        let supervisor =
+            Self { socket, writing, process, disks, disks_pid, has_last_command, shared };
+        let started = |state: &mut SupervisorState| state.started.then_some(Ok(()));
+        supervisor.shared.wait("no message from the supervisor", START_LIMIT, started)?;
+        if mounts != Some(Mounts::Deferred) {
+            supervisor.start_disks(mounts == Some(Mounts::Private), None)?;
+        }
+        Ok(supervisor)
+    }
+
+    /// Starts the disk process, if the run needs one and has none. `user` is the user namespace of the nodes' network.
+    pub(crate) fn start_disks(
+        &self,
+        is_private: bool,
+        user: Option<BorrowedFd<'_>>,
+    ) -> Result<(), SupervisorError> {
+        if self.disks.is_some() && self.disks_pid.get().is_none() {
+            let user =
+                user.map(|fd| format!("/proc/{}/fd/{}", std::process::id(), fd.as_raw_fd()).into());
+            let pid = self.request(|id| Request::Disks { id, is_private, user })?;
+            self.disks_pid.get_or_init(|| pid);
+        }
+        Ok(())
+    }
+
+    /// Returns the ID of the disk process. The mounted disks are visible below its `/proc/PID/root`.
+    pub(crate) fn disks_pid(&self) -> Option<i32> {
+        self.disks_pid.get().copied()
+    }
+
+    /// Sets the callback for future node exits. It is called once per exit, in order, and before
+    /// [`await_exit`](Self::await_exit) returns.
+    pub fn on_exit(&self, hook: ExitHook) {
+        *self.shared.on_exit.lock() = Some(hook);
+    }
+
+    /// Starts a node and returns its process ID.
+    ///
+    /// # Errors
+    /// The node is already running, its program or log cannot be opened, or the supervisor has ended.
+    pub fn spawn(&self, spawn: Spawn) -> Result<i32, SupervisorError> {
+        self.spawn_in(spawn, Surroundings::default())
+    }
+
+    /// Like [`spawn`](Self::spawn), for a node that has surroundings of its own.
+    pub(crate) fn spawn_in(
+        &self,
+        spawn: Spawn,
+        surroundings: Surroundings,
+    ) -> Result<i32, SupervisorError> {
+        self.request(|id| Request::Spawn { id, spawn, surroundings: Box::new(surroundings) })
+    }
+
+    /// Sends a signal to a node's process group. Returns the node's process ID.
+    ///
+    /// # Errors
+    /// The node is not running, or the supervisor has ended.
+    pub fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, SupervisorError> {
+        self.request(|id| Request::Signal { id, node, signal })
+    }
+
+    /// Throttles a node's CPU by alternately stopping and resuming its process group, or removes
+    /// the limit. Returns the node's process ID. Any signal to the node also removes the limit.
+    ///
+    /// # Errors
+    /// The node is not running, or the supervisor has ended.
+    pub fn ration(&self, node: NodeId, share: Option<CpuShare>) -> Result<i32, SupervisorError> {
+        self.request(|id| Request::Ration { id, node, ration: share })
+    }
+
+    /// Registers files to remove after every descendant of the supervisor has ended, however the run
+    /// ends.
+    ///
+    /// # Errors
+    /// The supervisor has ended.
+    pub fn remove_at_end(&self, files: Vec<PathBuf>) -> Result<(), SupervisorError> {
+        self.request(|id| Request::RemoveAtEnd { id, files }).map(drop)
+    }
+
+    /// Sets the command of the harness that runs after every descendant of the supervisor has ended, however the run
+    /// ends. If the command fails, so does [`close`](Self::close).
+    pub(crate) fn run_at_end(&self, args: Vec<String>) -> Result<(), SupervisorError> {
+        self.has_last_command.store(true, Ordering::Relaxed);
+        self.request(|id| Request::RunAtEnd { id, args }).map(drop)
+    }
+
+    /// Masks these secrets in the logs of all later processes. Each has its own request, because requests are short.
+    #[doc(hidden)]
+    pub fn mask(&self, secrets: &Secrets) -> Result<(), SupervisorError> {
+        let mut all = secrets.all().iter().cloned();
+        all.try_for_each(|secret| self.request(|id| Request::Mask { id, secret }).map(drop))
+    }
+
+    /// Waits for the line that a node writes when it is ready.
+    ///
+    /// # Errors
+    /// [`SupervisorError::Refused`] if the node ended first, with its exit status, and
+    /// [`SupervisorError::Timeout`] if neither happened within `limit`.
+    pub fn await_ready(&self, pid: i32, limit: Duration) -> Result<String, SupervisorError> {
+        self.shared.wait("no ready line", limit, |state| {
+            if let Some(line) = state.ready.get(&pid) {
+                return Some(Ok(line.clone()));
+            }
+            let exit = state.exits.get(&pid)?;
+            let reason = format!("exited before it was ready ({})", exit.status);
+            Some(Err(SupervisorError::Refused(reason)))
+        })
+    }
+
+    /// Waits until a process has ended and has been reaped.
+    ///
+    /// # Errors
+    /// The process did not end within `limit`, or the supervisor has ended.
+    pub fn await_exit(&self, pid: i32, limit: Duration) -> Result<ProcessExit, SupervisorError> {
+        self.shared.wait("no exit", limit, |state| state.exits.get(&pid).copied().map(Ok))
+    }
+
+    /// Returns the supervisor's process ID, or `None` once it has exited.
+    #[must_use]
+    pub fn pid(&self) -> Option<u32> {
+        self.process.lock().as_ref().map(Child::id)
+    }
+
+    /// Returns the socket to the disk process, if there is one.
+    #[must_use]
+    pub fn disks(&self) -> Option<&UnixDatagram> {
+        self.disks.as_ref()
+    }
+
+    /// Ends every node and the supervisor.
+    ///
+    /// # Errors
+    /// [`SupervisorError::LeftRunning`] if the supervisor had to be killed or could not end all
+    /// processes.
+    pub fn close(&self) -> Result<(), SupervisorError> {
+        self.end()
+    }
+
+    fn request(&self, request: impl FnOnce(u64) -> Request) -> Result<i32, SupervisorError> {
+        let id = {
+            // Only one thread writes at a time, so that lines do not interleave.
+            let mut last = self.writing.lock();
+            *last += 1;
+            let line = message::line(&request(*last))
+                .map_err(|error| SupervisorError::Refused(error.to_string()))?;
+            if line.len() > message::LINE_LIMIT_BYTES {
+                return Err(SupervisorError::Refused("the command is too long".to_owned()));
+            }
+            (&self.socket)
+                .write_all(&line)
+                .map_err(|error| self.shared.gone(&error.to_string()))?;
+            *last
+        };
+        self.shared.wait("no reply from the supervisor", REPLY_LIMIT, |state| {
+            let reply = state.replies.remove(&id)?;
+            Some(reply.map_err(SupervisorError::Refused))
+        })
+    }
+
+    fn end(&self) -> Result<(), SupervisorError> {
+        let Some(mut process) = self.process.lock().take() else {
+            return Ok(());
+        };
+        // An error means that the socket is already closed, which is the goal.
+        let _ = self.socket.shutdown(std::net::Shutdown::Both);
+        let mut limit = EXIT_LIMIT;
+        if self.has_last_command.load(Ordering::Relaxed) {
+            limit += LAST_COMMAND_LIMIT;
+        }
+        Err(SupervisorError::LeftRunning(match wait_or_kill(&mut process, limit) {
+            Ok(Some(status)) if status.success() => return Ok(()),
+            Ok(Some(status)) => status.to_string(),
+            // The nodes die with the supervisor (`PR_SET_PDEATHSIG`).
+            Ok(None) => "it did not exit".to_owned(),
+            Err(error) => error.to_string(),
+        }))
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        // Errors cannot be returned here. Callers that need them call `close`.
+        let _ = self.end();
+    }
+}
+
+impl Shared {
+    /// Reads messages on the reader thread until the supervisor closes its socket or breaks the
+    /// protocol.
+    fn listen(&self, mut socket: UnixStream) {
+        let mut lines = LineBuffer::default();
+        let mut buffer = [0u8; 16 * 1024];
+        let reason = loop {
+            let count = match socket.read(&mut buffer) {
+                Ok(0) => break "it closed its socket".to_owned(),
+                Ok(count) => count,
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
+                Err(error) => break error.to_string(),
+            };
+            let Ok(complete) = lines.push(&buffer[..count]) else {
+                break "it sent too long a line".to_owned();
+            };
+            if let Some(reason) = complete.iter().find_map(|line| self.handle_line(line)) {
+                break reason;
+            }
+        };
+        self.state.lock().gone.get_or_insert(reason);
+        self.changed.notify_all();
+    }
+
+    /// Handles a line. If the reader must stop, returns the reason.
+    fn handle_line(&self, line: &[u8]) -> Option<String> {
+        let notice = match serde_json::from_slice(line) {
+            Ok(notice) => notice,
+            Err(error) => return Some(format!("it sent something other than a notice: {error}")),
+        };
+        if let Notice::Exited { node, pid, status } = notice {
+            // Call the hook before the state changes. The exit is then recorded before `await_exit`
+            // returns.
+            if let Some(hook) = self.on_exit.lock().as_ref() {
+                hook(ProcessExit { node, pid, status });
+            }
+        }
+        let mut state = self.state.lock();
+        match notice {
+            Notice::Started => state.started = true,
+            Notice::Done { id, pid } => drop(state.replies.insert(id, Ok(pid))),
+            Notice::Failed { id, reason } => drop(state.replies.insert(id, Err(reason))),
+            Notice::Ready { pid, line, .. } => drop(state.ready.insert(pid, line)),
+            Notice::Exited { node, pid, status } => {
+                state.ready.remove(&pid);
+                state.exits.insert(pid, ProcessExit { node, pid, status });
+            }
+            Notice::Leaving { reason } => state.gone = Some(reason),
+        }
+        drop(state);
+        self.changed.notify_all();
+        None
+    }
+
+    fn wait<T>(
+        &self,
+        what: &str,
+        limit: Duration,
+        mut look: impl FnMut(&mut SupervisorState) -> Option<Result<T, SupervisorError>>,
+    ) -> Result<T, SupervisorError> {
+        let deadline = Instant::now() + limit;
+        let mut state = self.state.lock();
+        loop {
+            if let Some(found) = look(&mut state) {
+                return found;
+            }
+            if let Some(reason) = &state.gone {
+                return Err(SupervisorError::Gone(reason.clone()));
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                let what = what.to_owned();
+                return Err(SupervisorError::Timeout { what, limit });
+            }
+            self.changed.wait_for(&mut state, left);
+        }
+    }
+
+    fn gone(&self, otherwise: &str) -> SupervisorError {
+        let known = self.state.lock().gone.clone();
+        SupervisorError::Gone(known.unwrap_or_else(|| otherwise.to_owned()))
+    }
+}
+
+/// Runs `executable supervisor` in a new session, with these descriptors inherited.
+fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::Result<Child> {
+    let fds: Vec<RawFd> = inherited.iter().map(|(_, fd)| *fd).collect();
+    let mut command = Command::new(executable);
+    command
+        .arg0(name)
+        .arg("guardian")
+        .args(inherited.iter().map(|(flag, fd)| format!("--{flag}={fd}")))
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    let prepare = move || {
+        nix::unistd::setsid()?;
+        for fd in &fds {
+            // SAFETY: a plain system call on an open descriptor: the parent keeps its sockets until
+            // the spawn has returned. The call lets the descriptor survive the exec.
+            if unsafe { libc::fcntl(*fd, libc::F_SETFD, 0) } < 0 {
+                return Err(std::io::Error::last_os_error());
+            }
+        }
+        Ok(())
+    };
+    // SAFETY: the closure runs between fork and exec and only makes async-signal-safe system calls.
+    // It neither allocates memory nor takes a lock.
+    unsafe { command.pre_exec(prepare) };
+    command.spawn()
+}

@@ -1,0 +1,253 @@
+//! Tests the deployment with a launcher that starts no processes and has no optional ability.
+
+use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
+use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, StartSettings};
+use super::{RealEnvironment, RunObserver, traffic};
+use crate::recording::recorder::RunClock;
+use crate::systems::{
+    ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, SharedSystem,
+    System,
+};
+use faults::disk::DiskCommand;
+use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
+use history::{Nanos, NodeId};
+use parking_lot::Mutex;
+use records::ExitCause;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use workloads::KvClient;
+
+const N1: NodeId = NodeId(1);
+const N2: NodeId = NodeId(2);
+/// The ID of every process, as on hosts that count their processes separately.
+const PID: i32 = 7;
+const READY_LINE: &str = r#"{"peer": "127.0.0.1:1", "client": "127.0.0.1:2"}"#;
+
+/// How the processes of a [`FakeLauncher`] begin.
+#[derive(Clone, Copy, Default)]
+enum Start {
+    #[default]
+    Ready,
+    Hang,
+    Exit,
+}
+
+/// The state of a [`FakeLauncher`], which the test shares.
+#[derive(Default)]
+struct Machine {
+    start: Mutex<Start>,
+    hook: OnceLock<ExitHook>,
+    /// How the current process of each node ended, if it did.
+    exits: Mutex<BTreeMap<NodeId, ExitStatus>>,
+}
+
+impl Machine {
+    fn exit(&self, node: NodeId, status: ExitStatus) {
+        self.hook.get().unwrap()(ProcessExit { node, pid: PID, status });
+        self.exits.lock().insert(node, status);
+    }
+}
+
+struct FakeLauncher {
+    machine: Arc<Machine>,
+    logs: BTreeMap<NodeId, PathBuf>,
+}
+
+fn timeout(limit: Duration) -> LaunchError {
+    LaunchError::Timeout { what: "nothing".to_owned(), limit }
+}
+
+impl Launcher for FakeLauncher {
+    fn on_exit(&self, hook: ExitHook) {
+        assert!(self.machine.hook.set(hook).is_ok());
+    }
+
+    fn start(&self, _: &dyn System, spec: &NodeSpec, _: Step) -> Result<i32, LaunchError> {
+        let node = spec.node;
+        self.machine.exits.lock().remove(&node);
+        let log = &self.logs[&node];
+        let earlier = std::fs::read_to_string(log).unwrap_or_default();
+        std::fs::write(log, format!("{earlier}{node} starts\n")).unwrap();
+        if matches!(*self.machine.start.lock(), Start::Exit) {
+            self.machine.exit(node, ExitStatus::Code(3));
+        }
+        Ok(PID)
+    }
+
+    fn await_ready(&self, _: NodeProcess, limit: Duration) -> Result<String, LaunchError> {
+        match *self.machine.start.lock() {
+            Start::Ready => Ok(READY_LINE.to_owned()),
+            Start::Hang => Err(timeout(limit)),
+            Start::Exit => Err(LaunchError::Refused("exited early".to_owned())),
+        }
+    }
+
+    fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
+        match signal {
+            NodeSignal::Kill => self.machine.exit(node, ExitStatus::Signal(libc::SIGKILL)),
+            NodeSignal::Terminate => self.machine.exit(node, ExitStatus::Code(0)),
+            NodeSignal::Stop | NodeSignal::Continue => {}
+        }
+        Ok(PID)
+    }
+
+    fn state(&self, _: NodeProcess) -> ProcessState {
+        ProcessState::Running
+    }
+
+    fn await_paused(&self, _: NodeProcess, _: bool, _: Duration) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn await_exit(&self, process: NodeProcess, limit: Duration) -> Result<ExitStatus, LaunchError> {
+        self.machine.exits.lock().get(&process.node).copied().ok_or_else(|| timeout(limit))
+    }
+
+    fn throttle(&self, _: NodeId, _: CpuShare) -> Result<(), LaunchError> {
+        Ok(())
+    }
+
+    fn usage(&self, _: NodeProcess) -> Option<ProcessUsage> {
+        None
+    }
+
+    fn close(&self) -> Result<(), DeployError> {
+        Ok(())
+    }
+}
+
+struct FakeSystem(Profile);
+
+impl System for FakeSystem {
+    fn profile(&self) -> &Profile {
+        &self.0
+    }
+
+    fn command(&self, _: &NodeSpec) -> NodeCommand {
+        NodeCommand { program: PathBuf::new(), args: Vec::new(), env: Vec::new() }
+    }
+
+    fn client(&self, _: &ClientSettings, _: &ClientObservers) -> Box<dyn KvClient> {
+        unreachable!("these tests have no clients")
+    }
+}
+
+struct NoObserver;
+
+impl RunObserver for NoObserver {
+    fn now(&self) -> Nanos {
+        Nanos(0)
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        None
+    }
+
+    fn leader_changes(&self) -> u64 {
+        0
+    }
+
+    fn record(&self, _: &str, _: serde_json::Value) {}
+
+    fn receipt(&self, _: &Receipt) {}
+}
+
+/// Starts two nodes, with their logs in `folder`.
+fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployError> {
+    let logs = BTreeMap::from([N1, N2].map(|node| (node, folder.join(node.to_string()))));
+    let paths = |log: &PathBuf| NodePaths {
+        log: log.clone(),
+        data: PathBuf::new(),
+        marks: PathBuf::new(),
+        clock: PathBuf::new(),
+    };
+    let settings = StartSettings {
+        clock: RunClock::start(),
+        system: SharedSystem::Owned(Arc::new(FakeSystem(Profile::new("fake", "")))),
+        nodes: logs.iter().map(|(node, log)| (*node, paths(log))).collect(),
+        node: NodeSettings::default(),
+        slow_node: None,
+        relays: false,
+        shared_network: false,
+        has_proxies_in_namespaces: false,
+        folder: None,
+        capture: None,
+        hosts: None,
+        has_disks: false,
+        recovery_limit: Duration::ZERO,
+    };
+    let launcher = FakeLauncher { machine: Arc::clone(machine), logs };
+    Deployment::launch(settings, Arc::new(|| Nanos(0)), &drop, |settings, running| {
+        Ok((Box::new(launcher), traffic::start(settings, running)?))
+    })
+}
+
+fn causes(deployment: &Deployment) -> Vec<(NodeId, ExitCause)> {
+    deployment.exits().into_iter().map(|exit| (exit.node, exit.cause)).collect()
+}
+
+#[test]
+fn a_node_that_does_not_become_ready_is_named_with_its_log() {
+    for (start, wanted) in
+        [(Start::Hang, "n1 did not become ready in 10 s"), (Start::Exit, "n1 exited early")]
+    {
+        let folder = tempfile::tempdir().unwrap();
+        let machine = Arc::new(Machine { start: Mutex::new(start), ..Machine::default() });
+        let Err(error) = deploy(folder.path(), &machine) else { panic!("{wanted}") };
+        assert_eq!(error.to_string(), wanted);
+        let DeployError::NotReady { log, log_lines, .. } = error else { panic!("{error}") };
+        assert_eq!((log, log_lines), (folder.path().join("n1"), vec!["n1 starts".to_owned()]));
+    }
+}
+
+#[test]
+fn a_node_that_hangs_in_a_restart_is_killed_and_can_be_restarted_again() {
+    let (folder, machine) = (tempfile::tempdir().unwrap(), Arc::<Machine>::default());
+    let deployment = deploy(folder.path(), &machine).unwrap();
+    deployment.kill(N2).unwrap();
+    *machine.start.lock() = Start::Hang;
+    assert!(matches!(deployment.restart(N2), Err(DeployError::NotReady { node: N2, .. })));
+    assert_eq!(causes(&deployment), [(N2, ExitCause::Fault), (N2, ExitCause::NotReady)]);
+    *machine.start.lock() = Start::Ready;
+    deployment.restart(N2).unwrap();
+    assert_eq!(deployment.live(), [N1, N2]);
+}
+
+#[test]
+fn an_exit_that_nobody_requested_is_unexplained() {
+    let (folder, machine) = (tempfile::tempdir().unwrap(), Arc::<Machine>::default());
+    let deployment = deploy(folder.path(), &machine).unwrap();
+    assert!(!deployment.has_crashed(&mut PanicSearch::default()));
+    machine.exit(N2, ExitStatus::Code(1));
+    assert!(deployment.has_crashed(&mut PanicSearch::default()));
+    assert_eq!((deployment.live(), deployment.address(N2)), (vec![N1], None));
+    assert_eq!(deployment.exits()[0].log, ["n2 starts"]);
+    assert!(deployment.stop_blocking(Duration::ZERO).unwrap().forced.is_empty());
+    assert_eq!(causes(&deployment), [(N2, ExitCause::Unexplained), (N1, ExitCause::Stop)]);
+}
+
+#[test]
+fn abilities_that_the_launcher_lacks_are_not_offered_to_faults() {
+    let folder = tempfile::tempdir().unwrap();
+    let deployment = deploy(folder.path(), &Arc::default()).unwrap();
+    assert!(matches!(deployment.audit(), Err(DeployError::Unaudited(_))));
+    assert!(matches!(deployment.request_disk(N1, DiskCommand::Look), Err(DeployError::Disk(_))));
+    let environment = RealEnvironment::new(deployment.clone(), NoObserver);
+    assert!(environment.disks().is_none() && environment.clocks().is_none());
+    deployment.pause(N1).unwrap();
+    assert_eq!(deployment.live(), [N2]);
+    Environment::release(&environment, &[N1]);
+    assert_eq!(deployment.live(), [N1, N2]);
+}
+
+#[test]
+fn the_traffic_ends_with_the_deployment_even_if_the_exit_hook_is_kept() {
+    let (folder, machine) = (tempfile::tempdir().unwrap(), Arc::<Machine>::default());
+    let deployment = deploy(folder.path(), &machine).unwrap();
+    let traffic = Arc::downgrade(&deployment.inner.traffic);
+    drop(deployment);
+    assert!(traffic.upgrade().is_none());
+    machine.exit(N1, ExitStatus::Code(0));
+}

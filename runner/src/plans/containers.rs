@@ -1,0 +1,32 @@
+//! Records the containers of a compose file in a plan.
+
+use super::Plan;
+use crate::systems::System;
+use crate::systems::compose::ProjectRecord;
+
+/// Returns what the plan records about the containers of a system, if it has any.
+pub(super) fn record(system: &dyn System) -> Option<ProjectRecord> {
+    system.profile().nodes.containers.as_ref().map(|project| project.record.clone())
+}
+
+impl Plan {
+    /// Records the containers as they are today. Adds what has changed to the plan's warning.
+    pub(super) fn renew_containers(&mut self, system: &dyn System) {
+        let before = std::mem::replace(&mut self.containers, record(system));
+        if let (Some(before), Some(now)) = (before, &self.record.containers) {
+            let warnings =
+                Vec::from_iter(self.record.warning.take().into_iter().chain(changes(&before, now)));
+            self.warning = (!warnings.is_empty()).then(|| warnings.join("; "));
+        }
+    }
+}
+
+fn changes(before: &ProjectRecord, now: &ProjectRecord) -> Option<String> {
+    let has_changed = |name: &&String| {
+        before.images.get(*name).is_none_or(|image| image.id != now.images[*name].id)
+    };
+    let images = now.images.keys().filter(has_changed).map(|name| format!("the image `{name}`"));
+    let file = (before.sha256 != now.sha256).then(|| "the compose file".to_owned());
+    let changed: Vec<String> = file.into_iter().chain(images).collect();
+    (!changed.is_empty()).then(|| format!("changed since the first run: {}", changed.join(", ")))
+}

@@ -1,0 +1,100 @@
+//! Decides the plan of a run. `records::plan` says what a plan holds.
+//!
+//! Read `request` first, which is what the user asks for, and then `resolve`, which calls the other modules.
+
+mod budget;
+mod choice;
+mod containers;
+mod hosts;
+mod kinds;
+mod lossy;
+mod machine;
+mod outage;
+mod pacing;
+mod programs;
+mod request;
+mod resolve;
+mod restores;
+mod rounds;
+mod scaling;
+mod schedule_file;
+mod schedule_text;
+mod subject;
+mod workload;
+
+pub use request::Request;
+pub use resolve::check_range;
+pub use schedule_text::schedule_text;
+pub use subject::Subject;
+
+pub use programs::model::load_model;
+pub use records::plan::{ClientCounts, Omitted};
+pub(crate) use records::plan::{Pacing, PlanRecord};
+
+use crate::systems::{Selection, compose};
+use std::ops::{Deref, DerefMut};
+
+/// A plan with the system that it names, so that it can be run.
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+#[serde(transparent)]
+pub struct Plan {
+    pub record: PlanRecord,
+    #[serde(skip)]
+    pub subject: Subject,
+}
+
+impl From<PlanRecord> for Plan {
+    fn from(record: PlanRecord) -> Self {
+        Self { record, subject: Subject::default() }
+    }
+}
+
+impl Deref for Plan {
+    type Target = PlanRecord;
+
+    fn deref(&self) -> &PlanRecord {
+        &self.record
+    }
+}
+
+impl DerefMut for Plan {
+    fn deref_mut(&mut self) -> &mut PlanRecord {
+        &mut self.record
+    }
+}
+
+impl Plan {
+    /// Returns the system with its program and arguments.
+    #[must_use]
+    pub fn selection(&self) -> Selection {
+        let typed = Selection {
+            name: self.system.clone(),
+            program: self.program.clone(),
+            arguments: self.arguments.clone(),
+            isolation: self.isolation,
+        };
+        match &self.base_directory {
+            Some(folder) if self.containers.is_some() => {
+                let arguments = compose::typed_in(&self.arguments, folder);
+                Selection { arguments, ..typed.typed_in(folder) }
+            }
+            Some(folder) => typed.typed_in(folder),
+            None => typed,
+        }
+    }
+
+    /// Returns the system's own name, or its name in the plan if the system is unavailable.
+    #[must_use]
+    pub fn system_name(&self) -> String {
+        self.clone()
+            .load_system()
+            .map_or_else(|_| self.system.clone(), |system| system.name().to_owned())
+    }
+
+    /// Returns how the nodes are named in the system's own messages and logs, if the names differ from those in the
+    /// report.
+    #[must_use]
+    pub fn node_names(&self) -> Option<&'static str> {
+        self.known_profile()?.nodes.names
+    }
+}

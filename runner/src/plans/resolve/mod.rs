@@ -1,0 +1,598 @@
+//! Turns a request into a plan, in which every default and every random choice is decided.
+
+mod moments;
+mod ranges;
+mod upgrade;
+
+pub use ranges::check_range;
+
+use super::Request;
+use super::hosts::Machines;
+use super::programs;
+use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
+use super::schedule_file::WrittenSchedule;
+use super::workload::{find_operations, find_promise, requested_workload};
+use super::{
+    ClientCounts, Omitted, Plan, PlanRecord, Subject, budget, choice, kinds, restores, rounds,
+    scaling, schedule_file,
+};
+use crate::systems::{Installation, KindProfile, SeededBug, Setting, System, Timing};
+use faults::{Budget, Fault, NodeKind, Schedule};
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+use workloads::{Workload, under_model};
+
+/// The number of nodes, unless the seed chooses it.
+const USUAL_NODES: u16 = 5;
+/// The deadline of an operation, in multiples of the default of `--attempt`.
+const DEADLINE_ATTEMPTS: u32 = 4;
+/// The minimum heartbeat interval and election timeout. Scheduling delays would dominate shorter ones.
+const SHORTEST_TIMING: Duration = Duration::from_millis(5);
+const SEGMENT_BYTES: u64 = 4 << 20;
+/// The size of a log segment in plans with disk faults. At the default rate, clients write about a hundred entries of
+/// seventy bytes a second. A node therefore rolls over to a new segment about every second. Some disk faults only have
+/// an effect if nodes create new files so often.
+const SMALL_SEGMENT_BYTES: u64 = 8 << 10;
+const RETIRE_OPERATIONS: u64 = 300;
+const RETIRE_UNKNOWN: u64 = 10;
+
+impl Plan {
+    /// Resolves a request. All random choices come from `seed`.
+    ///
+    /// # Errors
+    /// When a name is unknown, a number is out of range, or a fault could have no effect.
+    pub fn resolve(request: &Request, seed: Seed) -> Result<Self, Failure> {
+        Self::resolve_for(request, seed, Subject::default())
+    }
+
+    /// Like [`Self::resolve`], with what a test brings along, or with the loaded system of an earlier plan.
+    pub fn resolve_for(
+        request: &Request,
+        seed: Seed,
+        mut subject: Subject,
+    ) -> Result<Self, Failure> {
+        let (ref request, drawn_arguments) =
+            subject.draw_settings(request, seed, is_drawn(request))?;
+        let system = subject.load(request.selection(), programs::workload_name(request))?;
+        let (time, min_time) = (request.least_time(), request.min_time());
+        let request = &Request { time, min_time, ..scaling::complete(request, &*system)? };
+        let system = scaling::with_layers(system, request.layers())?;
+        subject.under_test = Some(system.clone());
+        subject.start_model(request.model.as_deref(), &*system)?;
+        let resolve = || Self::resolve_on(&*system, request, seed, subject);
+        let mut plan = system.own_classes().sync_scope(resolve)?;
+        plan.drawn_arguments = drawn_arguments;
+        Ok(plan)
+    }
+
+    fn resolve_on(
+        system: &dyn System,
+        request: &Request,
+        seed: Seed,
+        subject: Subject,
+    ) -> Result<Self, Failure> {
+        let (selection, profile) = (request.selection(), system.profile());
+        let workload = requested_workload(request, system, &subject)?;
+        let nodes = find_nodes(request, system, seed);
+        check_sizes(request, system, nodes)?;
+        let machines = Machines::of(request, system, nodes)?;
+        let (Installation { version, warning }, shared_network) = machines.check(system)?;
+        let timing = find_timing(request, system, &machines)?;
+        let attempt = request.attempt.unwrap_or(machines.attempt());
+        let (workload, consistency) = find_promise(request, system, workload, nodes)?;
+        let bug = request.bug.as_ref().map(|name| find_bug(name, system, workload)).transpose()?;
+        let round_timing = rounds::timing(request, system, nodes, &machines, timing);
+        let (timing, is_fast) = (round_timing.unwrap_or(timing), round_timing.is_some());
+        let drift = find_lease_drift(request, system)?.or_else(|| bug.as_ref()?.lease_drift_ppm);
+        let selected = find_faults(request, system, workload, &machines, nodes, seed, is_fast)?;
+
+        let record = PlanRecord {
+            plan: PlanRecord::FORMAT,
+            system: selection.name,
+            version,
+            warning,
+            program: selection.program,
+            arguments: selection.arguments,
+            drawn_arguments: Vec::new(),
+            containers: super::containers::record(system),
+            upgrade: upgrade::requested(request)?,
+            shared_network,
+            workload: workload.name().to_owned(),
+            programs: programs::of(request),
+            operations: find_operations(workload, system, consistency.as_deref()),
+            isolation: profile.clients.isolation,
+            consistency,
+            seed,
+            nodes,
+            kinds: profile.nodes.kinds.clone(),
+            hosts: machines.names(),
+            shards: request.shards,
+            relays: request.relays,
+            clients: ClientCounts::divide(request.clients, serving_nodes(system, nodes)),
+            rate_per_second: request.rate.unwrap_or(USUAL_RATE),
+            time: request.time,
+            keys: request.keys,
+            retire_operations: RETIRE_OPERATIONS,
+            retire_unknown: RETIRE_UNKNOWN,
+            deadline: attempt.max(machines.attempt() * DEADLINE_ATTEMPTS),
+            attempt,
+            heartbeat: timing.heartbeat,
+            election: timing.election,
+            segment_bytes: SEGMENT_BYTES,
+            snapshot_every: find_snapshot_every(request, system, seed),
+            varies_snapshots: false,
+            lease_drift_ppm: drift,
+            pre_vote: find_pre_vote(request, system)?,
+            slow_node: request.slow_node,
+            bug: bug.map(|bug| bug.name.to_owned()),
+            recovery_limit: find_recovery_limit(system, timing, &machines),
+            recovery_unclaimed: !profile.faults.recovery.is_claimed,
+            fault_budget: within_leases(system.fault_budget(nodes), drift),
+            faults: selected.classes,
+            intensities: selected.intensities,
+            swarm: selected.swarm,
+            omitted: selected.omitted,
+            repeat_ineffective: false,
+            schedule: Schedule::default(),
+            rounds: Vec::new(),
+            strikes: Vec::new(),
+            pacing: super::pacing::of(system, request),
+            base_directory: None,
+            own_workload: subject.own,
+        };
+        let mut plan = Self { record, subject };
+        plan.add_faults(request, system, is_fast).and_then(|()| plan.admit_programs())?;
+        machines.admit_timeouts(&plan, system).map(|()| plan)
+    }
+
+    /// Loads or draws the schedule, and adapts the settings of the nodes to it.
+    fn add_faults(
+        &mut self,
+        request: &Request,
+        system: &dyn System,
+        is_fast: bool,
+    ) -> Result<(), Failure> {
+        self.record
+            .faults
+            .retain(|class| self.record.upgrade.is_none() || class != faults::Upgrade.name());
+        match &request.schedule {
+            Some(path) => self.load_schedule(path)?,
+            None => {
+                let draw = |plan: &mut Self| plan.draw_rounds(system, is_fast, is_drawn(request));
+                if self.kinds.is_empty() {
+                    draw(self)?;
+                } else {
+                    self.draw_for_kinds(&kinds::chosen(request, system, self.nodes)?, draw)?;
+                }
+                self.open_with_outage(system);
+                self.confine(request);
+                self.allow_further_rounds(request, is_fast);
+            }
+        }
+        if is_fast {
+            self.speed_up(request, system);
+        }
+        self.draw_upgrade(request, system)?;
+        self.check_upgrade(system)?;
+        self.lose_held_messages(system);
+        if is_fast || request.schedule.is_some() {
+            self.vary_snapshots(request, system);
+        }
+        self.size_segments();
+        self.check_targets()?;
+        self.check_layers()
+    }
+
+    /// Sets the segment size. Some classes of faults need small segments.
+    fn size_segments(&mut self) {
+        let mut classes = self.faults.iter().filter_map(|class| faults::registry::by_name(class));
+        let small = classes.any(Fault::wants_new_files);
+        self.segment_bytes = match (small, self.varies_snapshots) {
+            (false, _) => SEGMENT_BYTES,
+            (true, false) => SMALL_SEGMENT_BYTES,
+            // Only rounds vary the snapshots, and their faults are shorter.
+            (true, true) => SMALL_SEGMENT_BYTES / 2,
+        };
+    }
+
+    /// Uses the schedule in the file at `path`. Its classes replace those of `--faults`.
+    fn load_schedule(&mut self, path: &Path) -> Result<(), Failure> {
+        let refuse = |why: String| {
+            Failure::usage(format!("cannot use the schedule {}: {why}", path.display()))
+                .hint("`harness help schedules` shows how one is written; a run's plan holds one under `schedule`")
+        };
+        let WrittenSchedule { schedule, repeats, .. } =
+            schedule_file::read(path).map_err(refuse)?;
+        self.faults = schedule.classes().into_iter().map(str::to_owned).collect();
+        self.faults.sort_unstable();
+        self.omitted.clear();
+        self.swarm.clear();
+        self.intensities.clear();
+        if repeats {
+            let check = |part: &Schedule, kind: &NodeKind| {
+                budget::check_round(part, kind.nodes.len(), &kind.budget)
+            };
+            kinds::check_each(&schedule, &self.system().kinds(self.nodes), check)
+                .map_err(refuse)?;
+            self.repeat_in_rounds(&schedule);
+            let least = self.rounds[0].length() + Duration::from_secs(1);
+            self.make_room(least);
+            if least > self.time {
+                return Err(refuse(
+                    "`--time` must be at least 1s longer than one round".to_owned(),
+                ));
+            }
+        } else {
+            schedule.entries.iter().for_each(|entry| self.make_room(entry.latest_end()));
+            self.schedule = schedule;
+        }
+        self.check_schedule()
+            .map_err(|failure| Failure { hints: failure.hints, ..refuse(failure.message) })
+    }
+
+    /// Checks that a plan from a file can be run: its names are known, and its schedule, which may be edited by hand,
+    /// stays within the fault budget. This also renews what depends on the machines: the version of the system, and
+    /// whether nodes share a network.
+    ///
+    /// # Errors
+    /// When the plan cannot be run.
+    pub fn check(&mut self) -> Result<(), Failure> {
+        let system = &*self.load_system()?;
+        system.check(Setting::Nodes(self.nodes))?;
+        let machines = self.machines()?;
+        let (installation, shared_network) = machines.check(system)?;
+        machines.admit_timeouts(self, system)?;
+        Installation { version: self.version, warning: self.warning } = installation;
+        self.renew_containers(system);
+        self.kinds.clone_from(&system.profile().nodes.kinds);
+        self.check_upgrade(system)?;
+        self.shared_network = shared_network;
+        let workload = under_model(self.load_workload(system)?, self.consistency.as_deref());
+        // The file that describes the system may have changed since the plan was written.
+        let asked = self.functions(workload);
+        let there = find_operations(workload, system, None);
+        if !there.is_empty() {
+            self.operations = there.into_iter().filter(|f| asked.contains(&f.as_str())).collect();
+        }
+        self.admit_programs()?;
+        self.check_layers()?;
+        system.own_classes().sync_scope(|| self.check_schedule())
+    }
+
+    fn check_schedule(&self) -> Result<(), Failure> {
+        let (system, machines) = (&**self.system(), self.machines()?);
+        self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
+        let mut kinds = system.kinds(self.nodes);
+        for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
+            check_applicable(find_fault(class, "--schedule")?, system, &machines, &kinds)
+                .map_err(|why| Failure::usage(format!("`{class}` would have no effect: {why}")))?;
+        }
+        if self.has_written_disk_moment() {
+            check_applicable(&faults::DiskSlow, system, &machines, &kinds).map_err(|why| {
+                Failure::usage(format!("a `moment` on a disk cannot be seen: {why}"))
+            })?;
+        }
+        for kind in &mut kinds {
+            kind.budget = within_leases(kind.budget, self.lease_drift_ppm);
+        }
+        let nodes = self.nodes;
+        for entry in self.schedules().flat_map(|schedule| &schedule.entries) {
+            if matches!(entry.target, faults::Target::Node(node) if !(1..=self.nodes).contains(&node.0))
+            {
+                let (id, node) = (entry.id, entry.target);
+                return Err(Failure::usage(format!(
+                    "entry {id}: there is no {node}; the nodes are n1 to n{nodes}"
+                )));
+            }
+        }
+        for (place, schedule) in self.schedules().enumerate() {
+            let check =
+                |part: &Schedule, kind: &NodeKind| budget::check_claim(part, kind, place > 0);
+            kinds::check_each(schedule, &kinds, check).map_err(Failure::usage)?;
+        }
+        Ok(())
+    }
+}
+
+/// Checks the entries of a schedule, and their references to each other.
+fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
+    let mut starts = BTreeMap::new();
+    for entry in &schedule.entries {
+        if starts.insert(entry.id, entry.trigger.earliest()).is_some() {
+            return Err(Failure::usage(format!("two entries have the id {}", entry.id)));
+        }
+        check_entry(entry, work)
+            .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
+    }
+    for entry in &schedule.entries {
+        let is_earlier =
+            |id: &u64| starts.get(id).is_some_and(|start| *start < entry.trigger.latest());
+        if let Some(other) = entry.same_as.filter(|other| !is_earlier(other)) {
+            let (id, why) = (entry.id, "no entry with this id strikes earlier");
+            return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
+        }
+    }
+    moments::check(schedule).map_err(Failure::usage)
+}
+
+/// Validates an entry for a work phase of length `work`.
+fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
+    let fault = find_fault(&entry.fault, "--schedule").map_err(|unknown| unknown.message)?;
+    if entry.duration.is_zero() {
+        return Err("its duration is zero".to_owned());
+    }
+    if let faults::Trigger::OnLeaderChange { armed, after, latest } = entry.trigger
+        && latest < armed.saturating_add(after)
+    {
+        return Err("its latest start is before its earliest start".to_owned());
+    }
+    if entry.latest_end() > work {
+        return Err("it ends after the work does".to_owned());
+    }
+    if entry.shape.is_some() && !fault.has_shapes() {
+        return Err(format!("a {} has no `shape`; leave it out", entry.fault));
+    }
+    if entry.heal.is_some() && !fault.has_heals() {
+        return Err(format!("a {} has no `heal`; leave it out", entry.fault));
+    }
+    Ok(())
+}
+
+fn serving_nodes(system: &dyn System, nodes: u16) -> u16 {
+    nodes - KindProfile::without_clients(&system.profile().nodes.kinds).len() as u16
+}
+
+fn check_sizes(request: &Request, system: &dyn System, nodes: u16) -> Result<(), Failure> {
+    ranges::check_ranges(request, system, nodes)?;
+    system.check(Setting::Nodes(nodes))?;
+    system.check(Setting::Clients { clients: request.clients, nodes })
+}
+
+/// An operation that hangs after the last heal may take its whole deadline, so the limit grows as the deadline does.
+fn find_recovery_limit(system: &dyn System, timing: Timing, machines: &Machines) -> Duration {
+    let growth = (machines.attempt() - USUAL_ATTEMPT) * DEADLINE_ATTEMPTS;
+    system.profile().faults.recovery.limit(timing.election) + growth
+}
+
+fn find_timing(
+    request: &Request,
+    system: &dyn System,
+    machines: &Machines,
+) -> Result<Timing, Failure> {
+    let nodes = &system.profile().nodes;
+    let follows_hosts = nodes.takes_settings && request.election.is_none();
+    let usual = if follows_hosts { machines.timing(nodes.timing) } else { nodes.timing };
+    let given = [
+        ("--heartbeat", request.heartbeat.is_some()),
+        ("--election", request.election.is_some()),
+        ("--snapshot-every", request.snapshot_every.is_some()),
+    ];
+    if let Some((flag, _)) = given.iter().find(|(_, given)| *given && !nodes.takes_settings) {
+        let message = format!("`{flag}`: system `{}` does not take it", system.name());
+        return Err(Failure::usage(message).hint("set it in the command that starts its nodes"));
+    }
+    let heartbeat = request.heartbeat.unwrap_or(usual.heartbeat);
+    let election = request.election.unwrap_or(usual.election);
+    for (flag, given) in [("--heartbeat", heartbeat), ("--election", election)] {
+        if !(SHORTEST_TIMING..=Duration::from_secs(60)).contains(&given) {
+            let given = records::values::duration::text(given);
+            return Err(Failure::usage(format!("`{flag} {given}` is out of range: 5ms to 1m")));
+        }
+    }
+    if election < heartbeat * 2 {
+        let [heartbeat, election] = [heartbeat, election].map(records::values::duration::text);
+        return Err(Failure::usage(format!(
+            "`--election {election}` with heartbeats of {heartbeat}: one late heartbeat would depose a leader"
+        ))
+        .hint("give it at least twice the time between heartbeats"));
+    }
+    let timing = Timing { heartbeat, election };
+    system.check(Setting::Timing(timing)).map(|()| timing)
+}
+
+fn find_pre_vote(request: &Request, system: &dyn System) -> Result<Option<bool>, Failure> {
+    match (request.pre_vote, system.profile().nodes.has_pre_vote) {
+        (Some(_), false) => {
+            let message =
+                format!("`--pre-vote`: system `{}` does not support this option", system.name());
+            Err(Failure::usage(message))
+        }
+        (given, true) => Ok(Some(given.unwrap_or(true))),
+        (None, false) => Ok(None),
+    }
+}
+
+fn find_bug(
+    name: &str,
+    system: &dyn System,
+    workload: &dyn Workload,
+) -> Result<SeededBug, Failure> {
+    let bugs = &system.profile().bugs;
+    let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
+    let found = bugs.iter().find(|bug| bug.name == name).copied();
+    let bug = found.ok_or_else(|| Failure::unknown_name("bug", name, "--bug", &known))?;
+    match bug.workloads.first() {
+        Some(best) if !bug.workloads.contains(&workload.name()) => {
+            let message = format!("workload `{}` cannot show the bug `{name}`", workload.name());
+            Err(Failure::usage(message).hint(format!("use `--workload {best}`")))
+        }
+        _ => Ok(bug),
+    }
+}
+
+/// Returns the fault budget of a run. Lease reads are only correct up to the declared clock drift, so with
+/// leases the budget's drift is capped at that value.
+fn within_leases(budget: Budget, lease_drift_ppm: Option<u32>) -> Budget {
+    let drift_ppm = lease_drift_ppm.map_or(budget.drift_ppm, |ppm| ppm.min(budget.drift_ppm));
+    Budget { drift_ppm, ..budget }
+}
+
+fn find_fault(name: &str, flag: &str) -> Result<&'static dyn Fault, Failure> {
+    faults::registry::by_name(name).ok_or_else(|| {
+        if name == faults::OwnClass::WIPE {
+            let why = "`wipe` is no fair test: the system does not claim to survive the loss of a node's data";
+            return Failure::usage(why).hint("a system file claims it with a table `[faults.wipe]`");
+        }
+        let known: Vec<&str> = faults::registry::in_scope().into_iter().map(Fault::name).collect();
+        Failure::unknown_name("fault", name, flag, &known)
+    })
+}
+
+/// The classes that `--faults` selects.
+#[derive(Default)]
+struct SelectedFaults {
+    /// The selected classes, sorted and without duplicates.
+    classes: Vec<String>,
+    /// For `swarm`, the intensity of each class.
+    intensities: BTreeMap<String, faults::Intensity>,
+    /// For `swarm`, the classes from which the seed chooses.
+    swarm: Vec<String>,
+    /// Classes that are left out, with the reason.
+    omitted: Vec<Omitted>,
+}
+
+/// Returns the number of nodes: `--nodes` or the system's default. For `all` and `swarm`, the seed may choose it.
+fn find_nodes(request: &Request, system: &dyn System, seed: Seed) -> u16 {
+    let is_possible = |nodes: u16| {
+        // A system file may state a fixed number of failures, which assumes a cluster large enough to survive them.
+        let (down, most) =
+            (system.fault_budget(nodes).down, Budget::majority(usize::from(nodes)).down);
+        system.check(Setting::Nodes(nodes)).is_ok()
+            && (1..=most).contains(&down)
+            && request.slow_node.is_none_or(|slow| slow.0 <= nodes)
+    };
+    let sizes = rounds::sizes(request, system);
+    let drawn = || choice::nodes(sizes, seed, is_possible).filter(|_| is_drawn(request));
+    request.nodes.or(system.profile().nodes.default_count).or_else(drawn).unwrap_or(USUAL_NODES)
+}
+
+fn find_lease_drift(request: &Request, system: &dyn System) -> Result<Option<u32>, Failure> {
+    if request.lease_drift.is_some() && !system.profile().clients.has_leases {
+        let message = format!("`--lease-drift`: system `{}` has no leases", system.name());
+        return Err(Failure::usage(message));
+    }
+    Ok(request.lease_drift)
+}
+
+/// Returns the snapshot interval: `--snapshot-every`, or the system's default. For `all` and `swarm`, the seed may
+/// choose fewer snapshots.
+fn find_snapshot_every(request: &Request, system: &dyn System, seed: Seed) -> Option<u64> {
+    let usual = (system.profile().nodes.snapshot_every)(request.rate.unwrap_or(USUAL_RATE));
+    let drawn = usual.map(|usual| match is_drawn(request) {
+        true => choice::snapshot_every(seed, usual),
+        false => usual,
+    });
+    request.snapshot_every.or(drawn)
+}
+
+/// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
+fn is_drawn(request: &Request) -> bool {
+    matches!(request.faults.as_deref(), Some("all" | "swarm"))
+}
+
+/// Selects the named classes, or for `all` and `swarm` some of those that are available.
+fn find_faults(
+    request: &Request,
+    system: &dyn System,
+    workload: &dyn Workload,
+    machines: &Machines,
+    nodes: u16,
+    seed: Seed,
+    is_fast: bool,
+) -> Result<SelectedFaults, Failure> {
+    let text = request.faults.as_deref().unwrap_or(choice::default_faults(system, nodes));
+    let kinds = kinds::chosen(request, system, nodes)?;
+    // A schedule file replaces the default faults, so the system need not allow them.
+    if text == "none" || request.faults.is_none() && request.schedule.is_some() {
+        return Ok(SelectedFaults::default());
+    }
+    let mut chosen = BTreeSet::new();
+    let mut omitted = Vec::new();
+    let applicable = |fault| {
+        check_applicable(fault, system, machines, &kinds)
+            .and(restores::check_workload(fault, workload.name()))
+    };
+    if is_drawn(request) {
+        let has_layers = |fault: &&&dyn Fault| scaling::check_fault(**fault, system).is_ok();
+        let known = faults::registry::in_scope();
+        let classes = known.iter().filter(|one| one.name() != faults::Upgrade.name());
+        for fault in classes.filter(has_layers) {
+            // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
+            let wanted = fault
+                .left_out_of_all()
+                .filter(|_| !is_fast)
+                .map_or(Ok(()), |why| Err(why.to_owned()));
+            let named = system
+                .profile()
+                .faults
+                .why_only_by_name(fault.power())
+                .map_or(Ok(()), |why| Err(why.to_owned()));
+            match wanted.and_then(|()| applicable(*fault)).and(named) {
+                Ok(()) => {
+                    chosen.insert(fault.name().to_owned());
+                }
+                Err(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
+            }
+        }
+        let available: Vec<String> = chosen.into_iter().collect();
+        let mut chosen = SelectedFaults::default();
+        if text == "swarm" {
+            (chosen.classes, chosen.intensities) = choice::swarm(&available, request.time, seed);
+            chosen.swarm = available;
+        } else if is_fast {
+            chosen.classes = available;
+        } else {
+            let uses_udp = system.profile().uses_udp;
+            let (classes, left) = choice::some_of_all(available, uses_udp, request.time, seed);
+            chosen.classes = classes;
+            omitted.extend(left);
+        }
+        omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
+        return Ok(SelectedFaults { omitted, ..chosen });
+    }
+    for name in text.split(',').map(str::trim) {
+        if matches!(name, "none" | "all" | "swarm") {
+            let message = format!("`{name}` in `--faults` cannot be combined with other names");
+            return Err(Failure::usage(message));
+        }
+        let fault = find_fault(name, "--faults")?;
+        applicable(fault).map_err(|why| {
+            let is_excluded = system.profile().faults.why_not_survived(name) == Some(&why);
+            let problem = if is_excluded { "is no fair test" } else { "would have no effect" };
+            Failure::usage(format!("`--faults {name}` {problem}: {why}"))
+                .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
+        })?;
+        chosen.insert(name.to_owned());
+    }
+    Ok(SelectedFaults { classes: chosen.into_iter().collect(), ..SelectedFaults::default() })
+}
+
+/// Checks whether faults of this class can affect one of these kinds of node. The error says why not.
+fn check_applicable(
+    fault: &dyn Fault,
+    system: &dyn System,
+    machines: &Machines,
+    kinds: &[NodeKind],
+) -> Result<(), String> {
+    check_profile(fault, system)?;
+    machines.allow(fault, system)?;
+    kinds::admit_any(fault, kinds, &system.profile().nodes.kinds)
+}
+
+/// Checks that the system allows this class and claims to survive it, on any machine. The error says why not.
+fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+    scaling::check_fault(fault, system)?;
+    if let Some(why) = system.profile().faults.why_impossible(fault, system.name()) {
+        return Err(why);
+    }
+    if let Some(why) = system.profile().faults.why_not_survived(fault.name()) {
+        return Err(why.to_owned());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

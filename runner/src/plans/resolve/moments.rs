@@ -1,0 +1,85 @@
+//! Decides whether a run strikes the moments that it learns, and checks the entries that name a moment.
+
+use crate::plans::{Plan, Request};
+use faults::{Entry, Fault, Schedule};
+use std::time::Duration;
+
+/// A shorter run of a cluster needs its time for the drawn rounds.
+const LEAST_TIME: Duration = Duration::from_secs(20);
+
+impl Plan {
+    /// Decides which rounds the run adds to the drawn ones. A system that is tuned for fast rounds does not explore: it
+    /// is in its rare states all the time.
+    pub(super) fn allow_further_rounds(&mut self, request: &Request, is_fast: bool) {
+        let is_tuned = is_fast && self.system().profile().nodes.fastest_timing.is_some();
+        let has_time = self.has_time_to_explore(self.pacing.has_named_classes());
+        self.pacing.strikes_moments = self.has_room_for_strikes();
+        self.pacing.explores = self.pacing.strikes_moments && has_time && !is_tuned;
+        if self.pacing.explores {
+            // The time to converge or to drain at the end is fixed, so a backlog could look like a loss.
+            let has_backlog = self.workload().is_none_or(|one| {
+                one.properties().is_eventual || one.functions().contains(&"drain")
+            }) || self.consistency.as_deref() == Some("eventual");
+            let has_no_clients = self.has_only_programs();
+            self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
+            self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
+        }
+    }
+
+    /// Returns whether the drawn rounds leave room for strikes. The rounds of shards are long, and have their own aims.
+    fn has_room_for_strikes(&self) -> bool {
+        let has = |class: &str| self.faults.iter().any(|one| one == class);
+        let walks = self.nodes == 1 && has(faults::PowerLoss.name());
+        let can_strike = faults::Playback::striking_classes().any(has);
+        walks || (can_strike && self.time >= LEAST_TIME && self.shards.is_none())
+    }
+
+    /// Returns the name under which runs share their moments. Other settings or workloads reach other moments.
+    pub fn catalog_name(&self) -> String {
+        let program = self.program.iter().map(|path| path.display().to_string());
+        let words = [&self.system, &self.workload]
+            .into_iter()
+            .chain(&self.version)
+            .chain(&self.bug)
+            .chain(self.arguments.iter().skip(self.drawn_arguments.len()));
+        let disks = self.has_disk_faults().then(|| "with disks".to_owned());
+        Vec::from_iter(words.cloned().chain(program).chain(disks)).join(" ")
+    }
+}
+
+/// Checks the entries that wait for a moment.
+pub(super) fn check(schedule: &Schedule) -> Result<(), String> {
+    let mut aimed =
+        Vec::from_iter(schedule.entries.iter().filter_map(|entry| Some((entry, entry.aim()?))));
+    aimed.sort_by_key(|(entry, _)| entry.trigger.earliest());
+    let mut earlier: Option<&Entry> = None;
+    for (entry, aim) in aimed {
+        let is_crash =
+            [faults::Kill.name(), faults::PowerLoss.name()].contains(&entry.fault.as_str());
+        if aim.in_restart && !(is_crash && entry.target.size(usize::MAX) == 1) {
+            return Err(format!(
+                "entry {}: `in_restart` is for a kill or a power-loss of one node",
+                entry.id
+            ));
+        }
+        let is_early = |other: &&Entry| {
+            other.same_as == Some(entry.id)
+                && other.trigger.earliest() <= entry.trigger.latest() + aim.within
+        };
+        if let Some(other) = schedule.entries.iter().find(is_early) {
+            return Err(format!(
+                "entry {}: `same_as = {}` may still wait for its moment; begin later, or shorten `within`",
+                other.id, entry.id
+            ));
+        }
+        if let Some(other) =
+            earlier.replace(entry).filter(|other| other.latest_end() > entry.trigger.earliest())
+        {
+            return Err(format!(
+                "entries {} and {} both have a `moment`, so they must not overlap; begin the second later, or shorten `within`",
+                other.id, entry.id
+            ));
+        }
+    }
+    Ok(())
+}

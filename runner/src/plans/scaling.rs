@@ -1,0 +1,168 @@
+//! The settings of a run with shards or relays, and what cannot be combined with them.
+
+use super::{Plan, Request, check_range};
+use crate::systems::{self, Layers, Profile, SharedSystem, System};
+use clap::builder::ArgPredicate;
+use faults::{Capability, Entry, Fault, registry};
+use records::values::exit::Failure;
+use std::time::Duration;
+
+/// The default of `--rate` with shards. A transaction takes a round of consensus for each of its shards, and holds its
+/// locks meanwhile.
+const SHARDED_RATE: u32 = 100;
+/// The default of `--nodes` with a layer. With fewer nodes, a shard has nearly all of them, and a relay no followers.
+const LEAST_USUAL_NODES: u32 = 5;
+const KEYS_PER_SHARD: usize = 3;
+/// The default of `--clients` with shards. More clients mostly wait for each other's locks until they time out.
+pub(super) const SHARDED_CLIENTS: &str = "12";
+/// The value of `--keys` that [`complete`] replaces by a number for each shard.
+pub(super) const CHOSEN_KEYS: &str = "4294967295";
+
+/// How clients are fitted to the groups of a cluster.
+pub struct Tuning {
+    /// Whether read-only clients mostly read a key that was just written.
+    pub follows_writes: bool,
+    /// Whether a further client probes each leader change for stale reads.
+    pub follows_handovers: bool,
+    /// How many deadlines of a read-only client fit into one attempt.
+    pub reads_per_attempt: u32,
+    /// Returns the timeout of an attempt, given the election timeout.
+    pub(super) attempt: fn(Duration) -> Duration,
+}
+
+const ONE_GROUP: Tuning = Tuning {
+    follows_writes: false,
+    follows_handovers: true,
+    reads_per_attempt: 2,
+    attempt: |election| election * 5 / 3,
+};
+
+const SHARDED: Tuning = Tuning {
+    follows_writes: true,
+    follows_handovers: false,
+    // A read across shards holds locks, so giving up early would only delay the writers.
+    reads_per_attempt: 1,
+    // A node finds the new leader by itself, and an attempt takes several rounds of consensus.
+    attempt: |election| election * 5,
+};
+
+/// Returns the conditions under which a flag has the default `value`: with `--shards`, or with a bug that implies it.
+pub(super) fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static str)> {
+    let bugs = systems::all().iter().flat_map(|system| {
+        let Profile { bugs, scaling, .. } = system.profile();
+        bugs.iter()
+            .filter(|bug| scaling.is_some_and(|one| (one.layers_of_bug)(bug.name).shards.is_some()))
+    });
+    let bugs = bugs.map(|bug| ("bug", ArgPredicate::Equals(bug.name.into()), value));
+    bugs.chain([("shards", ArgPredicate::IsPresent, value)]).collect()
+}
+
+/// Returns the request with the layers that its bug needs, and with the defaults that the layers change.
+pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request, Failure> {
+    let mut request = request.clone();
+    let Some(scaling) = system.profile().scaling else { return Ok(request) };
+    if let Some(bug) = &request.bug {
+        let needed = (scaling.layers_of_bug)(bug);
+        let is_known = system.profile().bugs.iter().any(|known| known.name == bug);
+        if is_known && request.shards.is_some() && needed.shards.is_none() {
+            let message = format!("the bug `{bug}` is not in the shards, which hold all keys");
+            return Err(Failure::usage(message).hint("leave `--shards` out"));
+        }
+        request.shards = request.shards.or(needed.shards);
+        let most = request.nodes.map_or(u32::MAX, most_relays).max(1);
+        request.relays = request.relays.or(needed.relays.map(|relays| relays.min(most)));
+    }
+    if request.shards.is_some() || request.relays.is_some() {
+        let nodes =
+            LEAST_USUAL_NODES.max(request.relays.unwrap_or(0).saturating_mul(2).saturating_add(1));
+        let most = system.profile().nodes.max_count;
+        request.nodes.get_or_insert(u16::try_from(nodes).map_or(most, |nodes| nodes.min(most)));
+    }
+    if let Some(shards) = request.shards {
+        request.rate.get_or_insert(SHARDED_RATE);
+        if request.keys.to_string() == CHOSEN_KEYS {
+            request.keys = Request::default().keys.max(KEYS_PER_SHARD * shards as usize);
+        }
+        if request.lease_drift.is_some() {
+            let message =
+                "`--lease-drift`: a cluster with shards confirms every read with a quorum";
+            return Err(Failure::usage(message));
+        }
+    }
+    Ok(request)
+}
+
+/// Returns the upper limit of `--relays`. There must be a leader, and a follower that is no relay.
+fn most_relays(nodes: u16) -> u32 {
+    nodes.saturating_sub(2).into()
+}
+
+/// Returns the system as it behaves with these layers.
+pub(super) fn with_layers(system: SharedSystem, layers: Layers) -> Result<SharedSystem, Failure> {
+    match (system.profile().scaling, layers.shards) {
+        (Some(scaling), Some(shards)) => {
+            check_range("--shards", shards.into(), &(1..=scaling.max_shards.into()))?;
+            Ok(SharedSystem::Static(scaling.sharded))
+        }
+        (None, _) if layers != Layers::default() => {
+            let flag = if layers.shards.is_some() { "--shards" } else { "--relays" };
+            let name = system.name();
+            Err(Failure::usage(format!("`{flag}`: system `{name}` does not support this option")))
+        }
+        _ => Ok(system),
+    }
+}
+
+/// Checks that the system has the layers on which a class of faults acts. The error says why not.
+pub(super) fn check_fault(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+    let is_possible = !fault.needs_shards() || system.profile().shards.is_some();
+    is_possible.then_some(()).ok_or_else(|| "the run has no `--shards`".to_owned())
+}
+
+impl Request {
+    pub(super) fn layers(&self) -> Layers {
+        Layers { shards: self.shards, relays: self.relays }
+    }
+}
+
+impl Plan {
+    /// Returns the shards and relays of the cluster.
+    pub fn layers(&self) -> Layers {
+        Layers { shards: self.shards, relays: self.relays }
+    }
+
+    pub fn tuning(&self) -> Tuning {
+        if self.shards.is_some() { SHARDED } else { ONE_GROUP }
+    }
+
+    /// Checks that the workload, the faults and the number of nodes fit the layers.
+    pub(super) fn check_layers(&self) -> Result<(), Failure> {
+        if let Some(relays) = self.relays {
+            if most_relays(self.nodes) == 0 {
+                return Err(Failure::usage("`--relays` needs at least 3 nodes"));
+            }
+            check_range("--relays", relays.into(), &(1..=most_relays(self.nodes).into()))?;
+        }
+        let scaling = self.system().profile().scaling.filter(|_| self.shards.is_some());
+        let mut refused = scaling.iter().flat_map(|scaling| scaling.unsharded_workloads);
+        if let Some((name, why)) = refused.find(|(name, _)| *name == self.workload) {
+            return Err(Failure::usage(format!(
+                "workload `{name}` cannot run with `--shards`: {why}"
+            )));
+        }
+        let mut entries = self.schedules().flat_map(|schedule| &schedule.entries);
+        entries.try_for_each(|entry| match self.why_unfit(entry) {
+            Some(why) => Err(Failure::usage(format!("entry {}: {why}", entry.id))),
+            None => Ok(()),
+        })
+    }
+
+    fn why_unfit(&self, entry: &Entry) -> Option<&'static str> {
+        if self.shards.is_none() {
+            return entry.how.get("from").map(|_| "`from` needs `--shards`");
+        }
+        let is_removal = registry::needs(&entry.fault, Capability::Membership);
+        (is_removal && entry.target.size(self.nodes.into()) > 1)
+            .then_some("a cluster with shards lets its members leave only one at a time")
+    }
+}

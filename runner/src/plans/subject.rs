@@ -1,0 +1,107 @@
+//! The system and the workload of a plan as values. `plan.json` has only their names.
+
+use super::{Plan, Request, choice, programs, scaling};
+use crate::systems::described::ClientKind;
+use crate::systems::{self, Profile, Selection, SharedSystem, System};
+use records::plan::OwnWorkload;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use workloads::Workload;
+
+/// The values behind the names of a plan.
+#[derive(Clone, Default)]
+pub struct Subject {
+    /// The system that a test brings along.
+    pub system: Option<SharedSystem>,
+    /// The workload, if it is not a built-in one.
+    pub own: OwnWorkload,
+    /// The system that was loaded for the plan's names. A later plan with the same names takes it over.
+    pub loaded: Option<(Selection, ClientKind, SharedSystem)>,
+    /// The system as it behaves with the plan's shards. Set once the plan is resolved or checked.
+    pub under_test: Option<SharedSystem>,
+}
+
+impl Subject {
+    fn names(&self) -> (Option<&str>, Option<&str>) {
+        (self.system.as_ref().map(|system| system.name()), self.own.of_test.map(Workload::name))
+    }
+
+    /// Returns the request with the settings that the seed chooses, and these words. A system that a test has brought
+    /// cannot be loaded with other words.
+    pub(super) fn draw_settings(
+        &mut self,
+        request: &Request,
+        seed: Seed,
+        has_thresholds: bool,
+    ) -> Result<(Request, Vec<String>), Failure> {
+        let system = self.load(request.selection(), programs::workload_name(request))?;
+        let drawn = match self.system {
+            Some(_) => Vec::new(),
+            None => choice::settings::draw(request, &*system, seed, has_thresholds),
+        };
+        let arguments = [&drawn[..], &request.arguments[..]].concat();
+        Ok((Request { arguments, ..request.clone() }, drawn))
+    }
+
+    /// Returns the system that a test has brought, or else the selected one. Programs as the workload need no client.
+    pub(super) fn load(
+        &mut self,
+        selection: Selection,
+        workload: Option<&str>,
+    ) -> Result<SharedSystem, Failure> {
+        let client =
+            if self.own.is_programs(workload) { ClientKind::Unused } else { ClientKind::Program };
+        let known = self.loaded.as_ref().filter(|(asked, kind, system)| {
+            // A plan names the default isolation level too.
+            let isolation = system.profile().clients.isolation;
+            (*kind == client || client == ClientKind::Unused)
+                && (*asked == selection || Selection { isolation, ..asked.clone() } == selection)
+        });
+        if let Some(system) = self.system.as_ref().or(known.map(|(.., system)| system)) {
+            return Ok(system.clone());
+        }
+        let system = SharedSystem::load(&selection, client)?;
+        self.loaded = Some((selection, client, system.clone()));
+        Ok(system)
+    }
+}
+
+impl Plan {
+    /// Returns the system under test.
+    ///
+    /// # Panics
+    /// The plan was read from a file, and neither checked nor loaded.
+    pub fn system(&self) -> &SharedSystem {
+        self.subject.under_test.as_ref().expect("the plan has been resolved or checked")
+    }
+
+    /// Returns the profile of the system, if that is known without reading a file.
+    pub(super) fn known_profile(&self) -> Option<&Profile> {
+        self.subject.under_test.as_deref().or(systems::built_in(&self.system)).map(System::profile)
+    }
+
+    /// Loads the system that the plan names, unless the plan has it already.
+    pub fn load_system(&mut self) -> Result<SharedSystem, Failure> {
+        let system = self.subject.load(self.selection(), Some(&self.record.workload))?;
+        let system = scaling::with_layers(system, self.layers())?;
+        Ok(self.subject.under_test.insert(system).clone())
+    }
+}
+
+// A plan is a plain value in all other respects, and a run only reads its subject.
+impl UnwindSafe for Subject {}
+impl RefUnwindSafe for Subject {}
+
+impl PartialEq for Subject {
+    fn eq(&self, other: &Self) -> bool {
+        self.names() == other.names()
+    }
+}
+
+impl fmt::Debug for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.names().fmt(f)
+    }
+}

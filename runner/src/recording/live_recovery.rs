@@ -1,0 +1,61 @@
+//! Shares the state machine among the parts of a run.
+
+use history::{Nanos, NodeId};
+use parking_lot::Mutex;
+use records::Observed;
+use records::recovery::{Claim, Input, LostTime, Progress, Recovery, RecoveryState};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The state machine of a run in progress.
+#[derive(Default)]
+pub struct LiveRecovery {
+    machine: Mutex<Recovery>,
+    is_healthy: watch::Sender<bool>,
+}
+
+impl LiveRecovery {
+    /// Must be called before the first input.
+    pub fn set_claim(&self, claim: Claim) {
+        *self.machine.lock() = Recovery::new(claim, LostTime::default());
+    }
+
+    pub fn step(&self, time: Nanos, input: Input<'_>) {
+        let mut machine = self.machine.lock();
+        let was_healthy = machine.is_healthy();
+        machine.step(time, input);
+        if machine.is_healthy() != was_healthy {
+            self.is_healthy.send_replace(!was_healthy);
+        }
+    }
+
+    /// Takes a node's answer to a status request. Not all answers are recorded, so this returns what must be.
+    pub(crate) fn note_status(
+        &self,
+        time: Nanos,
+        node: NodeId,
+        progress: Option<Progress>,
+    ) -> Option<Observed> {
+        self.step(time, Input::Status(node, progress));
+        self.machine.lock().newly_behind(node)
+    }
+
+    pub fn state(&self) -> RecoveryState {
+        self.machine.lock().state()
+    }
+
+    pub fn has_missed_limit(&self) -> bool {
+        self.machine.lock().has_missed_limit()
+    }
+
+    /// Completes when the next round of faults may begin.
+    pub async fn healthy(&self) {
+        // The wait fails only without a sender, and `self` holds the sender.
+        let _ = self.is_healthy.subscribe().wait_for(|is_healthy| *is_healthy).await;
+    }
+
+    /// Returns whether a wait that began at `from` has had its `limit`, not counting lost time.
+    pub(crate) fn has_expired(&self, from: Nanos, now: Nanos, limit: Duration) -> bool {
+        self.machine.lock().lost.has_expired(from, now, limit)
+    }
+}

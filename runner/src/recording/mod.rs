@@ -1,0 +1,14 @@
+//! Writes the records of a run while it goes on. The crate `records` defines their formats.
+//!
+//! [`recorder`] writes the history and owns the run's clock. `logs` and `ring` put logs and messages on that clock, and
+//! [`stall`] measures how the machine fares.
+
+pub(crate) mod live_recovery;
+pub mod logs;
+pub mod network;
+pub mod recorder;
+pub mod ring;
+pub mod stall;
+mod thread;
+
+pub(crate) use thread::OwnedThread;

@@ -1,0 +1,480 @@
+//! The clock and the history writer of a run.
+//!
+//! A verdict about "before" and "after" is only as good as the timestamps. The recorder follows three rules, and
+//! nothing else reads a clock for the history:
+//!
+//! - **One clock.** Every timestamp is the time since the start of the run on this process's `CLOCK_MONOTONIC`.
+//!   Timestamps are strictly increasing (a tie is moved by 1 ns), so lines are in timestamp order.
+//! - **An invocation is written before the request is sent.** [`Recorder::invoke`] takes the timestamp, passes the
+//!   line to the kernel with one `write(2)`, and only then returns. Even if the harness
+//!   is killed at any moment, the history contains the write of every value that a client read.
+//! - **A completion gets its timestamp after the answer was read.** [`Recorder::complete`] is called with the answer
+//!   in hand.
+//!
+//! A recorded interval therefore always contains the real one. It may be too wide but never too narrow, so the
+//! recorder cannot make a correct system look wrong.
+//!
+//! The recorder refuses what the format forbids, such as a second open operation of a process or an operation of a
+//! process whose last outcome is unknown. Only a mistake in the harness can cause such an event, and the event would
+//! make the history impossible to judge. Events are kept in memory only if the history is judged during the run
+//! ([`Recorder::keep_events`]). Otherwise they are only counted, because a run may last a day. The recorder does not
+//! judge, and it never waits for a disk: lines go to the page cache, which survives the death of this process but not
+//! of the machine.
+
+mod clock;
+mod failing_keys;
+mod journal;
+mod live_counts;
+mod revisions;
+mod service;
+
+#[doc(hidden)]
+pub use clock::RunClock;
+pub use journal::Journal;
+pub use live_counts::{Count, Counts, LiveCounts, Throughput};
+pub use records::JsonLines;
+pub use revisions::RevisionLog;
+#[doc(hidden)]
+pub use service::Service;
+
+use super::live_recovery::LiveRecovery;
+use failing_keys::FailingKeys;
+use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
+use records::recovery::{Attempt, Input, Wait};
+use records::values::secrets::Secrets;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use workloads::{Completion, Invocation, Properties, Workload};
+
+/// An event could not be recorded. This ends the run with an error, and nothing is judged.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordError {
+    /// The write failed, for example because the disk is full.
+    #[error("the history could not be written: {0}")]
+    Write(String),
+    /// A caller broke the rule that each process is sequential. This is a harness bug.
+    #[error("process {process} {broke}")]
+    Protocol {
+        /// The process.
+        process: Process,
+        /// The rule that was broken, worded to complete the error message.
+        broke: &'static str,
+    },
+}
+
+impl From<RecordError> for records::values::exit::Failure {
+    fn from(error: RecordError) -> Self {
+        Self::environment(error.to_string())
+    }
+}
+
+/// The clock and the history of one run, shared by workers, the nemesis and the final phases.
+pub struct Recorder {
+    clock: RunClock,
+    secrets: Secrets,
+    recovery: LiveRecovery,
+    /// Not `parking_lot`'s lock, with which eight threads record 1.7 times as slowly.
+    state: Mutex<RecorderState>,
+}
+
+struct RecorderState {
+    writer: Writer<File>,
+    /// The last timestamp, in nanoseconds; `None` before the first event.
+    last: Option<u64>,
+    next_process: u64,
+    open: BTreeSet<Process>,
+    retired: BTreeSet<Process>,
+    /// The number of events.
+    recorded: u64,
+    /// All events, if [`Recorder::keep_events`] was called.
+    events: Option<Vec<Event>>,
+    keys: BTreeSet<String>,
+    failing_keys: FailingKeys,
+    /// Whether the system gave a malformed answer to an operation.
+    has_wrong_answer: bool,
+    /// How many `message` faults have started.
+    message_faults_started: u64,
+    /// How many of them have ended.
+    message_faults_ended: u64,
+    live_counts: LiveCounts,
+    service: Service,
+    /// Set by the first failed write. After that nothing is recorded, so that the history has no gap.
+    broken: Option<String>,
+}
+
+/// An operation in flight. If it is dropped, it stays open in the history, and its outcome is unknown.
+#[derive(Debug)]
+#[must_use = "an operation that is never completed stays unknown"]
+pub struct OpenOperation {
+    process: Process,
+    f: &'static str,
+    key: Option<String>,
+    value: Value,
+    asked: Option<NodeId>,
+    invoked: Nanos,
+}
+
+impl OpenOperation {
+    fn attempt<'a>(
+        &'a self,
+        completion: &'a Completion,
+        node: Option<NodeId>,
+        ended: Nanos,
+    ) -> Attempt<'a> {
+        let (kind, error, found_nothing) = match completion {
+            Completion::Ok(answer) => (Kind::Ok, "", answer.is_null()),
+            Completion::Fail { error } => (Kind::Fail, error.as_str(), false),
+            Completion::Info { error } => (Kind::Info, error.as_str(), false),
+        };
+        let (f, key, input, invoked) = (self.f, self.key.as_deref(), &self.value, self.invoked);
+        let asked = self.asked.or(node);
+        Attempt { f, key, input, asked, node, invoked, ended, kind, error, found_nothing }
+    }
+}
+
+/// The result of [`Recorder::complete`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Completed {
+    /// The time from the invocation to the completion.
+    pub latency: Nanos,
+    /// Whether the outcome is unknown. The process is then retired, and its worker continues with a new process
+    /// number.
+    pub retired: bool,
+}
+
+impl Recorder {
+    /// Starts the clock and writes the header line to `file`.
+    ///
+    /// # Errors
+    /// When the header cannot be written.
+    pub fn start(file: File, header: &Header) -> Result<Self, RecordError> {
+        Self::start_on(RunClock::start(), file, header)
+    }
+
+    /// Like [`start`](Self::start), but time zero is `origin`, the start of the run.
+    ///
+    /// # Errors
+    /// When the header cannot be written.
+    pub fn start_at(origin: Instant, file: File, header: &Header) -> Result<Self, RecordError> {
+        Self::start_on(RunClock::since(origin.into()), file, header)
+    }
+
+    #[doc(hidden)]
+    pub fn start_on(clock: RunClock, file: File, header: &Header) -> Result<Self, RecordError> {
+        let writer = Writer::new(file, header).map_err(|e| RecordError::Write(e.to_string()))?;
+        let properties =
+            workloads::by_name(&header.workload).map_or(Properties::DEFAULT, Workload::properties);
+        Ok(Self {
+            clock,
+            secrets: Secrets::default(),
+            recovery: LiveRecovery::default(),
+            state: Mutex::new(RecorderState {
+                writer,
+                last: None,
+                next_process: 0,
+                open: BTreeSet::new(),
+                retired: BTreeSet::new(),
+                recorded: 0,
+                events: None,
+                keys: BTreeSet::new(),
+                failing_keys: FailingKeys::default(),
+                has_wrong_answer: false,
+                message_faults_started: 0,
+                message_faults_ended: 0,
+                live_counts: LiveCounts::default(),
+                service: Service::new(properties.reads),
+                broken: None,
+            }),
+        })
+    }
+
+    /// Masks these secrets in the history, and in the other records that use this clock.
+    #[doc(hidden)]
+    pub fn masking(self, secrets: Secrets) -> Self {
+        Self { secrets, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn secrets(&self) -> &Secrets {
+        &self.secrets
+    }
+
+    /// Keeps all events in memory for [`events_from`](Self::events_from). This must be called before the first event.
+    #[must_use]
+    pub fn keep_events(self) -> Self {
+        self.lock().events.get_or_insert_default();
+        self
+    }
+
+    /// Returns the time since the start of the run, for waits and for files other than the history. Events get their
+    /// timestamps when they are written.
+    #[must_use]
+    pub fn now(&self) -> Nanos {
+        // Simulated time stands still between timers, so events whose ties were moved are ahead of it.
+        let last = if self.clock.is_simulated() { self.lock().last } else { None };
+        self.clock.now().max(Nanos(last.unwrap_or(0)))
+    }
+
+    #[doc(hidden)]
+    pub fn clock(&self) -> &RunClock {
+        &self.clock
+    }
+
+    /// Allocates a new process number.
+    #[must_use]
+    pub fn new_process(&self) -> Process {
+        let mut state = self.lock();
+        let number = state.next_process;
+        state.next_process += 1;
+        Process::Client(number)
+    }
+
+    /// Records the invocation of an operation by `process`, on `node` if known. When this returns,
+    /// the kernel has the line, so the request may be sent.
+    ///
+    /// # Errors
+    /// When the line cannot be written, when `process` has an open operation, or when the outcome
+    /// of its last operation is unknown.
+    pub fn invoke(
+        &self,
+        process: Process,
+        invocation: &Invocation,
+        node: Option<NodeId>,
+    ) -> Result<OpenOperation, RecordError> {
+        // An argument may repeat an earlier answer, such as the id of a lease.
+        let mut value = invocation.value.clone();
+        self.secrets.mask_answer(&mut value);
+        let mut state = self.lock();
+        if state.retired.contains(&process) {
+            return Err(RecordError::Protocol {
+                process,
+                broke: "was retired and may not call again",
+            });
+        }
+        if !state.open.insert(process) {
+            return Err(RecordError::Protocol { process, broke: "already has a call open" });
+        }
+        let invoked = state.record(
+            &self.clock,
+            Event {
+                index: 0,
+                time: Nanos(0),
+                process,
+                kind: Kind::Invoke,
+                f: invocation.f.to_owned(),
+                key: invocation.key.clone(),
+                value: value.clone(),
+                node,
+                error: None,
+            },
+        )?;
+        self.recovery.step(invoked, Input::Invoked);
+        let (f, key) = (invocation.f, invocation.key.clone());
+        Ok(OpenOperation { process, f, key, value, asked: node, invoked })
+    }
+
+    /// Records the outcome of `operation`, after the answer was read or the client gave up waiting. `node` is the node
+    /// that answered or was asked last.
+    ///
+    /// # Errors
+    /// When the line cannot be written.
+    pub fn complete(
+        &self,
+        operation: OpenOperation,
+        completion: &Completion,
+        node: Option<NodeId>,
+    ) -> Result<Completed, RecordError> {
+        let ended = self.now();
+        self.recovery.step(ended, Input::Completed(operation.attempt(completion, node, ended)));
+        let (kind, mut value, mut error) = match completion {
+            Completion::Ok(value) => (Kind::Ok, value.clone(), None),
+            Completion::Fail { error } => (Kind::Fail, operation.value, Some(error.clone())),
+            Completion::Info { error } => (Kind::Info, operation.value, Some(error.clone())),
+        };
+        match &mut error {
+            Some(error) => self.secrets.mask_error(error),
+            None => self.secrets.mask_answer(&mut value),
+        }
+        let mut state = self.lock();
+        if !state.open.remove(&operation.process) {
+            let broke = "completed a call that is not open";
+            return Err(RecordError::Protocol { process: operation.process, broke });
+        }
+        state.has_wrong_answer |=
+            error.as_deref().is_some_and(|error| workloads::wrong_answer(error).is_some());
+        // A mismatch is an answer like any other, and says nothing about who accepts writes.
+        if error.as_deref() != Some(workloads::MISMATCH) {
+            let is_write = state.service.is_write(operation.f, &value);
+            state.service.add(node, is_write, kind, operation.invoked);
+        }
+        state.failing_keys.add(operation.key.as_deref(), operation.f, kind, operation.invoked);
+        let retired = kind == Kind::Info;
+        if retired {
+            state.retired.insert(operation.process);
+        }
+        let time = state.record(
+            &self.clock,
+            Event {
+                index: 0,
+                time: Nanos(0),
+                process: operation.process,
+                kind,
+                f: operation.f.to_owned(),
+                key: operation.key,
+                value,
+                node,
+                error,
+            },
+        )?;
+        let latency = Nanos(time.0 - operation.invoked.0);
+        state.live_counts.completed(operation.f, kind, latency);
+        Ok(Completed { latency, retired })
+    }
+
+    /// Returns the state machine that follows the recovery of the system.
+    #[doc(hidden)]
+    pub fn recovery(&self) -> &LiveRecovery {
+        &self.recovery
+    }
+
+    /// Returns whether a wait for the system that has lasted for `waited` has had its `limit`, not counting lost time.
+    #[doc(hidden)]
+    pub fn has_expired(&self, waited: Duration, limit: Duration) -> bool {
+        let Wait { from, to, .. } = Wait::until(self.now(), waited);
+        self.recovery.has_expired(from, to, limit)
+    }
+
+    /// Records one step of a fault, as an info event of the nemesis, and returns its timestamp.
+    ///
+    /// # Errors
+    /// When the line cannot be written.
+    pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
+        let mut state = self.lock();
+        match (faults::registry::needs(f, faults::Capability::Message), value["phase"] == "start") {
+            (true, true) => state.message_faults_started += 1,
+            (true, false) => state.message_faults_ended += 1,
+            _ => {}
+        }
+        state.record(
+            &self.clock,
+            Event {
+                index: 0,
+                time: Nanos(0),
+                process: Process::Nemesis,
+                kind: Kind::Info,
+                f: f.to_owned(),
+                key: None,
+                value,
+                node: None,
+                error: None,
+            },
+        )
+    }
+
+    /// Returns the number of the period between `message` faults that the run is in, or `None` during such a fault.
+    #[doc(hidden)]
+    pub fn period_without_message_faults(&self) -> Option<u64> {
+        let state = self.lock();
+        Some(state.message_faults_started).filter(|started| *started == state.message_faults_ended)
+    }
+
+    /// Returns the number of events.
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        self.lock().recorded
+    }
+
+    /// Returns whether there are no events yet.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the events from index `from` on, in order. The result is empty if events are not kept.
+    #[must_use]
+    pub fn events_from(&self, from: usize) -> Vec<Event> {
+        self.lock()
+            .events
+            .as_ref()
+            .and_then(|events| events.get(from..))
+            .unwrap_or_default()
+            .to_vec()
+    }
+
+    /// Returns the number of distinct keys.
+    #[must_use]
+    pub fn keys(&self) -> u64 {
+        self.lock().keys.len() as u64
+    }
+
+    /// Returns the keys whose last reads or writes all failed, over at least `span`. The worst come first.
+    #[doc(hidden)]
+    pub fn failing_keys(&self, span: Duration) -> Vec<String> {
+        self.lock().failing_keys.suspects(span)
+    }
+
+    /// Returns whether the system has given a malformed answer to any operation.
+    #[must_use]
+    pub fn has_wrong_answer(&self) -> bool {
+        self.lock().has_wrong_answer
+    }
+
+    /// Returns, for each function, how many operations have ended as ok, fail and info so far.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        self.lock().live_counts.counts()
+    }
+
+    /// Returns when each node last served clients.
+    #[doc(hidden)]
+    pub fn service(&self) -> Service {
+        self.lock().service.clone()
+    }
+
+    /// Returns the rate and latency since the last call, for the live line.
+    #[must_use]
+    pub fn take_throughput(&self) -> Throughput {
+        self.lock().live_counts.take_throughput()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, RecorderState> {
+        // A panic in another thread leaves at worst an event that was written but not counted.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl RecorderState {
+    /// Takes a timestamp, then writes and counts one event.
+    fn record(&mut self, clock: &RunClock, mut event: Event) -> Result<Nanos, RecordError> {
+        if let Some(why) = &self.broken {
+            return Err(RecordError::Write(why.clone()));
+        }
+        event.time = Nanos(next_timestamp(clock.now().0, self.last));
+        event.index = self.recorded;
+        if let Err(error) = self.writer.append(&event) {
+            self.broken = Some(error.to_string());
+            return Err(RecordError::Write(error.to_string()));
+        }
+        let time = event.time;
+        self.last = Some(time.0);
+        self.recorded += 1;
+        if let Some(key) = event.key.as_ref().filter(|key| !self.keys.contains(*key)) {
+            self.keys.insert(key.clone());
+        }
+        if let Some(events) = &mut self.events {
+            events.push(event);
+        }
+        Ok(time)
+    }
+}
+
+/// Returns the timestamp of an event at `now`. It is later than `last`, by 1 ns if the clock did not advance.
+fn next_timestamp(now: u64, last: Option<u64>) -> u64 {
+    now.max(last.map_or(0, |last| last.saturating_add(1)))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,67 @@
+//! The released settings of a deployment, which name a system by the released traits, and the released methods that
+//! show its proxies and disks.
+
+use super::system::{self, NodeSettings, System};
+use crate::deployment::traffic::{FixedNetwork, Proxies};
+pub use crate::deployment::*;
+use faults::Hub;
+use faults::message::Relays;
+use history::NodeId;
+pub use records::CallerStats;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+#[derive(Clone)]
+pub struct Settings {
+    pub system: &'static dyn System,
+    pub nodes: BTreeMap<NodeId, NodePaths>,
+    pub node: NodeSettings,
+    pub slow_node: Option<NodeId>,
+    pub clock_shim: Option<PathBuf>,
+    pub relays: bool,
+    pub shared_network: bool,
+}
+
+impl From<Settings> for crate::deployment::Settings {
+    fn from(old: Settings) -> Self {
+        let Settings { system, nodes, node, slow_node, clock_shim, relays, shared_network } = old;
+        let (system, node) = (system::adapt(system), node.into());
+        Self { system, nodes, node, slow_node, clock_shim, relays, shared_network }
+    }
+}
+
+impl Deployment {
+    #[must_use]
+    pub fn system(&self) -> &'static dyn System {
+        system::released(self.under_test())
+    }
+
+    /// # Panics
+    /// The traffic does not go through proxies. It does in every deployment that is started from these settings.
+    #[must_use]
+    pub fn hub(&self) -> &Hub {
+        &self.proxies().expect("the released settings always ask for proxies").hub
+    }
+
+    #[must_use]
+    pub fn relays(&self) -> Option<&Relays> {
+        self.proxies()?.relays.as_ref()
+    }
+
+    #[must_use]
+    pub fn has_disks(&self) -> bool {
+        self.launcher().disks().is_some_and(|disks| disks.are_mounted())
+    }
+
+    #[must_use]
+    pub fn is_running(&self, node: NodeId) -> bool {
+        self.live().contains(&node)
+    }
+
+    fn proxies(&self) -> Option<&Proxies> {
+        let traffic: &dyn Any = self.traffic();
+        let fixed = traffic.downcast_ref::<FixedNetwork>().map(|network| &network.proxies);
+        fixed.or_else(|| traffic.downcast_ref())
+    }
+}

@@ -1,0 +1,38 @@
+//! The traits of a system and the settings of a deployment, as earlier releases had them. `harness` exports them.
+
+#![allow(deprecated, reason = "released items name each other")]
+
+/// Declares a released struct whose fields all exist in its successor, and the conversions between the two. The fields
+/// after `new` are those that only the successor has, with their values.
+#[macro_export]
+macro_rules! predecessor {
+    (
+        $(#[$attribute:meta])* $old:ident of $new:path {
+            $($field:ident: $type:ty,)*
+        } $(new { $($added:ident: $default:expr,)* })?
+    ) => {
+        $(#[$attribute])*
+        pub struct $old {
+            $(pub $field: $type,)*
+        }
+
+        impl From<$old> for $new {
+            fn from(old: $old) -> Self {
+                Self { $($field: old.$field,)* $($($added: $default,)*)? }
+            }
+        }
+
+        impl From<$new> for $old {
+            fn from(new: $new) -> Self {
+                Self { $($field: new.$field,)* }
+            }
+        }
+    };
+}
+
+pub mod deploy;
+pub mod system;
+
+// This type was released as unwind safe, which a lock without poisoning is not by itself.
+impl std::panic::RefUnwindSafe for crate::deployment::supervisor::Supervisor {}
+impl std::panic::UnwindSafe for crate::deployment::supervisor::Supervisor {}

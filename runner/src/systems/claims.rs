@@ -1,0 +1,138 @@
+//! Which faults can be injected into a system, and which of them it claims to survive.
+
+use super::TryBackup;
+use faults::disk::Promises;
+use faults::{Capability, Fault};
+use std::time::Duration;
+
+/// Which faults can be injected into a system, and what the system promises while they are active.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FaultProfile {
+    /// The ways in which faults can act on the nodes. By default, they can cut links, kill and pause.
+    pub capabilities: Vec<Capability>,
+    /// The capabilities that `--faults all` and `--faults swarm` do not use, each with the reason. Their faults can
+    /// still be selected by name.
+    pub only_by_name: Vec<(Capability, &'static str)>,
+    /// The classes of faults that the system does not claim to survive, each with the reason. They are not injected.
+    pub not_survived: Vec<(String, &'static str)>,
+    /// The classes of faults that cannot be injected into these nodes, each with the reason.
+    #[doc(hidden)]
+    pub impossible: Vec<(&'static str, &'static str)>,
+    /// Whether the system expects a partition to lose the messages between its nodes. If not, a partition may also
+    /// delay them until the heal, as TCP does.
+    pub loses_messages: bool,
+    /// The guarantees of the system's simulated disks: those of POSIX alone, or those of ext4.
+    pub disk_promises: Promises,
+    /// How soon the nodes serve requests again after a fault.
+    pub recovery: Recovery,
+    /// Whether drawn faults begin with a crash of all nodes.
+    pub(crate) opens_with_outage: bool,
+    /// Whether the system survives damage to any byte of its files, also where it looks like a torn write. A node then
+    /// counts as damaged for the rest of the run, because the harness cannot see when its peers have repaired it.
+    pub(crate) survives_damage_anywhere: bool,
+    /// Whether an upgraded node may return to the version that it ran before.
+    pub(crate) survives_downgrade: bool,
+    /// How far the wall clock of a node may be from the true time, if the system claims a bound.
+    pub(crate) max_clock_skew: Option<Duration>,
+    /// If a node writes to two logs at once, the prefix of the names of the second one's files.
+    pub(crate) second_log: Option<&'static str>,
+    /// Whether all that the nodes wrote before the work is made durable, as on a machine that was set up long ago.
+    #[doc(hidden)]
+    pub is_set_up_durable: bool,
+    /// Backs the system up and restores it, if it can.
+    pub(crate) try_backup: Option<TryBackup>,
+}
+
+impl Default for FaultProfile {
+    fn default() -> Self {
+        Self {
+            capabilities: vec![Capability::Cut, Capability::Kill, Capability::Pause],
+            only_by_name: Vec::new(),
+            not_survived: Vec::new(),
+            impossible: Vec::new(),
+            loses_messages: false,
+            disk_promises: Promises::Posix,
+            recovery: Recovery::unclaimed(Duration::from_secs(60)),
+            opens_with_outage: false,
+            survives_damage_anywhere: false,
+            survives_downgrade: false,
+            max_clock_skew: None,
+            second_log: None,
+            is_set_up_durable: false,
+            try_backup: None,
+        }
+    }
+}
+
+impl FaultProfile {
+    /// Takes a capability away, and notes the reason for each class of faults that needs it.
+    pub(crate) fn rule_out(&mut self, capability: Capability, why: &'static str) {
+        self.capabilities.retain(|one| *one != capability);
+        let classes = faults::registry::all().iter().filter(|fault| fault.power() == capability);
+        self.impossible.extend(classes.map(|fault| (fault.name(), why)));
+    }
+
+    /// Returns why a class of faults cannot be injected into the nodes of `system`, or `None` if it can.
+    pub(crate) fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
+        if fault.is_own() {
+            return None;
+        }
+        if fault.needs_backups() && self.try_backup.is_none() {
+            return Some(format!("the harness cannot back it up (system `{system}`)"));
+        }
+        let (listed, power) =
+            (self.impossible.iter().find(|one| one.0 == fault.name()), fault.power());
+        let lacking = || format!("{} (system `{system}`)", power.lacking());
+        listed
+            .map(|(_, why)| (*why).to_owned())
+            .or_else(|| (!self.capabilities.contains(&power)).then(lacking))
+    }
+
+    /// Returns why faults that need this capability must be selected by name, or `None` if they need not be.
+    #[doc(hidden)]
+    pub fn why_only_by_name(&self, capability: Capability) -> Option<&'static str> {
+        self.only_by_name.iter().find(|(one, _)| *one == capability).map(|(_, why)| *why)
+    }
+
+    /// Returns why the system does not claim to survive this class of fault, or `None` if it does.
+    #[doc(hidden)]
+    pub fn why_not_survived(&self, class: &str) -> Option<&'static str> {
+        let listed = self.not_survived.iter().find(|(one, _)| one == class).map(|(_, why)| *why);
+        // A cut file always looks like a torn write.
+        let is_unclaimed = class == faults::Truncate.name() && !self.survives_damage_anywhere;
+        listed
+            .or(is_unclaimed
+                .then_some("the system does not claim to survive the loss of synced bytes"))
+    }
+}
+
+/// The recovery limit: how long after the end of the last fault every node must serve requests again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recovery {
+    least: Duration,
+    elections: u32,
+    /// Whether a late recovery is a violation.
+    #[doc(hidden)]
+    pub is_claimed: bool,
+}
+
+impl Recovery {
+    /// The system claims to recover within `limit`, or within so many election timeouts if that is longer.
+    #[must_use]
+    pub const fn claimed(limit: Duration, elections: u32) -> Self {
+        Self { least: limit, elections, is_claimed: true }
+    }
+
+    /// The harness waits for `limit`, but a late recovery is no violation.
+    #[must_use]
+    pub const fn unclaimed(limit: Duration) -> Self {
+        Self { least: limit, elections: 0, is_claimed: false }
+    }
+
+    /// Returns the limit of a run in which `election` is the shortest election timeout.
+    #[doc(hidden)]
+    pub fn limit(self, election: Duration) -> Duration {
+        (election * self.elections).max(self.least)
+    }
+}

@@ -1,0 +1,211 @@
+//! Where the nodes keep their data, what follows from that for a run, and how the user's own files are kept safe.
+
+use super::files::Inputs;
+use super::resolved::refusal;
+use super::{Mount, MountSource, Project, ProtectedMount, Service};
+use records::values::exit::Failure;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
+
+/// Folders that are often in memory, and hold no data.
+const SCRATCH: [&str; 6] = ["/tmp", "/var/tmp", "/run", "/var/run", "/dev/shm", "/var/cache"];
+
+/// Makes sure that no service changes anything of the user, unless the user keeps the data. What may hold data is
+/// refused, and every other file or folder becomes read-only. `folders` is as for [`Storage::new`]. Returns a warning.
+pub(super) fn protect(
+    project: &mut Project,
+    folders: &BTreeMap<String, String>,
+    inputs: &Inputs,
+) -> Result<Option<String>, Failure> {
+    let (keeps, is_legacy) = (inputs.keeps_data, project.compose.is_legacy);
+    let writes = Storage::new(project, folders).lasting_writes();
+    let mut sentences =
+        Vec::from_iter(writes.iter().map(|(name, place)| format!("`{name}` writes to {place}")));
+    if let Some((name, _)) = writes.first().filter(|_| !keeps) {
+        let why = format!(
+            "{}: the test would change your data, and old data can make a correct system look wrong",
+            sentences.remove(0)
+        );
+        return Err(refusal(project, &["services", name, "volumes"], &why)
+            .details(sentences)
+            .hint("use a named volume there, which is new in every run, or add `:ro` to a folder or volume that holds no data")
+            .hint("or run anyway with `-- keep_data=true`; the harness never wipes it"));
+    }
+    let refused = BTreeSet::from_iter(writes.iter().map(|(_, place)| place.clone()));
+    for (name, service) in &mut project.services {
+        let writable = binds(service)
+            .filter(|(path, mount)| !mount.is_read_only && socket_or_disk(path).is_none());
+        let writable = Vec::from_iter(writable.map(|(path, Mount { target, label, .. })| {
+            let end = if is_legacy && inputs.has_final_slash(name, target) { "/" } else { "" };
+            let target = format!("{target}{end}");
+            ProtectedMount { source: path.clone(), target, label: label.clone() }
+        }));
+        let paths = writable.iter().map(|mount| &mount.source);
+        let unnamed = paths.filter(|path| !refused.contains(&folder_place(path)));
+        sentences.extend(unnamed.map(|path| format!("`{name}` can change {}", path.display())));
+        if !keeps {
+            service.protected = writable;
+        }
+    }
+    let consequence = match keeps {
+        true => {
+            "; the run does not undo that, and old data there can make a correct system look wrong"
+        }
+        false => {
+            ", so the run mounts that read-only; add `:ro` in the file, or allow writes with `-- keep_data=true`"
+        }
+    };
+    Ok((!sentences.is_empty()).then(|| sentences.join(", ") + consequence))
+}
+
+/// Returns the bind mounts of a service, each with its path on the machine.
+fn binds(service: &Service) -> impl Iterator<Item = (&PathBuf, &Mount)> {
+    service.mounts.iter().filter_map(|mount| match &mount.source {
+        MountSource::Bind(path) => Some((path, mount)),
+        _ => None,
+    })
+}
+
+fn folder_place(path: &Path) -> String {
+    format!("the folder {}", path.display())
+}
+
+/// Describes a path that can be written to even through a read-only mount.
+fn socket_or_disk(path: &Path) -> Option<String> {
+    let kind = path.metadata().ok()?.file_type();
+    let noun = kind.is_socket().then_some("socket").or(kind.is_block_device().then_some("disk"))?;
+    Some(format!("the {noun} {}", path.display()))
+}
+
+/// The mounts that may hold the data of the nodes.
+pub(super) struct Storage<'a> {
+    project: &'a Project,
+    /// Each mount with its service. `None` is a data folder in the container's own file system.
+    mounts: Vec<(&'a str, Option<&'a Mount>)>,
+}
+
+impl<'a> Storage<'a> {
+    /// `folders` has the data folder of each service for which it is known. Otherwise any writable mount may hold data.
+    pub(super) fn new(project: &'a Project, folders: &BTreeMap<String, String>) -> Self {
+        let mut mounts = Vec::new();
+        for node in project.nodes.values().filter(|node| node.replica == 1) {
+            let (name, service) = (node.service.as_str(), &project.services[&node.service]);
+            match folders.get(name) {
+                Some(folder) => {
+                    let is_below = |one: &&Mount| {
+                        one.target != *folder && Path::new(&one.target).starts_with(folder)
+                    };
+                    let below =
+                        service.mounts.iter().filter(is_below).filter(|one| may_hold_data(one));
+                    mounts.extend(
+                        below.map(Some).chain([holder(service, folder)]).map(|mount| (name, mount)),
+                    );
+                }
+                None => {
+                    let possible = service.mounts.iter().filter(|mount| may_hold_data(mount));
+                    mounts.extend(possible.map(|mount| (name, Some(mount))));
+                }
+            }
+        }
+        Self { project, mounts }
+    }
+
+    /// Returns whether a node loses its data when it is killed.
+    pub(super) fn is_in_memory(&self) -> bool {
+        self.sources().any(|source| source == Some(&MountSource::Tmpfs))
+    }
+
+    /// Returns whether the data of every node lies in named volumes that the run creates, and that no other node mounts.
+    pub(super) fn is_in_volumes(&self) -> bool {
+        let users = |source: &MountSource| {
+            let nodes =
+                self.project.nodes.values().map(|node| &self.project.services[&node.service]);
+            nodes.filter(|node| node.mounts.iter().any(|mount| mount.source == *source)).count()
+        };
+        let is_own = |source: Option<&MountSource>| {
+            source.is_some_and(|one| {
+                matches!(one, MountSource::Volume(_))
+                    && self.lasting(one).is_none()
+                    && users(one) == 1
+            })
+        };
+        let has_mounts = |service: &str| self.mounts.iter().any(|(name, _)| *name == service);
+        self.sources().all(is_own)
+            && self.project.nodes.values().all(|one| has_mounts(&one.service))
+    }
+
+    /// Returns the services that write to a place of the user which cannot be made read-only: it holds data, or is a
+    /// socket or a disk.
+    fn lasting_writes(&self) -> BTreeSet<(&'a str, String)> {
+        let own = self.mounts.iter().filter_map(|(name, mount)| Some((*name, (*mount)?)));
+        let data = own.chain(self.of_others()).filter(|(_, mount)| !mount.is_read_only);
+        let data = data.filter_map(|(name, mount)| Some((name, self.lasting(&mount.source)?)));
+        let special = self.project.services.iter().flat_map(|(name, service)| {
+            let paths = binds(service).map(|(path, _)| path).chain(&service.devices);
+            paths.filter_map(move |path| Some((name.as_str(), socket_or_disk(path)?)))
+        });
+        let volumes = self.project.services.iter().flat_map(|(name, service)| {
+            let is_volume = |one: &&Mount| matches!(one.source, MountSource::Volume(_));
+            let writable = service.mounts.iter().filter(is_volume).filter(|one| !one.is_read_only);
+            writable.filter_map(move |one| Some((name.as_str(), self.lasting(&one.source)?)))
+        });
+        data.chain(special).chain(volumes).collect()
+    }
+
+    /// Returns the mounts that may hold data in the running services that a node needs. The folders of other services
+    /// are usually source code.
+    fn of_others(&self) -> impl Iterator<Item = (&'a str, &'a Mount)> {
+        let services = &self.project.services;
+        let nodes = BTreeSet::from_iter(self.project.nodes.values().map(|node| &node.service));
+        let (mut needed, mut next) = (BTreeSet::new(), Vec::from_iter(nodes.iter().copied()));
+        while let Some(name) = next.pop() {
+            if let Some(service) = services.get(name).filter(|_| needed.insert(name)) {
+                next.extend(service.depends_on.keys());
+            }
+        }
+        let others = services.iter().filter(move |(name, service)| {
+            needed.contains(name) && !nodes.contains(name) && !service.is_one_shot
+        });
+        others.flat_map(|(name, service)| {
+            let possible = service.mounts.iter().filter(|mount| may_hold_data(mount));
+            possible.map(|mount| (name.as_str(), mount))
+        })
+    }
+
+    fn sources(&self) -> impl Iterator<Item = Option<&MountSource>> {
+        self.mounts.iter().map(|(_, mount)| mount.map(|mount| &mount.source))
+    }
+
+    /// Describes a source that belongs to the user.
+    fn lasting(&self, source: &MountSource) -> Option<String> {
+        match source {
+            MountSource::Bind(path) => Some(folder_place(path)),
+            MountSource::Volume(key) if self.project.volumes[key].is_external => {
+                Some(format!("the external volume `{key}`"))
+            }
+            MountSource::Volume(key) if self.project.volumes[key].has_own_driver => {
+                Some(format!("the volume `{key}`, which has a driver or options of its own"))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Returns the innermost mount that contains `folder`.
+fn holder<'a>(service: &'a Service, folder: &str) -> Option<&'a Mount> {
+    let above = service.mounts.iter().filter(|mount| Path::new(folder).starts_with(&mount.target));
+    above.max_by_key(|mount| mount.target.len())
+}
+
+fn may_hold_data(mount: &Mount) -> bool {
+    !mount.is_read_only
+        && match &mount.source {
+            // A single file is configuration. The engine creates a missing path as a folder.
+            MountSource::Bind(path) => path.is_dir() || !path.exists(),
+            MountSource::Tmpfs => {
+                !SCRATCH.iter().any(|one| Path::new(&mount.target).starts_with(one))
+            }
+            MountSource::Volume(_) | MountSource::Anonymous => true,
+        }
+}

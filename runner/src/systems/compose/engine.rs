@@ -1,0 +1,149 @@
+//! Checks the container engine, and makes sure that it has the images.
+
+use super::programs::{self, CallError, Programs, WITHOUT_CONTAINERS};
+use super::yaml::{text, texts};
+use super::{Project, Service};
+use records::values::exit::Failure;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The folder of a container that holds its test templates.
+pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
+
+/// What `docker image inspect` says, by the name of the image.
+pub(super) type Images = BTreeMap<String, Value>;
+
+/// Checks that the engine runs as root on this machine's kernel, and returns its version.
+pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
+    let refuse = |what: String, remedy: &str| {
+        Failure::usage(what).hint(remedy.to_owned()).hint(WITHOUT_CONTAINERS)
+    };
+    let elsewhere = |what: String| {
+        let what = format!("{what}, where the harness cannot carry the packets of its containers");
+        refuse(
+            what,
+            "run the harness on the engine's own Linux host, or choose a local engine with `docker context use`",
+        )
+    };
+    // This variable overrides the context, and is easily forgotten.
+    let with_variable = |failure: Failure| match std::env::var_os("DOCKER_HOST") {
+        Some(_) => failure.hint("`DOCKER_HOST` is set; unset it to use this machine's own engine"),
+        None => failure,
+    };
+    let endpoint = ["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"];
+    let endpoint = programs.ask_docker(&endpoint).unwrap_or_default();
+    // The rest of the address may hold a password.
+    if let Some((scheme, _)) = endpoint.split_once("://").filter(|(scheme, _)| *scheme != "unix") {
+        return Err(with_variable(elsewhere(format!("the Docker engine is remote ({scheme})"))));
+    }
+    let info = match programs.ask_docker(&["info", "--format", "{{json .}}"]) {
+        Ok(info) => serde_json::from_str(&info).unwrap_or_default(),
+        Err(CallError::Failed(lines)) => serde_json::json!({ "ServerErrors": lines }),
+        Err(CallError::NotInstalled) => {
+            let what = "a compose file needs the program `docker`, which is not on the PATH";
+            return Err(refuse(what.to_owned(), "on Debian: `apt-get install docker.io`"));
+        }
+    };
+    let errors = texts(&info["ServerErrors"]);
+    let Some(version) = text(&info["ServerVersion"]).filter(|version| !version.is_empty()) else {
+        let (what, remedy) = match errors.concat().contains("permission denied") {
+            true => (
+                "you may not use the Docker engine",
+                "run the harness with `sudo`, or join the group `docker`",
+            ),
+            false => ("no Docker engine answers", "start it: `sudo systemctl start docker`"),
+        };
+        return Err(with_variable(refuse(what.to_owned(), remedy).details(errors)));
+    };
+    if texts(&info["SecurityOptions"]).iter().any(|option| option == "name=rootless") {
+        let what = "the Docker engine is rootless, so its networks cannot lead to the harness";
+        let remedy = "use an engine that runs as root: `sudo harness run …`";
+        return Err(refuse(what.to_owned(), remedy));
+    }
+    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok();
+    if info["OperatingSystem"] == "Docker Desktop" {
+        return Err(elsewhere("Docker Desktop runs its engine in a virtual machine".to_owned()));
+    }
+    match kernel.zip(text(&info["KernelVersion"])) {
+        Some((own, other)) if own.trim() != other => {
+            Err(elsewhere(format!("the Docker engine runs on another kernel ({other})")))
+        }
+        _ => Ok(version),
+    }
+}
+
+/// Returns whether a service has test templates, in its image or mounted.
+pub(super) fn has_templates(programs: &Programs, project: &Project) -> bool {
+    let mut mounts = project.services.values().flat_map(|service| &service.mounts);
+    let images: BTreeSet<&str> = project.services.values().map(|one| one.image.as_str()).collect();
+    let is_in = |image: &&str| {
+        let run = ["run", "--rm", "--network=none", "--entrypoint=sh", "--", image, "-c"];
+        programs.ask_docker(&[&run[..], &[&format!("test -d {TEMPLATES}")]].concat()).is_ok()
+    };
+    mounts.any(|mount| mount.target.starts_with("/opt/antithesis")) || images.iter().any(is_in)
+}
+
+/// Returns those images of the project that the engine has.
+pub(super) fn inspect(programs: &Programs, project: &Project) -> Images {
+    let ask = |names: &[&str]| {
+        let answer = programs.ask_docker(&[&["image", "inspect", "--"], names].concat()).ok()?;
+        let found: Vec<Value> = serde_json::from_str(&answer).ok()?;
+        Some(names.iter().map(|name| (*name).to_owned()).zip(found).collect::<Images>())
+    };
+    let names: BTreeSet<&str> = project.services.values().map(|one| one.image.as_str()).collect();
+    let names = Vec::from_iter(names);
+    // The call fails if any image is missing.
+    ask(&names).unwrap_or_else(|| names.iter().filter_map(|name| ask(&[name])).flatten().collect())
+}
+
+/// Returns all images of the project. They are built or pulled first if they are missing or their `pull_policy` asks
+/// for it, as `compose up` would.
+pub(super) fn fetch(
+    programs: &Programs,
+    project: &Project,
+    is_built: impl Fn(&str) -> bool,
+) -> Result<Images, Failure> {
+    let mut images = inspect(programs, project);
+    // One service may use the image that another builds.
+    for (verb, builds) in [("build", true), ("pull", false)] {
+        let is_due = |(name, service): &(&String, &Service)| {
+            let is_missing = !images.contains_key(&service.image);
+            match service.pull_policy.as_deref() {
+                None | Some("missing" | "if_not_present") => is_missing && is_built(name) == builds,
+                Some("never") => is_missing && builds && is_built(name),
+                Some("build") => builds,
+                Some(_) => !builds || is_missing && is_built(name),
+            }
+        };
+        let due: BTreeMap<_, _> = project.services.iter().filter(is_due).collect();
+        if due.is_empty() {
+            continue;
+        }
+        let mut command = project.compose.command();
+        let ended =
+            programs::run_visibly(command.args(["-p", &project.name, verb]).args(due.keys()));
+        images = inspect(programs, project);
+        let compose = project.compose.program.join(" ");
+        if let Some((name, service)) = due.iter().find(|(_, one)| !images.contains_key(&one.image))
+        {
+            let image = &service.image;
+            return Err(Failure::usage(format!(
+                "the image `{image}` of service `{name}` is missing, and `{compose} {verb}` did not provide it"
+            ))
+            .details(ended.err().into_iter().flat_map(CallError::lines))
+            .hint("mend the error above, or bring the image in a file: `docker load -i FILE`"));
+        }
+        ended.map_err(|error| {
+            Failure::usage(format!("`{compose} {verb}` failed, so the run would test an old image"))
+                .details(error.lines())
+                .hint("mend the error above, or remove `pull_policy` to test the image that exists")
+        })?;
+    }
+    match project.services.iter().find(|(_, one)| !images.contains_key(&one.image)) {
+        Some((name, Service { image, .. })) => Err(Failure::usage(format!(
+            "the image `{image}` of service `{name}` is missing, and it has `pull_policy: never`"
+        ))
+        .hint("pull the image, or bring it in a file: `docker load -i FILE`")),
+        None => Ok(images),
+    }
+}

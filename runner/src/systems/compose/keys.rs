@@ -1,0 +1,150 @@
+//! What the compose file cannot say: the keys of a system file with `compose = …`, or those under `x-harness`.
+//!
+//! Both forms become the text of an ordinary system file, so that `described` checks them. Each key keeps its line
+//! there.
+
+use super::yaml::{self, Document};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use toml::de::DeTable;
+
+/// The key of a compose file that holds these keys.
+pub(super) const EXTENSION: &str = "x-harness";
+
+/// The keys of a system file that make no sense for containers, with the reason.
+const REFUSED: [(&[&str], &str); 3] = [
+    (&["start", "restart", "stop", "node"], "the compose file says how its containers run"),
+    (&["prepare", "files", "user"], "the image and the compose file say this"),
+    (&["shared_network"], "each container has a network of its own"),
+];
+/// The keys that a built-in system decides for its own client.
+const BUILT_IN: [&str; 11] = [
+    "kind",
+    "probe",
+    "workloads",
+    "operations",
+    "consistency",
+    "survives",
+    "survives_damage",
+    "durable",
+    "recovery_limit",
+    "file_system",
+    "powers",
+];
+
+/// The keys, each with its line and value.
+#[derive(Debug, Default)]
+pub(super) struct Keys(BTreeMap<String, (usize, Value)>);
+
+impl Keys {
+    /// Returns the keys of a system file, or `None` if it is not TOML or names no compose file.
+    pub(super) fn from_toml(text: &str) -> Option<Self> {
+        let (table, values) = (DeTable::parse(text).ok()?, toml::from_str::<Value>(text).ok()?);
+        values.get("compose")?;
+        let keys = table.get_ref().keys().map(|key| {
+            let line = records::values::settings_file::line_of(text, key.span().start);
+            (key.get_ref().to_string(), (line, values[key.get_ref().as_ref()].clone()))
+        });
+        Some(Self(keys.collect()))
+    }
+
+    /// Returns the keys under `x-harness`. Compose 1 does not print them, so they come from the file as written.
+    pub(super) fn from_extension(file: &Document) -> Result<Self, String> {
+        let own = file.lines.get(&[EXTENSION.to_owned()][..]).copied().unwrap_or_default();
+        let value = &file.value[EXTENSION];
+        if !(value.is_null() || value.is_object()) {
+            return Err(format!("line {own}: `{EXTENSION}`: expected keys such as `client`"));
+        }
+        let keys = yaml::entries(value).map(|(key, value)| {
+            let line = file.lines.get(&[EXTENSION.to_owned(), key.clone()][..]);
+            (key.clone(), (line.copied().unwrap_or(own), value.clone()))
+        });
+        Ok(Self(keys.collect()))
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&Value> {
+        self.0.get(key).map(|(_, value)| value)
+    }
+
+    /// Sets a key, unless the user has.
+    pub(super) fn set_default(&mut self, key: &str, value: Value) {
+        self.0.entry(key.to_owned()).or_insert((usize::MAX, value));
+    }
+
+    /// Sets a key, and keeps its line.
+    pub(super) fn replace(&mut self, key: &str, value: Value) {
+        self.0.entry(key.to_owned()).or_insert((usize::MAX, Value::Null)).1 = value;
+    }
+
+    /// Returns whether a further kind of node has a port for clients.
+    pub(super) fn has_serving_kind(&self) -> bool {
+        let mut kinds = self.get("kind").into_iter().flat_map(yaml::entries);
+        kinds.any(|(_, table)| !table["ports"]["client"].is_null())
+    }
+
+    /// Removes a key that holds one name or a list of names.
+    pub(super) fn take_names(&mut self, key: &str) -> Result<Option<Vec<String>>, String> {
+        let Some((line, value)) = self.0.remove(key) else { return Ok(None) };
+        let list = if value.is_string() { json!([value]) } else { value };
+        let names = serde_json::from_value::<Vec<String>>(list).ok().filter(|all| !all.is_empty());
+        let wrong = || format!("line {line}: `{key}`: expected a name, or a list of names");
+        names.map(Some).ok_or_else(wrong)
+    }
+
+    /// Removes a key that is `true` or `false`.
+    pub(super) fn take_flag(&mut self, key: &str) -> Result<bool, String> {
+        let (line, value) = self.0.remove(key).unwrap_or((0, false.into()));
+        value.as_bool().ok_or_else(|| format!("line {line}: `{key}`: expected true or false"))
+    }
+
+    /// Refuses the keys that make no sense for containers, or for the client of this built-in system.
+    pub(super) fn check(&self, built_in: Option<&str>) -> Result<(), String> {
+        for (key, (line, value)) in &self.0 {
+            let tables = yaml::entries(value).filter(|_| key == "kind");
+            let inner = tables.flat_map(|(_, table)| yaml::entries(table).map(|(key, _)| key));
+            for key in [key].into_iter().chain(inner) {
+                if let Some((_, why)) =
+                    REFUSED.iter().find(|(keys, _)| keys.contains(&key.as_str()))
+                {
+                    return Err(format!(
+                        "line {line}: `{key}` does not apply to containers: {why}"
+                    ));
+                }
+            }
+            if let Some(name) = built_in.filter(|_| BUILT_IN.contains(&key.as_str())) {
+                return Err(format!(
+                    "line {line}: `{key}` needs a `client` of your own; without one, system `{name}` decides it"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the text of a system file.
+    pub(super) fn to_toml(&self) -> String {
+        let mut keys: Vec<_> = self.0.iter().collect();
+        keys.sort_by_key(|(_, (line, _))| *line);
+        let mut lines = Vec::new();
+        for (key, (line, value)) in keys {
+            if *line != usize::MAX {
+                lines.resize(lines.len().max(line.saturating_sub(1)), String::new());
+            }
+            lines.push(format!("{} = {}", json!(key), inline(value)));
+        }
+        lines.join("\n")
+    }
+}
+
+/// Writes a value as TOML on one line. JSON's texts, numbers and booleans are valid there.
+fn inline(value: &Value) -> String {
+    match value {
+        Value::Null => "\"\"".to_owned(),
+        Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(inline)).join(", ")),
+        Value::Object(members) => {
+            let members =
+                members.iter().map(|(key, one)| format!("{} = {}", json!(key), inline(one)));
+            format!("{{ {} }}", Vec::from_iter(members).join(", "))
+        }
+        scalar => scalar.to_string(),
+    }
+}

@@ -1,0 +1,262 @@
+//! Decides which services are the nodes.
+
+use super::resolved::refusal;
+use super::{MountSource, Project, Recognizer, ServiceConfig};
+use crate::systems::all;
+use records::values::exit::{Failure, nearest};
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+
+const MAX_NODES: u16 = 9;
+/// Words in the name of a service, or in its subcommand, that mark a program which only calls the servers.
+const DRIVER_WORDS: [&str; 9] =
+    ["workload", "driver", "client", "cli", "bench", "benchmark", "load", "loadgen", "tester"];
+/// Programs that stand in front of servers, and often come in their image.
+const PROXIES: [&str; 6] = ["haproxy", "nginx", "envoy", "traefik", "pgbouncer", "proxysql"];
+
+/// What a service seems to be for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Server,
+    /// It sets the servers up, and ends.
+    Job,
+    /// It keeps running beside the servers: a toolbox, a driver or a proxy.
+    Companion,
+}
+
+/// Returns the built-in system that recognises a service as its server.
+pub(super) fn recognize(service: &ServiceConfig) -> Option<(&'static str, Recognizer)> {
+    let offers = all().iter().filter_map(|one| Some((one.name(), one.profile().recognizer?)));
+    offers.into_iter().find(|(_, recognizer)| recognizer.knows(service))
+}
+
+/// Returns the services of these names.
+pub(super) fn find(
+    project: &Project,
+    services: &[ServiceConfig],
+    names: &[String],
+) -> Result<Vec<ServiceConfig>, Failure> {
+    let find = |name: &String| services.iter().find(|service| service.name == *name).cloned();
+    names.iter().map(|name| find(name).ok_or_else(|| unknown(project, name))).collect()
+}
+
+/// Checks that these services can be the nodes. The service of the `client` is never a node.
+pub(super) fn check(
+    project: &Project,
+    nodes: &[ServiceConfig],
+    client: Option<&str>,
+) -> Result<(), Failure> {
+    for (place, node) in nodes.iter().enumerate() {
+        let is_repeated = nodes[..place].iter().any(|other| other.name == node.name);
+        let why = obstacle(node, client).or(is_repeated.then_some("it is named twice"));
+        if let Some(why) = why {
+            let why = format!("service `{}` cannot be a node: {why}", node.name);
+            return Err(refusal(project, &["services", &node.name], &why));
+        }
+    }
+    match count(nodes) {
+        1..=MAX_NODES => Ok(()),
+        count => Err(Failure::usage(format!("a run has 1 to {MAX_NODES} nodes, not {count}"))
+            .hint("name the services that are nodes: `-- nodes=a,b,c`")),
+    }
+}
+
+/// Returns the error for a service that the file does not have.
+pub(super) fn unknown(project: &Project, name: &str) -> Failure {
+    let known: Vec<&str> = project.services.keys().map(String::as_str).collect();
+    let near = nearest(name, &known).map(|near| format!("did you mean `{near}`?"));
+    near.into_iter()
+        .fold(Failure::usage(format!("there is no service `{name}`")), Failure::hint)
+        .hint(format!("the services of the active profiles are {}", known.join(", ")))
+}
+
+/// Returns how many containers the services have.
+pub(super) fn count(services: &[impl Borrow<ServiceConfig>]) -> u16 {
+    services.iter().fold(0, |sum, one| sum.saturating_add(one.borrow().service.replicas))
+}
+
+/// Sorts services by name, with `db2` before `db10`.
+pub(super) fn in_order(mut services: Vec<&ServiceConfig>) -> Vec<&ServiceConfig> {
+    services.sort_by_key(|one| {
+        (one.name.trim_end_matches(|c: char| c.is_ascii_digit()), one.name.len(), &one.name)
+    });
+    services
+}
+
+fn obstacle(node: &ServiceConfig, client: Option<&str>) -> Option<&'static str> {
+    let service = &node.service;
+    [
+        (service.is_one_shot, "another service waits for it to end"),
+        (service.shares_network_of.is_some(), "it belongs to the service whose network it uses"),
+        (service.shares_processes, "it ends with the service whose processes it sees"),
+        (service.networks.is_empty(), "it has no network"),
+        (service.replicas == 0, "it has no replicas"),
+        (client == Some(&node.name), "the client runs in it, and faults must not hit the client"),
+    ]
+    .into_iter()
+    .find_map(|(applies, why)| applies.then_some(why))
+}
+
+/// Guesses the kinds of node besides the services that are `taken`, the main kind first.
+///
+/// The main kind is the only image with several containers, apart from clusters of built-in systems, which it is taken
+/// to rely on. Without such an image, it is the only service, or the only known server. Once there are several kinds,
+/// proxies are one too.
+pub(super) fn guess(
+    services: &[ServiceConfig],
+    taken: &[ServiceConfig],
+    client: Option<&str>,
+) -> Result<Vec<Vec<ServiceConfig>>, Failure> {
+    let is_free = |one: &&ServiceConfig| {
+        obstacle(one, client).is_none() && taken.iter().all(|other| other.name != one.name)
+    };
+    let mut groups: BTreeMap<&str, Vec<&ServiceConfig>> = BTreeMap::new();
+    for service in services.iter().filter(is_free) {
+        if role(service, services) == Role::Server {
+            groups.entry(&service.origin).or_default().push(service);
+        }
+    }
+    let mut groups: Vec<_> = groups.into_values().flat_map(split_by_system).map(in_order).collect();
+    let has_servers = |group: &Vec<&ServiceConfig>| !group.iter().all(|one| is_workload(one));
+    if groups.iter().any(has_servers) {
+        groups.retain(has_servers);
+    }
+    let mut likely: Vec<_> = groups.iter().filter(|group| count(group) > 1).collect();
+    if likely.is_empty() {
+        likely.extend(groups.iter().filter(|one| groups.len() == 1 || recognize(one[0]).is_some()));
+    }
+    let owned = |group: &[&ServiceConfig]| Vec::from_iter(group.iter().copied().cloned());
+    if let ([only], []) = (&likely[..], taken) {
+        return Ok(vec![owned(only)]);
+    }
+    let servers = likely.iter().copied().filter(|group| !is_proxy(group[0]));
+    let (stores, own): (Vec<_>, Vec<_>) = servers.partition(|group| recognize(group[0]).is_some());
+    if own.len() == 1 && !(stores.is_empty() && taken.is_empty()) {
+        let mut kinds = Vec::from_iter(own.into_iter().chain(stores).map(|group| owned(group)));
+        let is_node =
+            |one: &ServiceConfig| kinds.iter().flatten().any(|node| node.name == one.name);
+        let proxies = services.iter().filter(is_free).filter(|one| is_proxy(one) && !is_node(one));
+        let proxies = in_order(proxies.collect());
+        kinds.extend(proxies.into_iter().map(|one| vec![one.clone()]));
+        return Ok(kinds);
+    }
+    let names = |group: &[&ServiceConfig]| {
+        group.iter().map(|one| one.name.as_str()).collect::<Vec<_>>().join(",")
+    };
+    let example =
+        likely.first().copied().or(groups.first()).map_or("a,b,c".into(), |one| names(one));
+    Err(Failure::usage("cannot tell which services are the nodes")
+        .details(groups.iter().map(|one| format!("{}: {}", names(one), one[0].service.image)))
+        .hint(format!("name them at the end of the command, as in `-- nodes={example}`")))
+}
+
+/// Splits the services of an image that runs a cluster of a known system beside a cluster of another one, as the image
+/// of Patroni does with etcd.
+fn split_by_system(group: Vec<&ServiceConfig>) -> Vec<Vec<&ServiceConfig>> {
+    let (known, others): (Vec<_>, Vec<_>) = group.iter().partition(|one| recognize(one).is_some());
+    if count(&known) > 1 && count(&others) > 1 { vec![known, others] } else { vec![group] }
+}
+
+/// Returns the services that look like set-up jobs.
+pub(super) fn jobs(
+    services: &[ServiceConfig],
+    nodes: &[ServiceConfig],
+    client: Option<&str>,
+) -> Vec<String> {
+    let is_job = |one: &&ServiceConfig| {
+        let has_role = client == Some(&one.name) || nodes.iter().any(|node| node.name == one.name);
+        role(one, services) == Role::Job && !(has_role || one.service.has_health_check)
+    };
+    services.iter().filter(is_job).map(|one| one.name.clone()).collect()
+}
+
+/// Returns the services whose entry points look like workloads.
+pub(super) fn drivers(services: &[ServiceConfig], nodes: &[ServiceConfig]) -> Vec<String> {
+    let others = services.iter().filter(|one| nodes.iter().all(|node| node.name != one.name));
+    others.filter(|one| is_workload(one)).map(|one| one.name.clone()).collect()
+}
+
+fn is_workload(config: &ServiceConfig) -> bool {
+    // `client` and `cli` are as often a console, or a job that sets the servers up.
+    let is_named =
+        has_word(config, |word| DRIVER_WORDS.contains(&word) && !word.starts_with("cli"));
+    let is_proxy = is_proxy(config) || has_word(config, |word| word == "balancer");
+    is_named && !(is_proxy || is_idle(config) || config.service.is_one_shot)
+}
+
+fn is_idle(config: &ServiceConfig) -> bool {
+    let programs = config.programs();
+    programs.len() == 1 && (programs.contains("sleep") || programs.contains("tail"))
+}
+
+/// Guesses what a service is for, by comparing it with the other services of its image.
+fn role(config: &ServiceConfig, services: &[ServiceConfig]) -> Role {
+    let service = &config.service;
+    let siblings = services.iter().filter(|one| one.origin == config.origin);
+    let siblings: Vec<_> =
+        siblings.filter(|one| one.name != config.name && !is_idle(one)).collect();
+    let awaited = siblings.iter().copied().filter(|one| service.depends_on.contains_key(&one.name));
+    let awaited: Vec<_> = awaited.collect();
+    let keeps_data = service.mounts.iter().any(|one| matches!(one.source, MountSource::Volume(_)));
+    let is_known = recognize(config).is_some();
+    let may_be_job = !(awaited.is_empty() || is_known || keeps_data || service.replicas > 1);
+    let has_servers = siblings.iter().any(|one| !is_marked(one) && !one.service.is_one_shot);
+    if is_idle(config) {
+        Role::Companion
+    } else if may_be_job && !awaited.iter().any(|one| shares_program(config, one)) {
+        Role::Job
+    } else if !is_known && is_marked(config) && has_servers {
+        Role::Companion
+    } else if may_be_job && count(&awaited) > 1 && is_only_caller(config, &siblings) {
+        Role::Job
+    } else if only_waits(config) && !siblings.iter().any(|one| one.programs() == config.programs())
+    {
+        Role::Companion
+    } else {
+        Role::Server
+    }
+}
+
+/// Returns whether a single container waits for something, and starts nothing afterwards.
+fn only_waits(config: &ServiceConfig) -> bool {
+    let programs = config.programs();
+    let waits = |name: &&str| *name == "until" || name.starts_with("wait-for");
+    let idles = |name: &&str| ["sleep", "tail", "echo", "true", "done"].contains(name);
+    programs.iter().any(waits)
+        && programs.iter().all(|name| waits(name) || idles(name))
+        && config.service.replicas == 1
+        && !(config.is_declared_server || config.words.iter().any(|word| word == "--"))
+}
+
+fn shares_program(one: &ServiceConfig, other: &ServiceConfig) -> bool {
+    let (own, theirs) = (one.programs(), other.programs());
+    own == theirs || !own.is_disjoint(&theirs)
+}
+
+/// Returns whether the name or the command of a service says that it is a driver or a proxy.
+fn is_marked(config: &ServiceConfig) -> bool {
+    has_word(config, |word| DRIVER_WORDS.contains(&word)) || is_proxy(config)
+}
+
+fn is_proxy(config: &ServiceConfig) -> bool {
+    PROXIES.iter().any(|proxy| config.programs().contains(proxy))
+}
+
+/// Returns whether a word in the name or the subcommand of a service is wanted.
+fn has_word(config: &ServiceConfig, is_wanted: impl Fn(&str) -> bool) -> bool {
+    // A folder such as `/opt/client` says nothing about the program in it.
+    let texts = config.subcommand().iter().filter_map(|word| word.rsplit('/').next());
+    let texts = texts.chain([config.name.as_str()]);
+    let mut words = texts.flat_map(|text| text.split(|c: char| !c.is_ascii_alphabetic()));
+    words.any(|word| is_wanted(&word.to_ascii_lowercase()))
+}
+
+/// Returns whether a service has a subcommand of its own, while two of its siblings have the same, and shows no sign of
+/// a server.
+fn is_only_caller(config: &ServiceConfig, siblings: &[&ServiceConfig]) -> bool {
+    let alike = |to: &ServiceConfig| {
+        let alike = siblings.iter().copied().filter(|one| one.subcommand() == to.subcommand());
+        count(&Vec::from_iter(alike))
+    };
+    !config.is_declared_server && alike(config) == 0 && siblings.iter().any(|one| alike(one) > 1)
+}

@@ -1,0 +1,161 @@
+//! Reads what Compose gives a container only when it starts it: files without a source on the machine, and hooks. A run
+//! starts its containers without Compose, so the deployment has to provide these.
+
+use super::resolved::{self, refusal};
+use super::yaml::{entries, items, text, texts};
+use super::{Compose, Hook, InlineFile, Project, Provisions};
+use crate::systems::call;
+use records::values::exit::Failure;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+/// The keys that grant files to a service, each with the folder of a relative target.
+const GRANTS: [(&str, &str); 2] = [("secrets", "/run/secrets"), ("configs", "/")];
+/// How long Compose may take to print its variables.
+const READ_LIMIT: Duration = Duration::from_secs(60);
+
+/// Adds the files and hooks to each service of the project.
+pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failure> {
+    let granted = project.services.keys().flat_map(|name| grants(resolved, name));
+    let names = Vec::from_iter(granted.filter_map(|one| text(&one.source["environment"])));
+    let variables = variables(&project.compose, &names)?;
+    let mut all = Vec::new();
+    for name in project.services.keys() {
+        let keys = &resolved["services"][name];
+        let hooks = |key: &str, inherited: &Value| {
+            items(&keys[key]).map(|entry| hook(entry, inherited)).collect()
+        };
+        let files = grants(resolved, name).filter_map(|grant| {
+            let refuse = |why: String| {
+                let why = format!(
+                    "service `{name}` cannot get `{}` of `{}`: {why}",
+                    grant.name, grant.key
+                );
+                refusal(project, &[grant.key, &grant.name], &why)
+                    .hint("Compose 2 or later mounts an entry that has `file: PATH`")
+            };
+            match grant.content(&variables, project.compose.is_legacy) {
+                Ok(Some(_)) if keys["read_only"] == true => {
+                    Some(Err(refuse("nothing can be copied into a `read_only` container".into())))
+                }
+                content => content.map(|one| Some(grant.file(one?))).map_err(refuse).transpose(),
+            }
+        });
+        all.push(Provisions {
+            files: files.collect::<Result<_, _>>()?,
+            pre_start: hooks("pre_start", &keys["environment"]),
+            post_start: hooks("post_start", &Value::Null),
+            pre_stop: hooks("pre_stop", &Value::Null),
+        });
+    }
+    project.services.values_mut().zip(all).for_each(|(service, one)| service.provisions = one);
+    Ok(())
+}
+
+/// A secret or a config that a service uses.
+struct Grant<'a> {
+    /// `secrets` or `configs`.
+    key: &'static str,
+    name: String,
+    target: String,
+    /// The service's entry.
+    entry: &'a Value,
+    /// The definition at the top of the file.
+    source: &'a Value,
+}
+
+fn grants<'a>(resolved: &'a Value, service: &'a str) -> impl Iterator<Item = Grant<'a>> {
+    GRANTS.into_iter().flat_map(move |(key, folder)| {
+        items(&resolved["services"][service][key]).filter_map(move |entry| {
+            let name = text(&entry["source"]).or_else(|| text(entry))?;
+            let target = Path::new(folder).join(text(&entry["target"]).unwrap_or(name.clone()));
+            let (target, source) = (target.display().to_string(), &resolved[key][&name]);
+            Some(Grant { key, name, target, entry, source })
+        })
+    })
+}
+
+impl Grant<'_> {
+    /// Returns the bytes that must be copied into the container. `None` if Compose mounts the file.
+    fn content(
+        &self,
+        variables: &BTreeMap<String, String>,
+        is_legacy: bool,
+    ) -> Result<Option<Vec<u8>>, String> {
+        let stated = |key: &str| text(&self.source[key]);
+        let for_swarms =
+            ["driver", "template_driver"].into_iter().find(|key| stated(key).is_some());
+        if let Some(key) = for_swarms.or(resolved::is_external(self.source).then_some("external")) {
+            return Err(format!("`{key}` works only in a swarm"));
+        }
+        match (stated("file"), stated("environment")) {
+            // Compose 1 ignores `configs`.
+            (Some(file), _) if is_legacy && self.key == "configs" => {
+                std::fs::read(&file).map(Some).map_err(|error| format!("{file}: {error}"))
+            }
+            (Some(_), _) => Ok(None),
+            (None, Some(name)) => match variables.get(&name) {
+                Some(value) => Ok(Some(value.clone().into_bytes())),
+                None => Err(format!("the variable `{name}` is not set")),
+            },
+            (None, None) => Ok(Some(stated("content").unwrap_or_default().into_bytes())),
+        }
+    }
+
+    fn file(&self, content: Vec<u8>) -> InlineFile {
+        let number = |key: &str| text(&self.entry[key]).and_then(|number| number.parse().ok());
+        // Older versions of Compose print the mode as a decimal number, and newer ones as an octal text.
+        let octal = self.entry["mode"].as_str().map(|mode| mode.trim_start_matches("0o"));
+        let mode = octal.map_or(number("mode"), |mode| u32::from_str_radix(mode, 8).ok());
+        InlineFile {
+            target: self.target.clone(),
+            content,
+            mode: mode.unwrap_or(0o444),
+            owner: [number("uid"), number("gid")].map(Option::unwrap_or_default),
+        }
+    }
+}
+
+/// Returns those of the named variables that are set. Compose fills them into a further file, so they come from the
+/// environment and from files of variables by its own rules.
+fn variables(compose: &Compose, names: &[String]) -> Result<BTreeMap<String, String>, Failure> {
+    const KEY: &str = "x-harness-variables";
+    if names.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    // The sign `=` tells an empty variable from one that is not set.
+    let asked =
+        names.iter().map(|name| (name.clone(), json!(format!("${{{name}+=}}${{{name}-}}"))));
+    let file = json!({KEY: Map::from_iter(asked)}).to_string();
+    let failed = |why: String| {
+        let names = names.join(", ");
+        Failure::environment(format!("Compose does not tell the values of {names}: {why}"))
+    };
+    let mut command = compose.command();
+    let output = call::feed(command.args(["-f", "-", "config"]), file.into_bytes(), READ_LIMIT);
+    let output = output.map_err(|error| failed(error.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(output.stderr.lines().last().unwrap_or_default().to_owned()));
+    }
+    let printed = resolved::parse(&output.stdout)?;
+    let set = entries(&printed[KEY]).filter_map(|(name, value)| {
+        Some((name.clone(), text(value)?.strip_prefix('=')?.to_owned()))
+    });
+    Ok(set.collect())
+}
+
+fn hook(entry: &Value, inherited: &Value) -> Hook {
+    let variables = entries(inherited).chain(entries(&entry["environment"]));
+    let variables = variables.filter_map(|(name, value)| Some((name.clone(), text(value)?)));
+    Hook {
+        words: texts(&entry["command"]),
+        environment: variables.collect(),
+        user: text(&entry["user"]),
+        folder: text(&entry["working_dir"]),
+        is_privileged: entry["privileged"] == true,
+        image: text(&entry["image"]),
+        is_per_replica: entry["per_replica"] == true,
+    }
+}

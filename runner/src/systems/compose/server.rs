@@ -1,0 +1,224 @@
+//! How a built-in system recognises its own servers among the services, and lends them its client.
+
+use super::resolved::has_health_check;
+use super::yaml::{entries, items, text, texts};
+use super::{MountSource, Service};
+use crate::systems::{Selection, System, Timing};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// Programs and shell words that only start the program after them.
+const WRAPPERS: [&str; 10] =
+    ["exec", "env", "sh", "bash", "ash", "tini", "dumb-init", "then", "do", "else"];
+/// Programs that take a user, and then start a program.
+const USER_WRAPPERS: [&str; 2] = ["gosu", "su-exec"];
+
+/// What a built-in system offers for containers.
+#[derive(Clone, Copy)]
+pub(crate) struct Recognizer {
+    /// The name of the server's program.
+    pub(crate) program: &'static str,
+    /// The usual images, without registry and tag. Their entry points start the server.
+    pub(crate) images: &'static [&'static str],
+    /// Returns the adapter for these nodes, which it may reorder. The error says why its client cannot be used.
+    pub(crate) adapt: fn(&mut [ServiceConfig], &Selection) -> Result<Adapter, String>,
+}
+
+impl Recognizer {
+    pub(crate) fn knows(&self, service: &ServiceConfig) -> bool {
+        service.programs().contains(self.program)
+            || self.images.contains(&service.image_parts().0) && !service.has_own_program
+    }
+}
+
+/// A built-in system that was set up for the containers of a compose file.
+pub(crate) struct Adapter {
+    /// Provides the client, the probe and the claims. It starts no node.
+    pub(crate) system: Box<dyn System + Send>,
+    pub(crate) port: u16,
+    /// Where each service keeps its data, if that is known.
+    pub(crate) data: BTreeMap<String, String>,
+    /// The timing that the file sets.
+    pub(crate) timing: Option<Timing>,
+}
+
+/// What the containers of a service run, from the file and the image together. It may hold passwords, so it is not
+/// `Debug`.
+#[derive(Clone)]
+pub(crate) struct ServiceConfig {
+    pub(crate) name: String,
+    pub(crate) service: Service,
+    /// The entry point and the command. Lines for a shell are split too, and `;` stands between their commands.
+    pub(crate) words: Vec<String>,
+    environment: BTreeMap<String, String>,
+    /// Whether the file replaces the image's program, and does not just give it options.
+    has_own_program: bool,
+    /// The TCP ports that the file publishes or exposes, or else those of the image.
+    pub(super) ports: BTreeSet<u16>,
+    /// Whether the file gives the service a port or a health check. Those of the image say nothing about one service.
+    pub(super) is_declared_server: bool,
+    /// The same for all services that run the same image, also if each builds it under its own name.
+    pub(super) origin: String,
+    /// The path on this machine of each secret and bind mount, by its path in the container.
+    files: BTreeMap<PathBuf, PathBuf>,
+}
+
+impl ServiceConfig {
+    pub(super) fn new(name: &str, service: &Service, resolved: &Value, image: &Value) -> Self {
+        let (keys, defaults) = (&resolved["services"][name], &image["Config"]);
+        let (entrypoint, command) = (words(&keys["entrypoint"]), words(&keys["command"]));
+        let has_entrypoint = !keys["entrypoint"].is_null();
+        let has_own_program =
+            has_entrypoint || command.first().is_some_and(|word| !word.starts_with('-'));
+        let words = match (has_entrypoint, command.is_empty()) {
+            (true, _) => [entrypoint, command],
+            (false, false) if has_own_program => [words(&defaults["Entrypoint"]), command],
+            // By convention, an entry point passes options on to the image's usual program.
+            (false, false) => {
+                [[&defaults["Entrypoint"], &defaults["Cmd"][0]].map(words).concat(), command]
+            }
+            (false, true) => [words(&defaults["Entrypoint"]), words(&defaults["Cmd"])],
+        };
+        let inherited = texts(&defaults["Env"]);
+        let inherited = inherited.iter().filter_map(|variable| variable.split_once('='));
+        let inherited = inherited.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let own = entries(&keys["environment"]);
+        let own = own.filter_map(|(name, value)| Some((name.clone(), text(value)?)));
+        let mut ports: BTreeSet<u16> =
+            items(&keys["ports"]).chain(items(&keys["expose"])).filter_map(tcp_port).collect();
+        let is_declared_server = !ports.is_empty() || has_health_check(keys, &Value::Null);
+        if ports.is_empty() {
+            let exposed = entries(&defaults["ExposedPorts"]);
+            ports.extend(exposed.filter_map(|(port, _)| tcp_port(&port.as_str().into())));
+        }
+        Self {
+            name: name.to_owned(),
+            service: service.clone(),
+            words: words.concat(),
+            environment: inherited.chain(own).collect(),
+            has_own_program,
+            ports,
+            is_declared_server,
+            origin: text(&keys["image"]).unwrap_or_else(|| keys["build"].to_string()),
+            files: files(service, keys, resolved),
+        }
+    }
+
+    /// Returns the name of the image without its registry, and its tag.
+    pub(super) fn image_parts(&self) -> (&str, &str) {
+        let name = self.service.image.split('@').next().unwrap_or_default();
+        let name = name.rsplit('/').next().unwrap_or_default();
+        name.split_once(':').unwrap_or((name, ""))
+    }
+
+    /// Returns the names of the programs that the words start.
+    pub(super) fn programs(&self) -> BTreeSet<&str> {
+        let of = |command| {
+            let mut words = <[String]>::iter(command);
+            while let Some(word) = words.next() {
+                let name = word.rsplit('/').next().unwrap_or_default();
+                let is_skipped =
+                    WRAPPERS.contains(&name) || name.contains("entrypoint") || word.contains('=');
+                if USER_WRAPPERS.contains(&name) {
+                    words.next();
+                } else if let Some(letters) = word.strip_prefix('-') {
+                    // Only the options of a wrapper may precede the program.
+                    letters.chars().all(|c| "-celux".contains(c)).then_some(())?;
+                } else if !is_skipped {
+                    return Some(name);
+                }
+            }
+            None
+        };
+        self.words.split(|word| word == ";").filter_map(of).collect()
+    }
+
+    /// Returns the program with its script and subcommand: the words before the first option, address or number.
+    pub(super) fn subcommand(&self) -> &[String] {
+        let is_wrapper = |word: &&String| {
+            let name = word.rsplit('/').next().unwrap_or_default();
+            WRAPPERS.contains(&name) || name.contains("entrypoint") || name.starts_with('-')
+        };
+        let words = &self.words[self.words.iter().take_while(is_wrapper).count()..];
+        let is_argument = |word: &String| {
+            word.starts_with('-')
+                || word.contains(|c: char| c.is_ascii_digit() || ":=,;".contains(c))
+        };
+        let end = words.iter().skip(1).position(is_argument).map_or(words.len(), |at| at + 1);
+        &words[..end]
+    }
+
+    /// Returns a variable that is not empty. `NAME_FILE` may name a secret that holds it, as in many images.
+    pub(crate) fn variable(&self, name: &str) -> Option<String> {
+        let from_file = || {
+            let inside = Path::new(self.environment.get(&format!("{name}_FILE"))?);
+            let inline = &self.service.provisions.files;
+            if let Some(file) = inline.iter().find(|file| Path::new(&file.target) == inside) {
+                return Some(String::from_utf8_lossy(&file.content).into_owned());
+            }
+            let (target, source) = self.files.iter().rfind(|(at, _)| inside.starts_with(at))?;
+            let path = source.iter().chain(inside.strip_prefix(target).ok()?).collect::<PathBuf>();
+            records::values::settings_file::read_settings(&path).ok()
+        };
+        let from_file = || Some(from_file()?.trim_end_matches('\n').to_owned());
+        self.environment.get(name).filter(|value| !value.is_empty()).cloned().or_else(from_file)
+    }
+
+    /// Returns the last value of an option, given as `OPTION=VALUE` or `OPTION VALUE`. An option without a value has
+    /// an empty one.
+    pub(crate) fn option(&self, option: &str) -> Option<String> {
+        self.words.iter().enumerate().rev().find_map(|(at, word)| {
+            match word.strip_prefix(option)? {
+                "" => {
+                    let next = self.words.get(at + 1).filter(|next| !next.starts_with(['-', ';']));
+                    Some(next.cloned().unwrap_or_default())
+                }
+                rest => rest.strip_prefix('=').map(str::to_owned),
+            }
+        })
+    }
+
+    /// Returns the names and fixed addresses by which other containers reach this service.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = String> {
+        self.service.hosts(&self.name)
+    }
+}
+
+/// Splits a command roughly as a shell would. That is enough to find its programs and options.
+fn words(command: &Value) -> Vec<String> {
+    let line = texts(command).join(" ").replace("\\\n", " ").replace(['"', '\''], "");
+    let line = line.trim().replace(['\n', ';', '&', '|'], " ; ");
+    line.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Returns the container's port of an entry of `ports` or `expose`.
+fn tcp_port(entry: &Value) -> Option<u16> {
+    let short = text(&entry["target"]).or_else(|| text(entry))?;
+    let port = short.rsplit(':').next()?.trim_end_matches("/tcp").parse().ok();
+    port.filter(|_| entry["protocol"] != "udp")
+}
+
+fn files(service: &Service, keys: &Value, resolved: &Value) -> BTreeMap<PathBuf, PathBuf> {
+    let secrets = items(&keys["secrets"]).filter_map(|secret| {
+        let name = text(&secret["source"])?;
+        let file = text(&resolved["secrets"][&name]["file"])?;
+        Some((Path::new("/run/secrets").join(text(&secret["target"]).unwrap_or(name)), file.into()))
+    });
+    let binds = service.mounts.iter().filter_map(|mount| match &mount.source {
+        MountSource::Bind(path) => Some((PathBuf::from(&mount.target), path.clone())),
+        _ => None,
+    });
+    secrets.chain(binds).collect()
+}
+
+#[cfg(test)]
+impl ServiceConfig {
+    /// Returns the services in a YAML mapping, whose images all have this description.
+    pub(crate) fn parse_all(services: &str, image: &Value) -> Vec<Self> {
+        let resolved = super::resolved::parse(&format!("services: {services}")).unwrap();
+        let mut project = super::Project::default();
+        super::resolved::read(&resolved, |_| true, &mut project).unwrap();
+        project.services.iter().map(|(name, one)| Self::new(name, one, &resolved, image)).collect()
+    }
+}

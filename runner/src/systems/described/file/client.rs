@@ -1,0 +1,119 @@
+//! The key `client`: a command, or a table that names a protocol.
+//!
+//! Each protocol reads its own keys, and only once the command line has set the variables. So the table is kept as it
+//! was written, with the line of each key.
+
+use super::CommandText;
+use super::keys::{self, FileError};
+use records::values::exit::nearest;
+use records::values::settings_file::line_of;
+use serde::Deserialize;
+use serde_json::Value;
+use std::fmt;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+#[derive(Deserialize)]
+struct File {
+    client: Option<Spanned<CommandText>>,
+}
+
+/// Returns the command or the table, if the file has either.
+pub(super) fn parse(
+    text: &str,
+) -> Result<(Option<Spanned<CommandText>>, Option<ClientKey>), FileError> {
+    match ClientKey::read(text) {
+        Some(table) => Ok((None, Some(table))),
+        None => Ok((keys::read::<File>(text)?.client, None)),
+    }
+}
+
+/// The table `client`, or a key within it. It may hold a password, so neither `Debug` nor an error shows its value.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct ClientKey {
+    /// The name with those of the tables around it, as in `client.read.path`.
+    path: String,
+    line: usize,
+    pub(crate) name: String,
+    pub(crate) value: Value,
+    /// The keys of a table, or the items of a list.
+    pub(crate) children: Vec<ClientKey>,
+}
+
+impl fmt::Debug for ClientKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.path)
+    }
+}
+
+impl ClientKey {
+    /// Returns the key `client` of a file, unless it is missing or a command.
+    fn read(text: &str) -> Option<Self> {
+        let (table, values) = (DeTable::parse(text).ok()?, toml::from_str::<Value>(text).ok()?);
+        let (key, written) = table.get_ref().get_key_value("client")?;
+        let value = &values["client"];
+        let is_protocol = value.is_object() && value["in"].is_null() && value["run"].is_null();
+        let place = ("client".to_owned(), key.span().start);
+        is_protocol.then(|| Self::new(text, place, "client", written.get_ref(), value))
+    }
+
+    fn new(
+        text: &str,
+        (path, offset): (String, usize),
+        name: &str,
+        written: &DeValue<'_>,
+        value: &Value,
+    ) -> Self {
+        let keys = written.as_table().into_iter().flatten().map(|(key, inner)| {
+            let name: &str = key.get_ref();
+            let place = (format!("{path}.{name}"), key.span().start);
+            Self::new(text, place, name, inner.get_ref(), &value[name])
+        });
+        let items = written.as_array().into_iter().flatten().enumerate().map(|(index, item)| {
+            Self::new(text, (path.clone(), item.span().start), name, item.get_ref(), &value[index])
+        });
+        let (children, line) = (keys.chain(items).collect(), line_of(text, offset));
+        Self { path, line, name: name.to_owned(), value: value.clone(), children }
+    }
+
+    /// Returns the error for a mistake in this key.
+    pub(crate) fn wrong(&self, why: &str) -> String {
+        format!("line {}: `{}`: {why}", self.line, self.path)
+    }
+
+    /// Returns a key of this table.
+    pub(crate) fn get(&self, name: &str) -> Option<&Self> {
+        self.children.iter().find(|key| self.value.is_object() && key.name == name)
+    }
+
+    /// Returns a key that this table must have. `example` is a value for it.
+    pub(crate) fn require(&self, name: &str, example: &str) -> Result<&Self, String> {
+        let missing = || format!("there is no `{name}`; write it like {name} = {example}");
+        self.get(name).ok_or_else(|| self.wrong(&missing()))
+    }
+
+    /// Returns the text of this key, with its placeholders.
+    pub(crate) fn text(&self) -> Result<&str, String> {
+        self.value.as_str().ok_or_else(|| self.wrong("expected a text in quotes"))
+    }
+
+    /// Checks that this is a table, and that it has no other keys than `known`.
+    pub(crate) fn allow(&self, known: &[&str]) -> Result<(), String> {
+        if !self.value.is_object() {
+            return Err(self.wrong(&format!("expected a table with some of {}", known.join(", "))));
+        }
+        let unknown = self.children.iter().find(|key| !known.contains(&key.name.as_str()));
+        unknown.map_or(Ok(()), |key| Err(key.unknown(known)))
+    }
+
+    /// Returns the error for a key that is none of `known`.
+    pub(crate) fn unknown(&self, known: &[&str]) -> String {
+        self.wrong(&match (nearest(&self.name, known), keys::example(&self.name)) {
+            (Some(near), _) => format!("unknown word; did you mean `{near}`?"),
+            (None, Some(_)) if self.name != "user" => {
+                "this is a key of the file; move it above the first table".to_owned()
+            }
+            (None, _) => format!("unknown word; there are {}", known.join(", ")),
+        })
+    }
+}

@@ -1,0 +1,169 @@
+//! The key `faults`: the classes that the file defines by commands.
+
+use super::keys::{self, FileError};
+use super::kinds::KindKeys;
+use super::{Command, CommandReader, CommandText, Scope, limit};
+use faults::CommandStep::{self, Add, CaughtUp, Evidence, Heal, Inject, Join, Remove};
+use faults::{OwnClass, Target};
+use records::values::duration;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use toml::Spanned;
+
+/// The keys of this module, each with an example.
+pub(super) const KEYS: &[(&str, &str)] = &[(
+    "faults",
+    r#"faults.compact = { inject = ["ctl", "compact"], evidence = ["ctl", "compacted"], loses_node = false }"#,
+)];
+/// The placeholder for the address of another running node.
+pub(in super::super) const PEER: &str = "peer";
+/// The placeholder for the last line that `inject` printed.
+pub(in super::super) const INJECTED: &str = "injected";
+/// The default of `limit`.
+const COMMAND_LIMIT: Duration = Duration::from_secs(10);
+/// The words that mean something else in `--faults`, or as the name of a round.
+const RESERVED: [&str; 4] = ["all", "none", "swarm", faults::Round::FAILOVER];
+
+/// One table below `faults`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in super::super) struct OwnFault {
+    pub(in super::super) class: &'static OwnClass,
+    pub(in super::super) commands: Vec<(CommandStep, Command)>,
+    /// How long each command may take, with all its attempts.
+    pub(in super::super) limit: Duration,
+}
+
+#[derive(Deserialize)]
+struct File {
+    #[serde(default)]
+    faults: BTreeMap<Spanned<String>, Table>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table")]
+struct Table {
+    inject: Option<Spanned<CommandText>>,
+    evidence: Option<Spanned<CommandText>>,
+    heal: Option<Spanned<CommandText>>,
+    remove: Option<Spanned<CommandText>>,
+    add: Option<Spanned<CommandText>>,
+    join: Option<Spanned<CommandText>>,
+    caught_up: Option<Spanned<CommandText>>,
+    kind: Option<String>,
+    loses_node: Option<bool>,
+    target: Option<Target>,
+    lasts: Option<String>,
+    limit: Option<Spanned<String>>,
+}
+
+pub(super) fn parse(
+    text: &str,
+    kinds: &[KindKeys],
+    reader: &mut CommandReader<'_>,
+) -> Result<Vec<OwnFault>, FileError> {
+    let variables = [reader.variables, &[PEER, INJECTED]].concat();
+    let mut own =
+        CommandReader { text, variables: &variables, kinds: reader.kinds, named: Vec::new() };
+    let tables = keys::read::<File>(text)?.faults.into_iter();
+    let faults = tables.map(|(name, table)| fault(&name, table, kinds, &mut own)).collect();
+    reader.named.append(&mut own.named);
+    faults
+}
+
+fn fault(
+    name: &Spanned<String>,
+    table: Table,
+    kinds: &[KindKeys],
+    reader: &mut CommandReader<'_>,
+) -> Result<OwnFault, FileError> {
+    let key = format!("faults.{}", name.get_ref());
+    let wrong = |why: String| (name.span().start, format!("`{key}`: {why}"));
+    let Table { loses_node, target, lasts, .. } = &table;
+    let settings = [
+        ("loses_node", loses_node.is_some()),
+        ("target", target.is_some()),
+        ("lasts", lasts.is_some()),
+    ];
+    let class = class(name.get_ref(), &table, kinds).map_err(wrong)?;
+    let texts = [
+        (Inject, table.inject),
+        (Evidence, table.evidence),
+        (Heal, table.heal),
+        (Remove, table.remove),
+        (Add, table.add),
+        (Join, table.join),
+        (CaughtUp, table.caught_up),
+    ];
+    let given = texts.iter().map(|(step, text)| (step.name(), text.is_some())).chain(settings);
+    let given: Vec<&str> = given.filter_map(|(word, is_given)| is_given.then_some(word)).collect();
+    check_keys(name.get_ref(), &given).map_err(wrong)?;
+    let mut commands = Vec::new();
+    for (step, text) in texts {
+        let command = reader.optional(&format!("{key}.{}", step.name()), text, Scope::Node)?;
+        commands.extend(command.map(|command| (step, command)));
+    }
+    let limit = table.limit.map(|value| limit(&format!("{key}.limit"), value)).transpose()?;
+    Ok(OwnFault { class, commands, limit: limit.unwrap_or(COMMAND_LIMIT) })
+}
+
+fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnClass, String> {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if !name.starts_with(|c: char| c.is_ascii_lowercase())
+        || name.len() > 24
+        || !name.chars().all(plain)
+    {
+        return Err(
+            "a name has up to 24 lowercase letters, digits and `-`, and begins with a letter"
+                .to_owned(),
+        );
+    }
+    let loses_node = table.loses_node.unwrap_or(false);
+    match table.target {
+        None | Some(Target::One | Target::Leader | Target::Follower) => {}
+        Some(Target::All) if !loses_node && name != OwnClass::WIPE => {}
+        Some(_) => {
+            let all = "or \"all\" for a fault that loses no node";
+            return Err(format!("`target` is \"one\", \"leader\" or \"follower\", {all}"));
+        }
+    }
+    let lasts = table.lasts.as_deref().map(duration::parse).transpose();
+    let lasts = lasts.map_err(|error| format!("`lasts`: {error}"))?;
+    let range = Duration::from_millis(1)..=Duration::from_secs(60);
+    if lasts.is_some_and(|time| !range.contains(&time) || time.subsec_nanos() % 1_000_000 != 0) {
+        return Err("`lasts` is out of range: whole milliseconds, from 1ms to 1m".to_owned());
+    }
+    let known: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
+    let kind = table.kind.as_deref().or(known.first().copied());
+    if let Some(kind) = kind.filter(|kind| !known.contains(kind)) {
+        return Err(format!("there is no kind `{kind}`, only {}", known.join(", ")));
+    }
+    Ok(OwnClass::new(name, kind.filter(|_| known.len() > 1), loses_node, table.target, lasts))
+}
+
+/// Checks that the table of the class `name` has the keys that it needs, and no others.
+fn check_keys(name: &str, given: &[&str]) -> Result<(), String> {
+    let is_built_in = faults::registry::all().iter().any(|class| class.name() == name);
+    let (required, optional): (&[&str], &[&str]) = match name {
+        OwnClass::WIPE => (&["caught_up"], &["target", "lasts"]),
+        "membership" => (&["remove", "caught_up"], &["add", "join"]),
+        "transfer" | "snapshot" => (&["inject", "evidence"], &["heal"]),
+        _ if is_built_in || RESERVED.contains(&name) => {
+            return Err("the harness uses this name itself; choose another".to_owned());
+        }
+        _ => (&["inject", "evidence", "loses_node"], &["heal", "target", "lasts"]),
+    };
+    let takes = format!(
+        "it needs {}, and may have {}, kind, limit",
+        required.join(", "),
+        optional.join(", ")
+    );
+    if let Some(word) = given.iter().find(|one| !required.contains(one) && !optional.contains(one))
+    {
+        return Err(format!("this fault has no `{word}`; {takes}"));
+    }
+    match required.iter().find(|word| !given.contains(word)) {
+        Some(word) => Err(format!("there is no `{word}`; {takes}")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,542 @@
+//! The life of the nodes of a system's file: what is written, run and awaited at each step.
+//!
+//! A node gets its files, is prepared, starts, and becomes ready. The cluster is then set up once. After a kill, a
+//! node may start with another command. This module only says what each step is; the deployment and the engine decide
+//! when it happens.
+
+use super::command::{Command, OWN_CONTAINER};
+use super::file::Description;
+use super::file::kinds::KindKeys;
+use super::file::lifecycle::{NodeKeys, Ready};
+use super::file::own_faults::{INJECTED, OwnFault, PEER};
+use super::process::{self, CommandOutput, Program};
+use super::standard::HostNames;
+use super::template::{self, SHARED};
+use super::values::Values;
+use super::variant::Variant;
+use crate::systems::compose::{Container, Project};
+use crate::systems::{Account, NodeCommand, NodeSpec, OwnCommand, OwnPrograms, Workplace};
+use faults::netns::NamespaceHandle;
+use faults::{CommandCall, Fault, OwnClass, OwnClasses};
+use history::NodeId;
+use records::values::exit::Failure;
+use records::{node_work_folder, shared_folder};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A system's file in the variant that the command line has chosen.
+#[derive(Debug)]
+pub struct Lifecycle {
+    description: Description,
+    variant: Variant,
+    /// Whether each node runs in its own folder instead of the working directory of the harness.
+    has_folders: bool,
+    /// The users that the file names and the harness can become, by their names there.
+    accounts: BTreeMap<String, Account>,
+    /// The project whose containers are the nodes.
+    project: Option<Arc<Project>>,
+    /// The names by which servers may refer a built-in client to other nodes.
+    pub hosts: Arc<HostNames>,
+}
+
+/// A configuration file of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeFile {
+    /// Whether `path` is relative to the data folder instead of the node's own folder.
+    pub(crate) is_data: bool,
+    pub(crate) path: PathBuf,
+    pub(crate) text: String,
+}
+
+/// A command that is run until it succeeds.
+#[derive(Clone, Debug)]
+pub struct RetriedCommand(Program);
+
+impl RetriedCommand {
+    /// Returns a command that runs on a `host` of the test's network, or else in this machine's network.
+    pub(crate) fn on(host: Option<NamespaceHandle>, command: NodeCommand) -> Self {
+        Self(Program { host, ..command.into() })
+    }
+
+    /// Runs the command once. It is ended when `is_over` returns true.
+    pub(crate) fn attempt(&self, is_over: &dyn Fn() -> bool) -> CommandOutput {
+        process::run_until(&self.0, is_over)
+    }
+
+    /// Like [`Self::attempt`], for a command that may leave processes behind. Returns `None` if it was ended.
+    pub(crate) fn attempt_lasting(
+        self,
+        is_over: &dyn Fn() -> bool,
+    ) -> std::io::Result<Option<(CommandOutput, process::Background)>> {
+        process::run_lasting(self.0, is_over)
+    }
+
+    /// Like [`Self::attempt`], and passes the output to `log` as it arrives.
+    pub fn attempt_logged(&self, is_over: &dyn Fn() -> bool, log: &dyn Fn(&[u8])) -> CommandOutput {
+        process::run_logged(&self.0, is_over, log)
+    }
+}
+
+impl Lifecycle {
+    pub(super) fn new(
+        description: Description,
+        variant: Variant,
+        project: Option<Arc<Project>>,
+    ) -> Self {
+        let users = description.kinds.iter().filter_map(|kind| kind.user.clone());
+        let accounts = users.filter(|_| is_root()).filter_map(|user| {
+            Account::find(&user).filter(|account| account.uid != 0).map(|account| (user, account))
+        });
+        let accounts = accounts.collect();
+        let hosts = Arc::new(HostNames::new(project.as_deref()));
+        let mut lifecycle =
+            Self { description, variant, has_folders: false, accounts, project, hosts };
+        lifecycle.has_folders = lifecycle.project.is_none()
+            && (lifecycle.description.wants_folders()
+                || lifecycle.uses("folder")
+                || lifecycle.shares_folder());
+        if lifecycle.has_folders {
+            lifecycle.variant.bin = lifecycle.variant.bin.take().map(anchored);
+        }
+        lifecycle
+    }
+
+    /// Returns how long each step of the start may take.
+    pub fn start_limit(&self) -> Duration {
+        self.description.lifecycle.start_limit
+    }
+
+    /// Returns how long a restart may take, if the file claims a limit.
+    pub(crate) fn claimed_restart_limit(&self) -> Option<Duration> {
+        // An older file states its limit for serving, and relies on a fixed time for the restart itself.
+        let least = if self.has_folders { Duration::ZERO } else { Duration::from_secs(10) };
+        self.description.claims_recovery.then_some(self.description.recovery_limit.max(least))
+    }
+
+    /// Returns whether the file uses the folder that all nodes share.
+    pub(crate) fn shares_folder(&self) -> bool {
+        self.uses(SHARED) && !self.description.lifecycle.variables.contains_key(SHARED)
+    }
+
+    /// Returns whether each node has a working directory of its own.
+    pub(crate) fn has_folders(&self) -> bool {
+        self.has_folders
+    }
+
+    /// Returns where the node with this data folder runs. `None` means where the harness runs, as its user.
+    pub(crate) fn workplace(&self, node: NodeId, data: &Path) -> Option<Workplace> {
+        let folder = node_work_folder(data);
+        let mut needed = vec![folder.clone(), data.to_owned(), self.description.here.clone()];
+        let bin = self.variant.bin.as_deref().filter(|bin| bin.is_absolute());
+        needed.extend(bin.and_then(Path::parent).map(Path::to_owned));
+        needed.extend(self.shares_folder().then(|| shared_folder(data)));
+        self.has_folders.then(|| Workplace { folder, account: self.account(node).cloned(), needed })
+    }
+
+    /// Returns which of `/run`, `/tmp` and `/dev/shm` each node has for itself, and what must stay visible in them.
+    pub(crate) fn own_folders(&self) -> (Vec<&'static str>, Vec<PathBuf>) {
+        let Variant { bin, variables, args } = &self.variant;
+        let words = variables.values().chain(args).cloned();
+        let more = words.chain(bin.iter().map(|bin| bin.display().to_string()));
+        let (own, mut needed) = self.description.folders.choose(&self.description.here, more);
+        needed.extend(bin.iter().chain([&self.description.here]).cloned());
+        (own, needed)
+    }
+
+    /// Returns the configuration files of a node.
+    pub(crate) fn files(&self, spec: &NodeSpec) -> Vec<NodeFile> {
+        let values = self.node_values(spec);
+        let templates = self.kind(spec).files.iter();
+        templates
+            .map(|file| NodeFile {
+                is_data: file.is_data,
+                path: file.path.clone(),
+                text: values.fill(&file.text),
+            })
+            .collect()
+    }
+
+    /// Returns the command that runs in place of a node before its first start.
+    pub(crate) fn prepare(&self, spec: &NodeSpec) -> Option<NodeCommand> {
+        let own = self.keys_of(spec).and_then(|keys| keys.prepare.as_ref());
+        let command = own.or(self.kind(spec).prepare.as_ref())?;
+        Some(self.as_node(command, &self.node_values(spec), &[]))
+    }
+
+    /// Returns the command of a node's first start.
+    pub(super) fn start(&self, spec: &NodeSpec) -> NodeCommand {
+        let (command, values) = (self.start_command(spec), self.node_values(spec));
+        let first = self.keys_of(spec).into_iter().flat_map(|keys| &keys.first_args);
+        let mut more: Vec<String> = first.flat_map(|word| values.fill_word(word)).collect();
+        more.extend_from_slice(self.unplaced_args(spec, command));
+        self.as_node(command, &values, &more)
+    }
+
+    /// Returns the command of a node's later starts.
+    pub(crate) fn restart(&self, spec: &NodeSpec) -> NodeCommand {
+        let own = self.keys_of(spec).and_then(|keys| keys.restart.as_ref());
+        let command = own.or(self.kind(spec).restart.as_ref());
+        let command = command.unwrap_or_else(|| self.start_command(spec));
+        self.as_node(command, &self.node_values(spec), self.unplaced_args(spec, command))
+    }
+
+    /// Returns the port on which a ready node listens, if the file names one.
+    pub(crate) fn ready_port(&self, spec: &NodeSpec) -> Option<u16> {
+        let Some(Ready::Port(port)) = self.kind(spec).ready else { return None };
+        Some(port)
+    }
+
+    /// Returns the command that succeeds once a node is ready, if the file has one.
+    pub(crate) fn ready_command(&self, spec: &NodeSpec) -> Option<RetriedCommand> {
+        let Some(Ready::Command(command)) = &self.kind(spec).ready else { return None };
+        Some(RetriedCommand(self.beside(spec, command, &self.node_values(spec))))
+    }
+
+    /// Returns the command that asks a running node for its version, if its kind has one.
+    pub(crate) fn version_command(&self, spec: &NodeSpec) -> Option<RetriedCommand> {
+        let command = self.description.kind_of(spec.node).running_version.as_ref()?;
+        Some(RetriedCommand(self.beside(spec, command, &self.node_values(spec))))
+    }
+
+    /// Returns the variables whose values the seed chooses.
+    pub(crate) fn choices(&self) -> &[crate::systems::Choice] {
+        &self.description.lifecycle.choices
+    }
+
+    /// Returns the value of a variable, if the file declares it.
+    pub(crate) fn variable(&self, name: &str) -> Option<&String> {
+        self.variant.variables.get(name).or(self.description.lifecycle.variables.get(name))
+    }
+
+    /// Returns the variables that the command line sets.
+    pub(super) fn typed_variables(&self) -> &BTreeMap<String, String> {
+        &self.variant.variables
+    }
+
+    /// Returns the command that sets up the nodes at `addresses` from `host`, if the file has one. `data` is the data
+    /// folder of any node.
+    pub fn setup(
+        &self,
+        addresses: BTreeMap<NodeId, IpAddr>,
+        data: &Path,
+        host: Option<NamespaceHandle>,
+    ) -> Option<RetriedCommand> {
+        let values = self.file_values().with_cluster(addresses, data);
+        let command = self.fill(self.description.lifecycle.setup.as_ref()?, &values);
+        Some(RetriedCommand::on(host, command))
+    }
+
+    /// Returns the classes of faults that the file defines.
+    pub(crate) fn own_classes(&self) -> OwnClasses {
+        self.description.own_faults.iter().map(|fault| fault.class).collect()
+    }
+
+    /// Returns the classes of the file that delete the data of nodes.
+    pub(super) fn deleting_classes(&self) -> impl Iterator<Item = &'static OwnClass> {
+        self.description.own_faults.iter().map(|fault| fault.class).filter(|one| one.deletes_data())
+    }
+
+    /// Returns the name of a class that deletes the data folder of nodes that never use it, if the file has one.
+    pub(super) fn class_deleting_nothing(&self) -> Option<&'static str> {
+        let uses_data = |kind: Option<&str>| match kind {
+            Some(kind) if self.description.kinds.len() > 1 => self.kind_uses(kind, "data"),
+            _ => self.uses("data"),
+        };
+        self.deleting_classes().find(|class| !uses_data(class.only_kind())).map(Fault::name)
+    }
+
+    /// Returns whether the nodes of a kind get a value in a command, a configuration file or their environment.
+    pub(crate) fn kind_uses(&self, kind: &str, name: &str) -> bool {
+        let kinds = &self.description.kinds;
+        kinds.iter().filter(|one| one.name == kind).any(|kind| {
+            let environment = kind.environment.values().chain(kinds[0].environment.values());
+            let mut texts = kind.files.iter().map(|file| &file.text).chain(environment);
+            texts.any(|text| template::names(text).contains(&name))
+                || kind.node_commands().any(|command| command.uses(name))
+        })
+    }
+
+    /// Returns how long the commands and the new preparation of one fault may take for one node.
+    pub(crate) fn longest_fault_commands(&self) -> Duration {
+        let of = |fault: &OwnFault| {
+            let prepare =
+                if fault.class.deletes_data() { self.start_limit() } else { Duration::ZERO };
+            fault.commands.iter().map(|_| fault.limit).sum::<Duration>() + prepare
+        };
+        self.description.own_faults.iter().map(of).max().unwrap_or_default()
+    }
+
+    /// Returns how long a command of a fault may take. `None` if there is nothing to do. Even without a command, a heal
+    /// ends what `inject` has left.
+    pub(crate) fn limit_of(&self, call: &CommandCall) -> Option<Duration> {
+        let is_needed = call.step == faults::CommandStep::Heal || self.find_command(call).is_some();
+        self.find_fault(call).filter(|_| is_needed).map(|fault| fault.limit)
+    }
+
+    /// Returns a command of a fault, which runs beside its node. `peer` is the address of another node.
+    pub(crate) fn fault_command(
+        &self,
+        spec: &NodeSpec,
+        call: &CommandCall,
+        peer: Option<IpAddr>,
+    ) -> Option<RetriedCommand> {
+        let peer = peer.map(|address| address.to_string()).unwrap_or_default();
+        let values = self.node_values(spec).with([(PEER, &peer), (INJECTED, &call.injected)]);
+        Some(RetriedCommand(self.beside(spec, self.find_command(call)?, &values)))
+    }
+
+    fn find_fault(&self, call: &CommandCall) -> Option<&OwnFault> {
+        self.description.own_faults.iter().find(|fault| fault.class.name() == call.class)
+    }
+
+    fn find_command(&self, call: &CommandCall) -> Option<&Command> {
+        let mut commands = self.find_fault(call)?.commands.iter();
+        commands.find(|(step, _)| *step == call.step).map(|(_, command)| command)
+    }
+
+    /// Returns the user's own workload and check.
+    pub(super) fn programs(&self) -> OwnPrograms {
+        let own = |command: &Command| OwnCommand {
+            command: command.to_node_command(
+                &self.file_values(),
+                &[],
+                &self.description.main().environment,
+            ),
+            service: command.service().map(str::to_owned),
+        };
+        let keys = &self.description.programs;
+        OwnPrograms {
+            workload: keys.workload.as_ref().map(own),
+            check: keys.check.as_ref().map(own),
+            template: keys.template.as_ref().map(|folder| self.description.here.join(folder)),
+        }
+    }
+
+    /// Checks that the nodes can run as the user that the file names. Returns a warning if they run as another.
+    ///
+    /// # Errors
+    /// There is no such user, or it cannot reach the files that the nodes use.
+    pub(super) fn check_user(&self) -> Result<Option<String>, Failure> {
+        let mut kinds = self.description.kinds.iter();
+        kinds.try_fold(None, |warning, kind| Ok(warning.or(self.check_user_of(kind)?)))
+    }
+
+    fn check_user_of(&self, kind: &KindKeys) -> Result<Option<String>, Failure> {
+        let Some(user) = &kind.user else { return Ok(None) };
+        let (system, here) = (&self.description.name, &self.description.here);
+        let found = Account::find(user);
+        if found.as_ref().is_some_and(|account| account.uid == nix::unistd::geteuid().as_raw()) {
+            return Ok(None);
+        }
+        if !is_root() {
+            return Ok(Some(format!(
+                "the nodes run as you, because only root can run them as `{user}`"
+            )));
+        }
+        let account = found.ok_or_else(|| {
+            Failure::usage(format!(
+                "system `{system}` runs as the user `{user}`, which does not exist"
+            ))
+            .hint("install the package that creates this user, or write `user = \"nobody\"`")
+        })?;
+        let mut commands = self.description.lifecycle.node_commands().chain(kind.node_commands());
+        let uses_here = self.texts_use("here") || commands.any(|command| command.uses("here"));
+        if uses_here && account.is_locked_out_of(here) {
+            let here = here.display();
+            return Err(Failure::usage(format!(
+                "the nodes of system `{system}` use `{{here}}`, but the user `{user}` may not enter {here}"
+            ))
+            .hint(format!("move the file to a subfolder, or allow it: `chmod o+x {here}`")));
+        }
+        Ok(None)
+    }
+
+    /// Returns whether any command or text of the file uses a value.
+    pub(super) fn uses(&self, name: &str) -> bool {
+        self.texts_use(name) || self.description.commands().any(|command| command.uses(name))
+    }
+
+    /// Returns whether a configuration file or the environment uses a value.
+    pub(super) fn texts_use(&self, name: &str) -> bool {
+        let mut texts = self.description.kinds.iter().flat_map(|kind| {
+            kind.files.iter().map(|file| &file.text).chain(kind.environment.values())
+        });
+        texts.any(|text| template::names(text).contains(&name))
+    }
+
+    pub(super) fn file_values(&self) -> Values {
+        self.values_with(None)
+    }
+
+    pub(super) fn node_values(&self, spec: &NodeSpec) -> Values {
+        self.values_with(self.keys_of(spec))
+            .with(spec.upgraded_program().map(|bin| ("bin", bin.display().to_string())))
+            .with(spec.settings.variant.iter().flat_map(|variant| &variant.variables))
+            .with_node(spec)
+    }
+
+    /// Fills in a command's placeholders and environment.
+    pub(super) fn fill(&self, command: &Command, values: &Values) -> NodeCommand {
+        self.fill_with(command, values, &[])
+    }
+
+    /// Returns a command that runs beside a node: in its network and folder, and with its host name.
+    pub(super) fn beside(&self, spec: &NodeSpec, command: &Command, values: &Values) -> Program {
+        let folder = self.has_folders.then(|| node_work_folder(&spec.data));
+        Program { command: self.fill(command, values), host: spec.host.clone(), folder }
+    }
+
+    fn values_with(&self, node: Option<&NodeKeys>) -> Values {
+        let Variant { bin, variables, args } = &self.variant;
+        let kinds = self.description.numbered_kinds();
+        Values::of_file(&self.description.here, bin.as_deref(), args)
+            .with_kinds(kinds.map(|(kind, nodes)| (kind.name.clone(), nodes)).collect())
+            .with(&self.description.lifecycle.variables)
+            .with(node.into_iter().flat_map(|keys| &keys.variables))
+            .with(variables)
+    }
+
+    fn fill_with(&self, command: &Command, values: &Values, more: &[String]) -> NodeCommand {
+        let environment = &mut self.description.main().environment.clone();
+        let kind = values.node().map(|node| self.description.kind_of(node));
+        environment.extend(kind.into_iter().flat_map(|kind| kind.environment.clone()));
+        if let Some((project, service)) = self.project.as_ref().zip(command.service()) {
+            let own = values.node().filter(|_| service == OWN_CONTAINER);
+            let own = own.and_then(|node| project.nodes.get(&node)).cloned();
+            let container = own.unwrap_or(Container { service: service.to_owned(), replica: 1 });
+            // The engine refuses an empty ID, whereas a name could be that of the user's own container.
+            let id = project.id(&container).unwrap_or_default();
+            return in_container(id, command.to_node_command(values, more, environment));
+        }
+        if self.has_folders || self.project.is_some() {
+            let command = command.to_node_command(values, more, environment);
+            return NodeCommand { program: anchored(command.program), ..command };
+        }
+        // Braces in the environment of an older file are plain text.
+        let command = command.to_node_command(values, more, &Default::default());
+        NodeCommand { env: environment.clone().into_iter().chain(command.env).collect(), ..command }
+    }
+
+    /// Returns a command that runs as the node's user. That user's own home may not exist, and all nodes would share
+    /// it.
+    fn as_node(&self, command: &Command, values: &Values, more: &[String]) -> NodeCommand {
+        let mut command = self.fill_with(command, values, more);
+        if let Some(Account { name, .. }) = values.node().and_then(|node| self.account(node)) {
+            let own = [
+                ("HOME", values.fill("{folder}")),
+                ("USER", name.clone()),
+                ("LOGNAME", name.clone()),
+            ];
+            // They come first, so that the file's `environment` overrides them.
+            command.env.splice(..0, own.map(|(name, value)| (name.to_owned(), value)));
+        }
+        command
+    }
+
+    fn account(&self, node: NodeId) -> Option<&Account> {
+        self.accounts.get(self.description.kind_of(node).user.as_ref()?)
+    }
+
+    fn kind(&self, spec: &NodeSpec) -> &KindKeys {
+        self.description.kind_of(spec.node)
+    }
+
+    fn keys_of(&self, spec: &NodeSpec) -> Option<&NodeKeys> {
+        self.description.lifecycle.nodes.get(&spec.node)
+    }
+
+    fn start_command(&self, spec: &NodeSpec) -> &Command {
+        self.keys_of(spec).and_then(|keys| keys.start.as_ref()).unwrap_or(&self.kind(spec).start)
+    }
+
+    /// Returns the words after `--` for the end of `command`, unless the file has a place for them. Only the main kind
+    /// gets them.
+    fn unplaced_args(&self, spec: &NodeSpec, command: &Command) -> &[String] {
+        let is_main = self.kind(spec).name == self.description.main().name;
+        if !is_main || command.uses("args") || self.texts_use("args") {
+            &[]
+        } else {
+            &self.variant.args
+        }
+    }
+}
+
+/// Returns the command that runs `command` in the container `id`, with its standard input.
+fn in_container(id: String, command: NodeCommand) -> NodeCommand {
+    let mut args = vec!["exec".to_owned(), "--interactive".to_owned()];
+    args.extend(command.env.iter().map(|(name, value)| format!("--env={name}={value}")));
+    args.extend([id, command.program.display().to_string()].into_iter().chain(command.args));
+    NodeCommand { program: "docker".into(), args, env: Vec::new() }
+}
+
+fn is_root() -> bool {
+    nix::unistd::geteuid().is_root()
+}
+
+/// Makes the path of a program independent of the working directory. A bare name stays, because it is looked up on
+/// the PATH.
+fn anchored(program: PathBuf) -> PathBuf {
+    match program.components().count() {
+        0 | 1 => program,
+        _ => std::path::absolute(&program).unwrap_or(program),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::values::tests::spec;
+    use super::super::{ClientKind, file};
+    use super::*;
+
+    fn lifecycle(more: &str, words: &[&str]) -> Lifecycle {
+        let text = format!("name = 'a'\nabout = 'b'\nclient = 'c'\nports.client = 1\n{more}");
+        let description = file::parse(&text, Path::new("/here"), ClientKind::Program).unwrap();
+        let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+        let variant = Variant::parse(&words, None, &description.lifecycle.variables).unwrap();
+        Lifecycle::new(description, variant, None)
+    }
+
+    #[test]
+    fn only_the_first_start_of_one_node_gets_its_first_args() {
+        let text = "start = ['go', '{node}']\nnode.n1.first_args = ['--new']";
+        let plain = lifecycle(text, &["-v"]);
+        assert_eq!(plain.start(&spec(1)).args, ["n1", "--new", "-v"]);
+        assert_eq!(plain.start(&spec(2)).args, ["n2", "-v"]);
+        assert_eq!(plain.restart(&spec(1)).args, ["n1", "-v"]);
+        let more = "restart = ['go', '{args}', 'again']\nnode.n2.restart = ['go', 'own']";
+        let again = lifecycle(&format!("{text}\n{more}"), &["-v"]);
+        assert_eq!(again.restart(&spec(1)).args, ["-v", "again"]);
+        assert_eq!(again.restart(&spec(2)).args, ["own", "-v"]);
+    }
+
+    #[test]
+    fn the_command_line_overrides_a_node_and_a_node_overrides_the_default() {
+        let text = "start = ['go']\nfiles.c = '{a} {b} {c} {args}'\nvariables = { a = 1, b = true, c = 'x' }\n\
+            node.n2.variables = { a = 2, b = false }";
+        let chosen = lifecycle(text, &["a=3", "-v"]);
+        assert_eq!(chosen.files(&spec(1))[0].text, "3 true x -v");
+        assert_eq!(chosen.files(&spec(2))[0].text, "3 false x -v");
+        assert!(chosen.start(&spec(1)).args.is_empty(), "the file has taken the arguments");
+        assert!(
+            chosen.file_values().environment().any(|one| one == ("HARNESS_A".into(), "3".into()))
+        );
+    }
+
+    #[test]
+    fn a_file_without_these_keys_keeps_the_working_directory() {
+        for (more, has_folder) in [
+            ("", false),
+            ("start_limit = '5m'", false),
+            ("ready = 1", true),
+            ("setup = 'x'", true),
+            ("environment.HOME = '{folder}'", true),
+        ] {
+            let lifecycle = lifecycle(&format!("start = ['./go']\n{more}"), &[]);
+            assert_eq!(lifecycle.has_folders(), has_folder, "{more}");
+            assert_eq!(lifecycle.start(&spec(1)).program.is_absolute(), has_folder, "{more}");
+        }
+    }
+}

@@ -1,0 +1,546 @@
+//! Systems that a user describes in a file: `harness run --system my.toml`.
+//!
+//! The file defines how a node is started, stopped and probed, the ports on which it listens, which
+//! faults the system claims to survive, and which program is its client. `docs/test/system-file.md` explains
+//! the format with an example. The harness has no other information about such a system.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `file` | parses and checks the file |
+//! | `command` | the commands in the file |
+//! | `template`, `values` | the placeholders in commands and configuration files, and what replaces them |
+//! | `variant` | the variables and arguments from the command line |
+//! | `lifecycle` | how a node is configured, prepared, started and restarted, and how the cluster is set up |
+//! | `protocol` | the messages between the harness and a client |
+//! | `request` | the operations in these messages, and their results |
+//! | `client` | a client that runs as a separate process |
+//! | `standard` | the built-in clients of standard protocols |
+//! | `probe` | reads a node's role by running a command |
+//! | `process` | starts clients and commands as processes |
+//! | `subreaper` | ends such a process together with all its descendants |
+//!
+//! Each node runs in its own network namespace and uses the same ports as the other nodes. Where
+//! namespaces are not available, nodes share a network if the file allows it. Each node then has
+//! its own address and the same ports.
+//!
+//! Not supported: seeded bugs, and faults that need access to the system's messages. A system that needs them
+//! must be implemented in Rust, in a folder beside this one.
+
+mod client;
+mod command;
+mod file;
+mod lifecycle;
+mod probe;
+mod process;
+mod protocol;
+mod request;
+pub(super) mod standard;
+mod subreaper;
+mod template;
+mod values;
+mod variant;
+
+pub(crate) use file::lifecycle::is_variable_name;
+pub(super) use file::parse;
+pub use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
+pub(super) use process::run as run_command;
+pub use process::{Background, CommandOutput, command_bound_to_thread};
+pub use request::Request;
+
+use super::compose::{Project, is_compose_file};
+use super::{
+    Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
+    Isolation, NoProbe, NodeCommand, NodeProfile, NodeSpec, PROGRAMS, Probe, Profile, Recovery,
+    Selection, Setting, Side, System,
+};
+use client::ChildClient;
+use command::Command;
+use faults::Budget;
+use faults::netns::NamespaceHandle;
+use file::{Description, Version};
+use probe::{Answers, CommandProbe};
+use process::Program;
+use records::values::exit::Failure;
+use standard::{Protocol, ProtocolSettings};
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use variant::Variant;
+use workloads::{KvClient, Workload};
+
+/// The maximum size of a system's file, in bytes.
+const FILE_LIMIT_BYTES: u64 = 1 << 20;
+/// The timeout of the command that prints the version.
+const VERSION_LIMIT: Duration = Duration::from_secs(5);
+/// The maximum length of the version, in characters.
+const VERSION_LENGTH: usize = 200;
+
+/// Returns whether `name` is the path of a file instead of the name of a built-in system.
+#[must_use]
+pub fn is_file(name: &str) -> bool {
+    let is_toml = Path::new(name).extension().is_some_and(|end| end == "toml");
+    name.contains('/') || is_toml || is_compose_file(name)
+}
+
+/// What performs the operations on a system from a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientKind {
+    /// The program or the protocol under the key `client`.
+    Program,
+    /// A client that a test brings along. The key `client` is ignored, and [`System::client`] must not be called.
+    Rust,
+    /// Only the user's programs work, so the key `client` is ignored too.
+    Unused,
+}
+
+/// Reads the system that a file describes.
+///
+/// # Errors
+/// The file cannot be read or is invalid, the selection sets an unknown variable, or only one of them has a program.
+pub(super) fn create_for(
+    selection: &Selection,
+    client: ClientKind,
+) -> Result<Box<dyn System + Send>, Failure> {
+    let name = &selection.name;
+    let mut description = read(name, client).map_err(|why| unusable(name, &why))?;
+    if description.services().next().is_some() {
+        let why = "`in` names a service, but there is no `compose = \"compose.yaml\"`";
+        return Err(unusable(name, why));
+    }
+    let words = description.claims.take_overrides(&selection.arguments).map_err(Failure::usage)?;
+    let (words, bin) = (&words, selection.program.clone());
+    let variant = Variant::parse(words, bin, &description.lifecycle.variables)?;
+    let mut system = DescribedSystem::new(name, description, variant, None);
+    system.add_protocol(selection.isolation, client).map_err(|why| unusable(name, &why))?;
+    if selection.program.is_some() && !system.lifecycle.uses("bin") {
+        return Err(Failure::usage(format!("`--bin`: what `{name}` runs is set in that file"))
+            .hint("write `{bin}` in its commands to refer to this program"));
+    }
+    let is_bin = |name: &str| name == "bin";
+    let needs_bin = system.lifecycle.texts_use("bin")
+        || system.description.commands().any(|command| command.placeholders().any(is_bin));
+    if selection.program.is_none() && needs_bin {
+        return Err(unusable(name, "its commands use `{bin}`, and no `--bin` names a program"));
+    }
+    if let Some(class) = system.lifecycle.class_deleting_nothing() {
+        let why =
+            format!("`faults.{class}` deletes the folder `{{data}}`, which its nodes never use");
+        return Err(unusable(name, &why));
+    }
+    Ok(Box::new(system))
+}
+
+fn read(file: &str, client: ClientKind) -> Result<Description, String> {
+    let path = Path::new(file);
+    let about = std::fs::metadata(path).map_err(|error| error.to_string())?;
+    if !about.is_file() || about.len() > FILE_LIMIT_BYTES {
+        return Err("it is not a file, or larger than 1 MiB".to_owned());
+    }
+    let text = records::values::settings_file::read_settings(path)?;
+    let path = std::path::absolute(path).map_err(|error| error.to_string())?;
+    parse(&text, path.parent().unwrap_or(Path::new("/")), client)
+}
+
+fn unusable(file: &str, why: &str) -> Failure {
+    Failure::usage(format!("cannot use the system {file}: {why}"))
+        .hint("`harness help systems` shows how one is written; examples/systems holds some")
+}
+
+/// A system that is described by a file.
+pub(super) struct DescribedSystem {
+    /// The file's path, as given by the user.
+    file: String,
+    description: Description,
+    lifecycle: Arc<Lifecycle>,
+    profile: Profile,
+    version: OnceLock<String>,
+    answers: Answers,
+    /// The protocol that the key `client` names.
+    protocol: Option<Box<dyn Protocol>>,
+}
+
+impl DescribedSystem {
+    /// Creates the part of a compose file's system that keys describe. `words` set its variables and claims.
+    pub(super) fn of_containers(
+        file: &str,
+        mut description: Description,
+        words: &[String],
+        project: Arc<Project>,
+    ) -> Result<Self, Failure> {
+        let words = description.claims.take_overrides(words).map_err(Failure::usage)?;
+        let variant = Variant::parse(&words, None, &description.lifecycle.variables)?;
+        let system = Self::new(file, description, variant, Some(project));
+        let deleting = system.lifecycle.deleting_classes().next();
+        if let Some(class) = deleting.map(faults::Fault::name) {
+            let why =
+                format!("`faults.{class}`: the harness cannot replace a container by a new one");
+            return Err(unusable(file, &why));
+        }
+        match ["data", "folder", "bin"].into_iter().find(|name| system.lifecycle.uses(name)) {
+            Some(name) => Err(unusable(file, &format!("containers have no `{{{name}}}`"))),
+            None if system.lifecycle.shares_folder() => {
+                Err(unusable(file, "containers have no `{shared}`; let them share a named volume"))
+            }
+            None => Ok(system),
+        }
+    }
+
+    pub(super) fn profile_mut(&mut self) -> &mut Profile {
+        &mut self.profile
+    }
+
+    fn new(
+        file: &str,
+        description: Description,
+        variant: Variant,
+        project: Option<Arc<Project>>,
+    ) -> Self {
+        let lifecycle = Arc::new(Lifecycle::new(description.clone(), variant, project));
+        let mut profile = profile(&description);
+        profile.programs = lifecycle.programs();
+        profile.nodes.lifecycle = Some(Arc::clone(&lifecycle));
+        Self {
+            file: file.to_owned(),
+            description,
+            lifecycle,
+            profile,
+            version: OnceLock::new(),
+            answers: Answers::default(),
+            protocol: None,
+        }
+    }
+
+    /// Takes the client and the probe from the protocol that the key `client` names, if it names one.
+    pub(super) fn add_protocol(
+        &mut self,
+        isolation: Option<Isolation>,
+        client: ClientKind,
+    ) -> Result<(), String> {
+        let (file, typed) = (&self.description, self.lifecycle.typed_variables());
+        let Some(table) = &file.protocol else { return Ok(()) };
+        let create = standard::find(table)?;
+        let mut settings = ProtocolSettings {
+            table,
+            variables: file.lifecycle.variables.clone().into_iter().chain(typed.clone()).collect(),
+            user: None,
+            password: None,
+            isolation,
+            workloads: file.lists_workloads.then_some(&file.workloads[..]),
+            hosts: Arc::clone(&self.lifecycle.hosts),
+        };
+        settings.read_login(typed, client == ClientKind::Program)?;
+        let protocol = create(&settings)?;
+        if client == ClientKind::Program {
+            self.profile.clients = standard::clients(&*protocol, table, file)?;
+        }
+        self.profile.secrets = settings.secrets();
+        let (main, nodes) = (file.main(), &mut self.profile.nodes);
+        nodes.is_main_probe_built_in = protocol.has_roles()
+            && main.probe.is_none()
+            && main.ports.client.is_some()
+            && !self.profile.is_leaderless;
+        nodes.has_leaders |= nodes.is_main_probe_built_in;
+        nodes.kinds.iter_mut().take(1).for_each(|main| main.has_probe = nodes.has_leaders);
+        self.protocol = Some(protocol);
+        Ok(())
+    }
+
+    fn ask_version(&self) -> String {
+        let command = match &self.description.version {
+            Version::Unknown => return "unknown".to_owned(),
+            Version::Text(text) => return text.clone(),
+            Version::Command(command) => command,
+        };
+        let command = self.lifecycle.fill(command, &self.lifecycle.file_values());
+        let printed = process::run(&command.into(), VERSION_LIMIT);
+        match printed {
+            Ok(text) => match text.lines().map(str::trim).find(|line| !line.is_empty()) {
+                Some(line) => line.chars().take(VERSION_LENGTH).collect(),
+                None => "unknown (its command printed nothing)".to_owned(),
+            },
+            Err(why) => format!("unknown (its command {why})"),
+        }
+    }
+
+    /// Checks that this machine has the programs of these commands, except those that depend on the node.
+    fn check_programs<'a>(
+        &self,
+        commands: impl Iterator<Item = &'a Command>,
+    ) -> Result<(), Failure> {
+        let values = self.lifecycle.file_values();
+        let mut programs = commands.filter_map(|command| command.program(&values));
+        let Some(program) = programs.find(|one| !one.contains('{') && !is_executable(one)) else {
+            return Ok(());
+        };
+        let system = &self.description.name;
+        Err(Failure::usage(format!(
+            "system `{system}` runs `{program}`, which is not an executable on this machine"
+        ))
+        .hint("install it on the PATH, or check its path and `chmod +x` it"))
+    }
+
+    /// Checks `needs`, the programs of `commands` and the user of the nodes, and asks for the version.
+    fn check_installation<'a>(
+        &self,
+        commands: impl Iterator<Item = &'a Command>,
+    ) -> Result<Installation, Failure> {
+        let system = &self.description.name;
+        for (program, package) in &self.description.needs {
+            if !is_executable(program) {
+                let missing =
+                    format!("system `{system}` needs `{program}`, which is not on the PATH");
+                return Err(
+                    Failure::usage(missing).hint(format!("install the package `{package}`"))
+                );
+            }
+        }
+        self.check_programs(commands)?;
+        let warning = self.lifecycle.check_user()?;
+        let version = self.version.get_or_init(|| self.ask_version()).clone();
+        Ok(Installation { version: Some(version), warning })
+    }
+}
+
+impl System for DescribedSystem {
+    fn profile(&self) -> &Profile {
+        &self.profile
+    }
+
+    fn command(&self, spec: &NodeSpec) -> NodeCommand {
+        self.lifecycle.start(spec)
+    }
+
+    fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
+        self.client_on(None, settings, observers)
+    }
+
+    fn client_on(
+        &self,
+        host: Option<&NamespaceHandle>,
+        settings: &ClientSettings,
+        observers: &ClientObservers,
+    ) -> Box<dyn KvClient> {
+        if let Some(protocol) = &self.protocol {
+            return protocol.client(settings, observers);
+        }
+        let command = self.description.client.as_ref().expect("a test uses its own client");
+        let command = self.lifecycle.fill(command, &self.lifecycle.file_values());
+        let program = Program { host: host.cloned(), ..command.into() };
+        Box::new(ChildClient::new(program, settings, Arc::clone(&observers.notes)))
+    }
+
+    fn probe(&self, spec: Option<&NodeSpec>, probe_address: SocketAddr) -> Box<dyn Probe> {
+        let is_built_in =
+            spec.is_some_and(|spec| !self.profile.nodes.is_probed_by_program(spec.node));
+        if let Some(protocol) = self.protocol.as_ref().filter(|_| is_built_in) {
+            return protocol.probe(probe_address);
+        }
+        let command = spec.and_then(|spec| self.description.kind_of(spec.node).probe.as_ref());
+        let (Some(spec), Some(command)) = (spec, command) else {
+            return Box::new(NoProbe);
+        };
+        let values = self.lifecycle.node_values(spec).with_probe_address(probe_address);
+        let program = self.lifecycle.beside(spec, command, &values);
+        Box::new(CommandProbe::new(program, &self.answers))
+    }
+
+    fn stop(&self, spec: &NodeSpec, probe_address: SocketAddr, pid: i32, limit: Duration) {
+        if let Some(command) = &self.description.kind_of(spec.node).stop {
+            // The port of a built-in probe is not in the node's network, where the command runs.
+            let own =
+                spec.addresses.filter(|_| !self.profile.nodes.is_probed_by_program(spec.node));
+            let address = own.map_or(probe_address, |fixed| fixed.own.client);
+            let values = self.lifecycle.node_values(spec).with_probe_address(address).with_pid(pid);
+            // Errors are ignored, because a node that is still running receives SIGTERM next.
+            let _ = process::run(&self.lifecycle.beside(spec, command, &values), limit);
+        }
+    }
+
+    fn check_prerequisites(&self) -> Result<Installation, Failure> {
+        self.check_installation(self.description.commands())
+    }
+
+    fn check_side(&self, side: Side) -> Result<Installation, Failure> {
+        match side {
+            Side::Nodes => self.check_installation(self.description.commands_of_nodes()),
+            Side::Clients => self
+                .check_programs(self.description.commands_of_clients())
+                .map(|()| Installation::default()),
+        }
+    }
+
+    fn check(&self, setting: Setting) -> Result<(), Failure> {
+        let Setting::Nodes(nodes) = setting else { return Ok(()) };
+        self.description.check_nodes(nodes).map_err(|why| unusable(&self.file, &why))
+    }
+
+    fn fault_budget(&self, nodes: u16) -> Budget {
+        self.description.budget(nodes)
+    }
+
+    fn consistency(&self, workload: &dyn Workload, _: u16) -> Option<&'static str> {
+        self.description.consistency.or_else(|| self.protocol.as_ref()?.consistency(workload))
+    }
+}
+
+fn profile(file: &Description) -> Profile {
+    let unshared = (!file.shareable).then(|| {
+        format!("the file of system `{}` does not say `shared_network = true`", file.name)
+    });
+    let ports = || file.kinds.iter().map(|kind| &kind.ports);
+    let client = ports().find_map(|ports| ports.client).unwrap_or_default();
+    let mut peers: Vec<u16> = ports().flat_map(|ports| ports.peers.clone()).collect();
+    let mut seen = std::collections::BTreeSet::new();
+    peers.retain(|port| seen.insert(*port));
+    let listed =
+        |class: &String| (class.clone(), "the system's file lists it under `does_not_survive`");
+    let has_own_workload = file.programs.workload.is_some() || file.programs.template.is_some();
+    let only_programs = vec![PROGRAMS];
+    let workloads =
+        if has_own_workload && file.client.is_none() { &only_programs } else { &file.workloads };
+    let mut profile = Profile {
+        reach: file.network.reach.clone(),
+        nodes: NodeProfile {
+            addressing: Addressing::OneAddress { peers, client, unshared },
+            kinds: file.kind_profiles(),
+            default_count: file.count(),
+            has_leaders: file.main().probe.is_some(),
+            crash_marks: file.crashes.clone(),
+            is_probe_a_program: true,
+            ready_limit: Some(file.lifecycle.start_limit),
+            ..NodeProfile::default()
+        },
+        clients: ClientProfile {
+            workloads: workloads.clone(),
+            default_workload: default_workload(workloads),
+            operations: file.operations.clone(),
+            is_program: file.client.is_some(),
+            ..ClientProfile::default()
+        },
+        faults: FaultProfile {
+            capabilities: file.powers.clone(),
+            not_survived: file.does_not_survive.iter().map(listed).collect(),
+            disk_promises: file.file_system,
+            recovery: match file.claims_recovery {
+                true => Recovery::claimed(file.recovery_limit, 0),
+                false => Recovery::unclaimed(file.recovery_limit),
+            },
+            ..FaultProfile::default()
+        },
+        ..Profile::new(&file.name, &file.about)
+    };
+    file.claims.add_to(&mut profile);
+    file.failover.add_to(&mut profile);
+    profile
+}
+
+/// Returns `kv` if it is among the workloads, or else the first one.
+fn default_workload(workloads: &[&'static str]) -> &'static str {
+    workloads.first().filter(|_| !workloads.contains(&"kv")).unwrap_or(&"kv")
+}
+
+/// Returns whether the program exists and is executable. A name without a folder is looked up on
+/// the PATH.
+fn is_executable(program: &str) -> bool {
+    let may_run = |path: &Path| {
+        let about = std::fs::metadata(path);
+        about.is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
+    };
+    if program.contains('/') {
+        return may_run(Path::new(program));
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| may_run(&folder.join(program)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_told_from_a_name() {
+        for (name, told) in
+            [("reference", false), ("my.toml", true), ("./etcd", true), ("toml", false)]
+        {
+            assert_eq!(is_file(name), told, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_however_an_editor_saved_it() {
+        let text = "# a store\nname = 'one'\nabout = 'grün'\nstart = '''\ncd x\nexec y\n'''\nclient = 'x'\n\
+            ports = { peers = [1], client = 2 }\n";
+        let windows = text.replace('\n', "\r\n");
+        let marked = format!("\u{feff}{windows}");
+        let little = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        let returns = text.replace('\n', "\r");
+        for bytes in [windows.into_bytes(), marked.into_bytes(), little, big, returns.into_bytes()]
+        {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, &bytes).unwrap();
+            let read = read(file.path().to_str().unwrap(), ClientKind::Program).unwrap();
+            assert_eq!(read.about, "grün", "{bytes:?}");
+            assert_eq!(read.main().start, Command::Line("cd x\nexec y\n".to_owned()), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("my.toml");
+        let text = "name = \"one\"\nabout = \"a b\"\nstart = [\"sh\"]\nclient = [\"sh\"]\n\
+            ports = { peers = [1], client = 2 }\nversion = [\"echo\", \"v1\"]\n";
+        std::fs::write(&path, text).unwrap();
+        let selection = Selection::named(path.to_str().unwrap());
+        let first = super::super::select(&selection).unwrap();
+        assert_eq!(first.name(), "one");
+        assert_eq!(first.check_prerequisites().unwrap().version.as_deref(), Some("v1"));
+        let program = Selection { program: Some("x".into()), ..selection.clone() };
+        let refused = super::super::select(&program).err().unwrap();
+        assert!(refused.message.starts_with("`--bin`: what `"), "{refused}");
+        std::fs::write(&path, "nonsense").unwrap();
+        assert_eq!(super::super::select(&selection).unwrap().name(), "one");
+    }
+
+    #[test]
+    fn what_is_missing_is_named_with_its_package() {
+        let text = "name = \"one\"\nabout = \"a b\"\nclient = [\"sh\"]\nstart = [\"/absent/go\"]\n\
+            ports = { peers = [1], client = 2 }\n";
+        let written = |more: &str| {
+            DescribedSystem::new(
+                "my.toml",
+                parse(&format!("{text}{more}"), Path::new("/"), ClientKind::Program).unwrap(),
+                Variant::default(),
+                None,
+            )
+        };
+        let refused = written("").check_prerequisites().unwrap_err();
+        assert_eq!(
+            refused.message,
+            "system `one` runs `/absent/go`, which is not an executable on this machine"
+        );
+        let refused = written("needs = { absent-program = \"its-package\" }")
+            .check_prerequisites()
+            .unwrap_err();
+        let expected = "system `one` needs `absent-program`, which is not on the PATH";
+        assert_eq!(refused.message, expected);
+        assert_eq!(refused.hints, ["install the package `its-package`"]);
+    }
+
+    #[test]
+    fn a_claim_never_takes_all_nodes() {
+        use super::file::ToleratedFailures;
+        let down = |claim: ToleratedFailures, nodes| claim.budget(nodes).down;
+        assert_eq!(
+            (down(ToleratedFailures::Minority, 5), down(ToleratedFailures::Minority, 1)),
+            (2, 0)
+        );
+        assert_eq!(
+            (down(ToleratedFailures::Nodes(9), 3), down(ToleratedFailures::Nodes(0), 3)),
+            (2, 0)
+        );
+    }
+}

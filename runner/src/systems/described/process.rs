@@ -1,0 +1,480 @@
+//! Starts auxiliary processes: clients, and the commands of a system's file that do not start a node.
+//!
+//! Each process leads its own process group, so Ctrl-C in the terminal does not reach it. The
+//! caller's direct child is a subreaper, which ends the process together with all its descendants,
+//! even those in other groups and sessions. Subreaper and process also end when the thread that
+//! started them ends, for whatever reason.
+
+use super::subreaper;
+use crate::systems::NodeCommand;
+use crate::systems::call::ExitWatch;
+use faults::netns::NamespaceHandle;
+use nix::poll::{PollFd, PollFlags, poll};
+use records::fatal_error;
+use records::values::text::without_colours;
+use std::cell::{Cell, RefCell};
+use std::io::Read;
+use std::os::fd::{AsFd, AsRawFd, RawFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// The maximum output of a command, in bytes.
+const OUTPUT_LIMIT_BYTES: usize = 64 * 1024;
+/// How many lines of a failing command's output its error quotes.
+const QUOTED_LINES: usize = 3;
+/// The maximum length of a quoted line, in characters.
+const QUOTED_LENGTH: usize = 300;
+/// The least time between two reads of a command's output. This slows a flood down.
+const READ_PAUSE: Duration = Duration::from_millis(5);
+/// How long a silent command is left alone before the caller is asked whether to end it.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// A command, and where it runs.
+#[derive(Clone, Debug)]
+pub(in crate::systems) struct Program {
+    pub(super) command: NodeCommand,
+    /// The host of the test's network on which the command runs. `None` means this machine's network.
+    pub(super) host: Option<NamespaceHandle>,
+    /// The working directory. `None` means that of the harness.
+    pub(super) folder: Option<PathBuf>,
+}
+
+impl From<NodeCommand> for Program {
+    fn from(command: NodeCommand) -> Self {
+        Self { command, host: None, folder: None }
+    }
+}
+
+/// Prepares a command to run under a subreaper. [`subreaper::end`] ends the command and the subreaper. The
+/// caller sets the standard streams.
+pub(super) fn command_with_subreaper(program: &Program) -> Command {
+    command_reporting_to(program, None)
+}
+
+/// Prepares a program without arguments. It ends with all its descendants when the thread that spawns it ends.
+pub fn command_bound_to_thread(program: PathBuf) -> Command {
+    command_with_subreaper(&NodeCommand { program, args: Vec::new(), env: Vec::new() }.into())
+}
+
+fn command_reporting_to(program: &Program, success: Option<RawFd>) -> Command {
+    let (command, host) = (&program.command, program.host.clone());
+    let mut process = Command::new(&command.program);
+    process
+        .args(&command.args)
+        .envs(command.env.iter().map(|(name, value)| (name, value)))
+        .process_group(0);
+    if let Some(folder) = &program.folder {
+        process.current_dir(folder);
+    }
+    let harness = nix::unistd::getpid();
+    let prepare = move || {
+        // Enter the host first, because new credentials reset the parent-death signal.
+        host.as_ref().map_or(Ok(()), NamespaceHandle::enter)?;
+        subreaper::become_subreaper(harness, success)
+    };
+    // SAFETY: the closure runs between fork and exec and only makes system calls. It neither
+    // allocates memory nor takes a lock.
+    unsafe { process.pre_exec(prepare) };
+    process
+}
+
+/// Runs a command and returns its standard output.
+///
+/// # Errors
+/// The command cannot be started, takes longer than `limit`, prints too much, or fails. The message
+/// continues a sentence that starts with the command's name, and quotes the command's standard error.
+pub(in crate::systems) fn run(program: &Program, limit: Duration) -> Result<String, String> {
+    let deadline = Instant::now() + limit;
+    let is_too_long = |output: &CommandOutput| output.stdout.dropped > 0;
+    let output =
+        capture(program, None, &|output| is_too_long(output) || Instant::now() >= deadline);
+    let why = match &output.ending {
+        _ if is_too_long(&output) => format!("printed more than {OUTPUT_LIMIT_BYTES} bytes"),
+        Ending::Exited(status) if status.success() => return Ok(output.stdout.text()),
+        Ending::Cancelled => format!("did not end within {} s", limit.as_secs_f64()),
+        ending => ending.to_string(),
+    };
+    Err(with_quote(why, &output.stderr.text()))
+}
+
+/// Runs a command until it ends or `is_over` returns true, and keeps the end of its output.
+pub(super) fn run_until(program: &Program, is_over: &dyn Fn() -> bool) -> CommandOutput {
+    capture(program, None, &|_| is_over())
+}
+
+/// Like [`run_until`], and passes all output to `log` as it arrives: in whole lines, unless a line is very long.
+pub(super) fn run_logged(
+    program: &Program,
+    is_over: &dyn Fn() -> bool,
+    log: &dyn Fn(&[u8]),
+) -> CommandOutput {
+    // For each stream, how many bytes were taken from it, and its unfinished line.
+    let streams: RefCell<[(usize, Vec<u8>); 2]> = RefCell::default();
+    let pass_on = |output: &CommandOutput, has_ended: bool| {
+        let mut streams = streams.borrow_mut();
+        for (tail, (taken, line)) in [&output.stdout, &output.stderr].into_iter().zip(&mut *streams)
+        {
+            // This runs after every read, and a tail holds a whole read, so nothing is missed.
+            line.extend_from_slice(&tail.bytes[taken.saturating_sub(tail.dropped)..]);
+            *taken = tail.dropped + tail.bytes.len();
+            let whole = line.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+            let is_due = has_ended || line.len() - whole > OUTPUT_LIMIT_BYTES;
+            let count = if is_due { line.len() } else { whole };
+            if count > 0 {
+                log(line.drain(..count).as_slice());
+            }
+        }
+    };
+    let output = capture(program, None, &|output| {
+        pass_on(output, false);
+        is_over()
+    });
+    pass_on(&output, true);
+    output
+}
+
+/// The processes that a command has left in the background. Dropping it kills them, and waits for that.
+#[derive(Debug)]
+pub struct Background(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        if let Some((wanted, thread)) = self.0.take() {
+            drop(wanted);
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Like [`run_until`], for a command that may leave processes behind if it succeeds. A thread of its own keeps the
+/// subreaper alive, and discards what they print. Returns `None` if the command was ended.
+pub(super) fn run_lasting(
+    program: Program,
+    is_over: &dyn Fn() -> bool,
+) -> std::io::Result<Option<(CommandOutput, Background)>> {
+    let (ours, theirs) = UnixStream::pair()?;
+    ours.set_nonblocking(true)?;
+    let ((wanted, is_wanted), (report, reported)) = (mpsc::channel::<()>(), mpsc::sync_channel(2));
+    let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
+        let has_succeeded = Cell::new(false);
+        let output = capture(&program, Some(theirs.as_raw_fd()), &|output| {
+            // The output is complete one read after the success.
+            if has_succeeded.replace((&ours).read_exact(&mut [0]).is_ok()) {
+                let (stdout, stderr) = (output.stdout.clone(), output.stderr.clone());
+                let ending = Ending::Exited(ExitStatus::default());
+                let _ = report.send(CommandOutput { ending, stdout, stderr });
+            }
+            is_wanted.try_recv() == Err(TryRecvError::Disconnected)
+        });
+        let _ = report.send(output);
+    })?;
+    let background = Background(Some((wanted, thread)));
+    loop {
+        match reported.recv_timeout(CANCEL_INTERVAL) {
+            Ok(output) => return Ok(Some((output, background))),
+            Err(RecvTimeoutError::Timeout) if !is_over() => {}
+            Err(_) => return Ok(None),
+        }
+    }
+}
+
+/// How a command ended, and what it printed.
+#[derive(Debug)]
+pub struct CommandOutput {
+    ending: Ending,
+    stdout: Tail,
+    stderr: Tail,
+}
+
+impl CommandOutput {
+    pub fn is_success(&self) -> bool {
+        matches!(self.ending, Ending::Exited(status) if status.success())
+    }
+
+    /// Returns whether the command was ended before it had finished.
+    pub fn is_cancelled(&self) -> bool {
+        matches!(self.ending, Ending::Cancelled)
+    }
+
+    /// Returns whether a signal ended the command. A shell or a container engine reports that as a code above 128.
+    pub fn is_killed(&self) -> bool {
+        matches!(self.ending, Ending::Exited(status) if status.code().is_none_or(|code| (129..160).contains(&code)))
+    }
+
+    /// Returns whether the program could not be run at all, so that another attempt is useless.
+    pub fn is_hopeless(&self) -> bool {
+        match self.ending {
+            // These are the codes of a shell that cannot execute or find a program.
+            Ending::Exited(status) => matches!(status.code(), Some(126 | 127)),
+            Ending::Cancelled => false,
+            Ending::Broken(_) => true,
+        }
+    }
+
+    /// Returns the start of the last line of the standard output that is not empty, without control characters.
+    pub(crate) fn last_line(&self) -> String {
+        let text = self.stdout.text();
+        let line = text.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or_default();
+        line.chars().map(|c| if c.is_control() { ' ' } else { c }).take(QUOTED_LENGTH).collect()
+    }
+
+    /// Returns the standard output, followed by the standard error.
+    pub fn text(&self) -> String {
+        self.stdout.text() + &self.stderr.text()
+    }
+
+    /// Continues a sentence that starts with the command's name. Quotes the standard error, or the standard output
+    /// if the command printed nothing else.
+    pub fn failure(&self) -> String {
+        let is_silent = self.stderr.text().trim().is_empty();
+        let quoted = if is_silent { &self.stdout } else { &self.stderr };
+        with_quote(self.ending.to_string(), &quoted.text())
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Ending {
+    #[error("failed ({0})")]
+    Exited(ExitStatus),
+    #[error("did not end")]
+    Cancelled,
+    #[error("{0}")]
+    Broken(String),
+}
+
+/// The last [`OUTPUT_LIMIT_BYTES`] of a stream.
+#[derive(Clone, Debug, Default)]
+struct Tail {
+    bytes: Vec<u8>,
+    /// How many earlier bytes were dropped.
+    dropped: usize,
+}
+
+impl Tail {
+    fn text(&self) -> String {
+        without_colours(&String::from_utf8_lossy(&self.bytes)).into_owned()
+    }
+
+    /// Reads what is available now. One read empties a pipe of the usual size.
+    fn read_from(&mut self, pipe: &mut (impl Read + AsFd)) -> std::io::Result<()> {
+        if poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)], 0_u8)? == 0 {
+            return Ok(());
+        }
+        let mut buffer = vec![0; OUTPUT_LIMIT_BYTES];
+        let count = pipe.read(&mut buffer)?;
+        self.bytes.extend_from_slice(&buffer[..count]);
+        let excess = self.bytes.len().saturating_sub(OUTPUT_LIMIT_BYTES);
+        self.bytes.drain(..excess);
+        self.dropped += excess;
+        Ok(())
+    }
+}
+
+/// Adds the fatal error in `printed` to a message, or else its last lines.
+fn with_quote(message: String, printed: &str) -> String {
+    let lines: Vec<&str> = printed.lines().filter(|line| !line.trim().is_empty()).collect();
+    let last = lines[lines.len().saturating_sub(QUOTED_LINES)..].iter();
+    let last = last.map(|line| line.trim().chars().take(QUOTED_LENGTH).collect::<String>());
+    match fatal_error::find(&lines) {
+        Some(error) => format!("{message}: {}", error.message),
+        None if lines.is_empty() => message,
+        None => format!("{message}: {}", last.collect::<Vec<_>>().join(" | ")),
+    }
+}
+
+fn capture(
+    program: &Program,
+    success: Option<RawFd>,
+    is_over: &dyn Fn(&CommandOutput) -> bool,
+) -> CommandOutput {
+    let (stdout, stderr) = Default::default();
+    let mut output = CommandOutput { ending: Ending::Cancelled, stdout, stderr };
+    let mut process = command_reporting_to(program, success);
+    process.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = match process.spawn() {
+        Ok(child) => child,
+        Err(error) => {
+            let ending = Ending::Broken(format!("cannot be started: {error}"));
+            return CommandOutput { ending, ..output };
+        }
+    };
+    output.ending = watch(&mut child, &mut output, is_over)
+        .unwrap_or_else(|error| Ending::Broken(format!("cannot be watched: {error}")));
+    // Do not signal a child that has exited: it has been reaped, so its process ID may have been
+    // reused.
+    if matches!(child.try_wait(), Ok(None)) {
+        subreaper::end(child.id());
+        // The subreaper ends its descendants before it exits, within a time limit.
+        let _ = child.wait();
+    }
+    output
+}
+
+/// Reads the child's output until it ends.
+fn watch(
+    child: &mut Child,
+    output: &mut CommandOutput,
+    is_over: &dyn Fn(&CommandOutput) -> bool,
+) -> std::io::Result<Ending> {
+    let pipes = child.stdout.take().zip(child.stderr.take());
+    let (mut stdout, mut stderr) = pipes.ok_or_else(|| std::io::Error::other("no pipe"))?;
+    let exit = ExitWatch::new(child);
+    loop {
+        // Check the status before reading, so that output written just before the exit is not
+        // missed.
+        let ended = child.try_wait()?;
+        output.stdout.read_from(&mut stdout)?;
+        output.stderr.read_from(&mut stderr)?;
+        if let Some(status) = ended {
+            return Ok(Ending::Exited(status));
+        }
+        if is_over(output) {
+            return Ok(Ending::Cancelled);
+        }
+        let next_read = Instant::now() + READ_PAUSE;
+        exit.wait(CANCEL_INTERVAL, &[stdout.as_fd(), stderr.as_fd()]);
+        exit.wait(next_read.saturating_duration_since(Instant::now()), &[]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    const PATIENCE: Duration = Duration::from_secs(20);
+    /// The environment variable that makes a copy of this test program act as a harness. Its value
+    /// is the file that the copy writes to.
+    const STAND_IN: &str = "PROCESS_TEST_STAND_IN";
+
+    fn sh(line: &str) -> Program {
+        let args = vec!["-c".to_owned(), line.to_owned()];
+        NodeCommand { program: PathBuf::from("/bin/sh"), args, env: Vec::new() }.into()
+    }
+
+    #[test]
+    fn a_command_is_run_to_its_end() {
+        assert_eq!(run(&sh("echo a; echo b"), PATIENCE), Ok("a\nb\n".to_owned()));
+        assert_eq!(run(&sh("exit 3"), PATIENCE), Err("failed (exit status: 3)".to_owned()));
+        let hangs = run(&sh("sleep 1000"), Duration::from_millis(10)).unwrap_err();
+        assert_eq!(hangs, "did not end within 0.01 s");
+        let absent = NodeCommand { program: PathBuf::from("/absent"), ..sh("").command }.into();
+        assert!(run(&absent, PATIENCE).unwrap_err().starts_with("cannot be started: "));
+        assert!(run(&sh("yes"), PATIENCE).unwrap_err().starts_with("printed more than"));
+    }
+
+    #[test]
+    fn a_failure_quotes_the_end_of_standard_error() {
+        let failed = run(&sh("echo out; seq 100000 >&2; exit 3"), PATIENCE).unwrap_err();
+        assert_eq!(failed, "failed (exit status: 3): 99998 | 99999 | 100000");
+        let chatty = run_until(&sh("seq 100000; echo refused; exit 1"), &|| false);
+        assert_eq!(chatty.failure(), "failed (exit status: 1): 99999 | 100000 | refused");
+        assert!(!chatty.is_hopeless() && run_until(&sh("/absent"), &|| false).is_hopeless());
+    }
+
+    #[test]
+    fn lines_are_logged_before_the_command_ends() {
+        let (log, start) = (RefCell::new(Vec::new()), Instant::now());
+        let append =
+            |bytes: &[u8]| log.borrow_mut().push(String::from_utf8_lossy(bytes).into_owned());
+        let is_over = || !log.borrow().is_empty() || start.elapsed() > PATIENCE;
+        run_logged(&sh("printf 'a\\nb'; exec sleep 1000"), &is_over, &append);
+        assert_eq!(log.take(), ["a\n", "b"]);
+        run_logged(&sh("seq 100000"), &|| false, &append);
+        let flood = log.take().concat();
+        assert!(flood.lines().eq((1..=100_000).map(|number| number.to_string())));
+    }
+
+    /// Returns a shell line that starts a process in a new session. The process writes its ID to
+    /// `file`.
+    fn leaving(file: &Path) -> String {
+        let file = file.display();
+        format!(
+            "setsid sh -c 'echo $$ > {file}; exec sleep 1000' & while [ ! -s {file} ]; do sleep 0.01; done"
+        )
+    }
+
+    fn number_in(file: &Path) -> i32 {
+        std::fs::read_to_string(file).unwrap().trim().parse().unwrap()
+    }
+
+    fn is_there(pid: i32) -> bool {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        !stat.is_empty() && !stat.contains(") Z ")
+    }
+
+    #[test]
+    fn nothing_that_a_command_started_is_there_when_it_has_been_run() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("pid");
+        let left = leaving(&file);
+        // The process in the other session holds the command's standard output open. The result
+        // must not wait for it.
+        assert_eq!(run(&sh(&format!("{left}; echo a")), PATIENCE), Ok("a\n".to_owned()));
+        assert!(!is_there(number_in(&file)), "after its end");
+        std::fs::remove_file(&file).unwrap();
+        let crashed = run(&sh(&format!("{left}; kill -SEGV $$")), PATIENCE).unwrap_err();
+        assert!(crashed.starts_with("failed (signal: 11"), "{crashed}");
+        assert!(!is_there(number_in(&file)), "after its crash");
+        std::fs::remove_file(&file).unwrap();
+        let has_left = || std::fs::metadata(&file).is_ok_and(|file| file.len() > 0);
+        assert!(run_until(&sh(&format!("{left}; sleep 1000")), &has_left).is_cancelled());
+        assert!(!is_there(number_in(&file)), "after its time");
+    }
+
+    #[test]
+    fn a_background_process_lasts_until_it_is_dropped_unless_its_command_fails() {
+        let folder = tempfile::tempdir().unwrap();
+        for code in [0, 1] {
+            let file = folder.path().join(code.to_string());
+            let command = sh(&format!("{}; echo a; exit {code}", leaving(&file)));
+            let (output, background) = run_lasting(command, &|| false).unwrap().unwrap();
+            assert_eq!((output.is_success(), output.last_line().as_str()), (code == 0, "a"));
+            assert_eq!(is_there(number_in(&file)), code == 0);
+            drop(background);
+            assert!(!is_there(number_in(&file)));
+        }
+    }
+
+    /// Starts this test program again, as a harness that runs a command until it is killed.
+    #[test]
+    fn nothing_that_a_command_started_outlives_a_harness_that_is_killed() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("pid");
+        let mut stand_in = Command::new(std::env::current_exe().unwrap())
+            .args([
+                "--exact",
+                "systems::described::process::tests::stand_in_for_a_harness",
+                "--ignored",
+            ])
+            .env(STAND_IN, &file)
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap();
+        let deadline = Instant::now() + PATIENCE;
+        while !std::fs::read_to_string(&file).is_ok_and(|text| text.ends_with('\n')) {
+            assert!(Instant::now() < deadline, "nothing was started");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        assert!(is_there(number_in(&file)));
+        stand_in.kill().unwrap();
+        stand_in.wait().unwrap();
+        while is_there(number_in(&file)) {
+            assert!(Instant::now() < deadline, "{} is still there", number_in(&file));
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    #[test]
+    #[ignore = "a program that another test starts"]
+    fn stand_in_for_a_harness() {
+        let Some(file) = std::env::var_os(STAND_IN) else { return };
+        let line = format!("{}; sleep 1000", leaving(Path::new(&file)));
+        let _ = run(&sh(&line), 6 * PATIENCE);
+    }
+}

@@ -1,0 +1,45 @@
+//! Finds the node behind a host that a server names, as in a redirect.
+//!
+//! Built-in clients reach the nodes through proxies. They never dial an address that they have learned.
+
+use crate::systems::compose::Project;
+use faults::{netns, proxy};
+use history::NodeId;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// The host names and addresses of the nodes.
+#[derive(Debug, Default)]
+pub struct HostNames {
+    /// The names and addresses that are known before the run.
+    pub(crate) fixed: Arc<BTreeMap<String, NodeId>>,
+    /// The addresses in the current run. Those of containers differ between runs.
+    current: Mutex<BTreeMap<NodeId, IpAddr>>,
+}
+
+impl HostNames {
+    /// Returns the names of the containers of a project, or else those of nodes that the harness starts itself.
+    pub(in super::super) fn new(project: Option<&Project>) -> Self {
+        let own = |node: NodeId| [node.to_string(), netns::address(node).to_string()];
+        let own = (1..=9).map(NodeId).flat_map(|node| own(node).map(|host| (host, node)));
+        let fixed = project.map_or_else(|| own.collect(), Project::node_hosts);
+        Self { fixed: Arc::new(fixed), current: Mutex::default() }
+    }
+
+    /// Records the addresses of the run that begins.
+    pub fn set_addresses(&self, addresses: BTreeMap<NodeId, IpAddr>) {
+        *self.current.lock() = addresses;
+    }
+
+    /// Returns the node at `host` or `host:port`.
+    pub(super) fn node(&self, authority: &str) -> Option<NodeId> {
+        let host = authority.split(':').next()?;
+        self.fixed.get(host).copied().or_else(|| {
+            let (address, current) = (host.parse().ok()?, self.current.lock());
+            let found = current.iter().find(|(_, own)| **own == IpAddr::V4(address));
+            found.map(|(node, _)| *node).or_else(|| proxy::node_at(address))
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! HTTP/1.1, with a request and its possible answers for each operation in the file.
+//!
+//! `request` builds a request from its templates, and `answer` says what an answer means. hyper only carries one
+//! request over one connection here: it has no pool, never retries, and follows no redirect.
+
+mod answer;
+mod request;
+
+use super::super::file::client::ClientKey;
+use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
+use super::routing::{self, ANSWER_LIMIT_BYTES, Call, Reply, RoutingClient, Transport};
+use super::{HostNames, Protocol, ProtocolSettings};
+use crate::systems::{ClientObservers, ClientProfile, ClientSettings};
+use answer::{Answer, AnswerRules};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1;
+use hyper::header::{CONTENT_LENGTH, HOST, LOCATION, TRANSFER_ENCODING};
+use hyper::{Method, Request, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
+use records::values::exit::nearest;
+use request::RequestTemplate;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::task::AbortHandle;
+use workloads::{ClientError, KvClient};
+
+/// The keys of the table `client` that are no operations.
+const GENERAL_KEYS: [&str; 7] =
+    ["protocol", "user", "password", "database", "headers", "refused", "redirect"];
+/// The operations of the default workloads.
+const KV_OPERATIONS: [&str; 4] = ["read", "write", "cas", "delete"];
+
+/// Sets up `protocol = "http"`.
+pub(in crate::systems) fn create(
+    settings: &ProtocolSettings<'_>,
+) -> Result<Box<dyn Protocol>, String> {
+    let (table, mut operations) = (settings.table, BTreeMap::new());
+    let known = [&GENERAL_KEYS[..], &KV_OPERATIONS].concat();
+    let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
+    for key in table.children.iter().filter(|key| !GENERAL_KEYS.contains(&key.name.as_str())) {
+        // The functions of a model may resemble any key, as `refund` resembles `refused`.
+        let is_misspelt = match key.get("method") {
+            Some(_) if own_keys > 1 => false,
+            Some(_) => {
+                nearest(&key.name, &["read", "write"]).is_some_and(|f| table.get(f).is_none())
+            }
+            None => !known.contains(&key.name.as_str()) && key.get("path").is_none(),
+        };
+        if is_misspelt {
+            return Err(key.unknown(&known));
+        }
+        key.allow(&[request::KEYS, answer::KEYS].concat())?;
+        let described = (RequestTemplate::parse(key, settings)?, AnswerRules::parse(key, table)?);
+        // A profile names its operations for as long as the process runs.
+        operations.insert(&*key.name.clone().leak(), described);
+    }
+    let workloads =
+        workloads(table, settings.workloads, &Vec::from_iter(operations.keys().copied()))?;
+    let (operations, hosts) = (Arc::new(Operations(operations)), Arc::clone(&settings.hosts));
+    Ok(Box::new(Http { operations, workloads, hosts }))
+}
+
+/// Returns the built-in workloads of a file, and checks that it describes their operations.
+fn workloads(
+    table: &ClientKey,
+    listed: Option<&[&'static str]>,
+    described: &[&str],
+) -> Result<Vec<&'static str>, String> {
+    let workloads = listed.unwrap_or(&DEFAULT_WORKLOADS);
+    let has_own_operations = described.iter().any(|f| !KV_OPERATIONS.contains(f));
+    match missing_operation(workloads, described) {
+        None => Ok(workloads.to_vec()),
+        Some(_) if listed.is_none() && has_own_operations => Ok(Vec::new()),
+        Some(f) => Err(table.wrong(&format!(
+            "there is no `{f}`; write it like {f} = {{ method = \"…\", path = \"/kv/{{key}}\" }}"
+        ))),
+    }
+}
+
+struct Http {
+    operations: Arc<Operations>,
+    workloads: Vec<&'static str>,
+    hosts: Arc<HostNames>,
+}
+
+impl Protocol for Http {
+    fn clients(&self) -> ClientProfile {
+        let operations = Some(self.operations.0.keys().copied().collect());
+        let (workloads, described) = (self.workloads.clone(), operations.clone());
+        ClientProfile { workloads, operations, described, ..ClientProfile::default() }
+    }
+
+    fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
+        Box::new(RoutingClient::new(&self.operations, &self.hosts, settings, observers))
+    }
+
+    fn has_roles(&self) -> bool {
+        false
+    }
+}
+
+/// A connection to a server. Dropping it closes the socket.
+struct Connection {
+    sender: http1::SendRequest<Full<Bytes>>,
+    driver: AbortHandle,
+    address: SocketAddr,
+}
+
+impl Connection {
+    async fn open(address: SocketAddr) -> Result<Self, String> {
+        let stream = TokioIo::new(routing::connect(address).await?);
+        let (sender, driver) = http1::handshake(stream).await.map_err(|error| error.to_string())?;
+        Ok(Self { sender, driver: tokio::spawn(driver).abort_handle(), address })
+    }
+
+    async fn ask(&mut self, mut request: Request<Full<Bytes>>) -> Result<Answer, String> {
+        let host = self.address.to_string().parse().map_err(|_| "no valid host".to_owned())?;
+        request.headers_mut().entry(HOST).or_insert(host);
+        let answered = self.sender.send_request(request).await;
+        let (head, body) = answered.map_err(|error| error.to_string())?.into_parts();
+        let body = Limited::new(body, ANSWER_LIMIT_BYTES).collect().await;
+        let location = head.headers.get(LOCATION).and_then(|it| Uri::try_from(it.as_bytes()).ok());
+        Ok(Answer {
+            status: head.status.as_u16(),
+            body: body.map_err(|error| error.to_string())?.to_bytes(),
+            has_length: head.status == StatusCode::NO_CONTENT
+                || [CONTENT_LENGTH, TRANSFER_ENCODING]
+                    .iter()
+                    .any(|it| head.headers.contains_key(it)),
+            location: location.and_then(|uri| Some(uri.host()?.to_owned())),
+        })
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+/// The operations of a file, by their names.
+struct Operations(BTreeMap<&'static str, (RequestTemplate, AnswerRules)>);
+
+impl Transport for Operations {
+    type Connection = Connection;
+
+    /// After a lost connection, the node must first give any answer to `HEAD /`. Otherwise every write to a node that
+    /// is down would have an unknown outcome.
+    async fn open(&self, address: SocketAddr, was_lost: bool) -> Result<Connection, String> {
+        if was_lost {
+            let mut request = Request::new(Full::default());
+            *request.method_mut() = Method::HEAD;
+            Connection::open(address).await?.ask(request).await?;
+        }
+        Connection::open(address).await
+    }
+
+    async fn is_open(connection: &mut Connection) -> bool {
+        connection.sender.ready().await.is_ok()
+    }
+
+    async fn send(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
+        let not_sent = |code, why| Ok(Reply::Error(ClientError::definite(code, why)));
+        let Some((template, rules)) = self.0.get(call.f) else {
+            return not_sent("unsupported", "the file does not describe it".to_owned());
+        };
+        match template.fill(call) {
+            Ok(request) => Ok(rules.reply(call.f, &connection.ask(request).await?)),
+            Err(why) => not_sent("not-sent", why),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! What a protocol gets from the file and the command line.
+
+use super::super::file::client::ClientKey;
+use super::super::template::{self, Piece};
+use super::HostNames;
+use crate::systems::Isolation;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use records::values::secrets::Secret;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A shorter password is not masked, because it would occur in every log by chance.
+const SHORTEST_SECRET_BYTES: usize = 4;
+
+/// The settings of a protocol. They hold a password, so they are not `Debug`.
+pub(crate) struct ProtocolSettings<'a> {
+    /// The table `client`.
+    pub(crate) table: &'a ClientKey,
+    /// The variables of the file, as the command line has set them.
+    pub(crate) variables: BTreeMap<String, String>,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<String>,
+    pub(crate) isolation: Option<Isolation>,
+    /// The workloads that the file lists, if it has that key.
+    pub(crate) workloads: Option<&'a [&'static str]>,
+    pub(crate) hosts: Arc<HostNames>,
+}
+
+impl ProtocolSettings<'_> {
+    /// Reads the user and the password. `typed` are the variables of the command line. Without `is_needed`, the
+    /// environment may lack the password, as on a host that runs only nodes.
+    pub(in super::super) fn read_login(
+        &mut self,
+        typed: &BTreeMap<String, String>,
+        is_needed: bool,
+    ) -> Result<(), String> {
+        self.user = self.text("user")?;
+        let Some(key) = self.table.get("password") else { return Ok(()) };
+        if key.value.is_object() {
+            key.allow(&["env"])?;
+            let name = key.require("env", "\"STORE_PASSWORD\"")?.text()?;
+            let unset = || key.wrong(&format!("the environment has no `{name}`; export it"));
+            let found = std::env::var(name).ok().or((!is_needed).then(String::new));
+            self.password = Some(found.ok_or_else(unset)?);
+            return Ok(());
+        }
+        let names = template::names(key.text()?);
+        if let Some(name) = names.iter().find(|name| typed.contains_key(**name)) {
+            return Err(key.wrong(&format!(
+                "the plan would record `{name}=…` from the command line; write password = {{ env = \"STORE_PASSWORD\" }}"
+            )));
+        }
+        // A password may have braces by chance, so an unknown name is no mistake.
+        self.password = Some(self.fill(key.text()?));
+        Ok(())
+    }
+
+    /// Returns the forms of the password that must not be recorded.
+    pub(in super::super) fn secrets(&self) -> Vec<Secret> {
+        let password = self.password.iter().filter(|text| text.len() >= SHORTEST_SECRET_BYTES);
+        let forms = password.flat_map(|text| [text.clone(), BASE64_STANDARD.encode(text)]);
+        let forms = forms.chain(self.basic_credentials());
+        forms.map(|value| Secret { name: "password".to_owned(), value }).collect()
+    }
+
+    /// Returns the login as the scheme `Basic` of HTTP encodes it.
+    pub(super) fn basic_credentials(&self) -> Option<String> {
+        let (user, password) = (self.user.as_ref()?, self.password.as_deref().unwrap_or_default());
+        Some(BASE64_STANDARD.encode(format!("{user}:{password}")))
+    }
+
+    /// Returns the text or the number under a key of the table, with the variables filled in.
+    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, String> {
+        let Some(key) = self.table.get(name) else { return Ok(None) };
+        if key.value.is_number() {
+            return Ok(Some(key.value.to_string()));
+        }
+        let names = template::names(key.text()?);
+        match names.iter().find(|name| !self.variables.contains_key(**name)) {
+            Some(name) => {
+                Err(key.wrong(&format!("unknown name `{{{name}}}`; add it to `variables`")))
+            }
+            None => Ok(Some(self.fill(key.text()?))),
+        }
+    }
+
+    /// Returns the number under a key of the table, which may be the value of a variable.
+    pub(super) fn number(&self, name: &str) -> Result<Option<u16>, String> {
+        let (Some(key), Some(text)) = (self.table.get(name), self.text(name)?) else {
+            return Ok(None);
+        };
+        text.parse().map(Some).map_err(|_| key.wrong("expected a whole number, such as 1"))
+    }
+
+    fn fill(&self, text: &str) -> String {
+        let fill = |piece| match piece {
+            Piece::Text(text) => Some(text.to_owned()),
+            Piece::Name(name) => self.variables.get(name).cloned(),
+            Piece::Doubled(_) | Piece::List(_) => None,
+        };
+        let filled: Option<String> = template::pieces(text).into_iter().map(fill).collect();
+        filled.unwrap_or_else(|| text.to_owned())
+    }
+}

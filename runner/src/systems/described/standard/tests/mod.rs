@@ -1,0 +1,70 @@
+//! Tests the built-in clients as a file sets them up, against servers on loopback.
+
+mod cuts;
+mod http;
+mod mistakes;
+mod redis;
+mod servers;
+
+use crate::systems::described::ClientKind;
+use crate::systems::{ClientObservers, ClientSettings, Route, Selection, SharedSystem};
+use history::NodeId;
+use records::values::exit::Failure;
+use serde_json::Value;
+use std::net::SocketAddr;
+use std::time::Duration;
+use workloads::{Completion, Invocation, KvClient};
+
+/// A time limit that a busy machine does not reach.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Loads a system file whose `keys` begin in line 5.
+fn load(keys: &str, words: &[&str]) -> Result<SharedSystem, Failure> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text = format!("name = 'a'\nabout = 'b'\nstart = 'c'\nports.client = 1\n{keys}");
+    std::fs::write(&file, text).unwrap();
+    let arguments = words.iter().map(|word| (*word).to_owned()).collect();
+    let selection = Selection { arguments, ..Selection::named(file.path().to_str().unwrap()) };
+    SharedSystem::load(&selection, ClientKind::Program)
+}
+
+/// A client that is pinned to n1.
+struct TestClient {
+    client: Box<dyn KvClient>,
+    workload: &'static str,
+    limit: Duration,
+}
+
+impl TestClient {
+    fn new(system: &SharedSystem, workload: &'static str, nodes: &[SocketAddr]) -> Self {
+        Self::with_limit(system, workload, nodes, PATIENCE)
+    }
+
+    fn with_limit(
+        system: &SharedSystem,
+        workload: &'static str,
+        nodes: &[SocketAddr],
+        limit: Duration,
+    ) -> Self {
+        let settings = ClientSettings {
+            route: Route::Node(NodeId(1)),
+            addresses: (1..).map(NodeId).zip(nodes.iter().copied()).collect(),
+            attempt: limit,
+            lease_reads: false,
+            first: 0,
+            workload,
+        };
+        Self { client: system.client(&settings, &ClientObservers::discarding()), workload, limit }
+    }
+
+    /// Performs an operation, and returns its outcome, such as `ok 3` or `fail mismatch`.
+    async fn perform(&mut self, f: &'static str, key: &str, value: Value) -> String {
+        let (workload, call) =
+            (workloads::by_name(self.workload), Invocation::on_key(f, key, value));
+        match workloads::perform(workload.unwrap(), &mut *self.client, &call, self.limit).await {
+            Completion::Ok(value) => format!("ok {value}"),
+            Completion::Fail { error } => format!("fail {error}"),
+            Completion::Info { error } => format!("info {error}"),
+        }
+    }
+}

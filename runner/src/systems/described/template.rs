@@ -1,0 +1,256 @@
+//! Texts with placeholders: the words of commands, and configuration files.
+//!
+//! | form | meaning |
+//! |---|---|
+//! | `{node}` | a value |
+//! | `{all:TEXT}`, `{peers:TEXT}` | TEXT for every node of the own kind, or every other node, separated by commas |
+//! | `{all(;):TEXT}`, `{peers(;):TEXT}` | the same with another separator |
+//! | `{each:TEXT}`, `{each_peer:TEXT}` | the same as separate words of a command, or lines of a file |
+//! | `{all.etcd:TEXT}`, `{each.etcd:TEXT}`, … | the same for the nodes of another kind |
+//! | `{{w:1}}` | the text `{w:1}`, which would otherwise be an unknown name |
+//!
+//! Every other brace is text, so JSON and similar formats need no escapes. `values` fills the placeholders in.
+
+use history::NodeId;
+use records::values::exit::nearest;
+
+/// Which placeholders a text may use. Each scope includes all scopes before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Scope {
+    /// Commands that belong to no node may use only `{here}`, `{bin}`, `{args}` and the file's variables.
+    File,
+    /// The set-up command may also use the addresses of all nodes.
+    Cluster,
+    /// The command that starts a node may also use values that are known before the start, such as
+    /// the node's address.
+    Node,
+    /// The probe command may also use the node's direct address, which bypasses the proxies.
+    Probe,
+    /// The command that stops a node may also use the node's process ID.
+    Process,
+}
+
+/// The placeholders, with the smallest scope in which each can be used.
+const PLACEHOLDERS: [(&str, Scope); 14] = [
+    ("here", Scope::File),
+    ("bin", Scope::File),
+    ("args", Scope::File),
+    ("node", Scope::Node),
+    ("number", Scope::Node),
+    ("data", Scope::Node),
+    ("folder", Scope::Node),
+    ("address", Scope::Node),
+    ("known_as", Scope::Node),
+    ("nodes", Scope::Cluster),
+    (SHARED, Scope::Cluster),
+    ("probe", Scope::Probe),
+    ("probe_port", Scope::Probe),
+    ("pid", Scope::Process),
+];
+/// The placeholder for the folder that all nodes and `setup` share.
+pub(super) const SHARED: &str = "shared";
+/// The placeholders that describe the listed node in the text of a list.
+pub(super) const LISTED: [&str; 4] = ["node", "number", "address", "known_as"];
+/// The prefix of a placeholder for the address of another node: `{address:n2}`.
+const ADDRESS_OF: &str = "address:";
+
+/// A part of a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Piece<'a> {
+    Text(&'a str),
+    /// `{name}`.
+    Name(&'a str),
+    /// `{{name}}`: the value in braces if the name has one, or else the name in braces.
+    Doubled(&'a str),
+    List(NodeList<'a>),
+}
+
+/// A text that is repeated for several nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct NodeList<'a> {
+    /// Whether the node that the command belongs to is left out.
+    pub(super) is_of_peers: bool,
+    /// The kind of the listed nodes. `None` means that of the own node, or else the main kind.
+    pub(super) kind: Option<&'a str>,
+    /// `None` for separate words or lines.
+    pub(super) separator: Option<&'a str>,
+    pub(super) item: &'a str,
+}
+
+impl NodeList<'_> {
+    /// Returns whether the repeated text holds another list. Each further level would multiply the size of the result.
+    pub(super) fn is_nested(&self) -> bool {
+        pieces(self.item).iter().any(|piece| matches!(piece, Piece::List(_)))
+    }
+}
+
+/// The names that a text may use.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Names<'a> {
+    pub(super) scope: Scope,
+    pub(super) variables: &'a [&'a str],
+    pub(super) kinds: &'a [String],
+}
+
+impl Names<'_> {
+    /// Checks that all placeholders in a text are known.
+    ///
+    /// # Errors
+    /// Names the placeholder, and the known ones.
+    pub(super) fn check(self, text: &str) -> Result<(), String> {
+        self.check_with(text, &[])
+    }
+
+    fn check_with(self, text: &str, listed: &[&str]) -> Result<(), String> {
+        pieces(text).into_iter().try_for_each(|piece| match piece {
+            Piece::Name(name) if !self.has(name) && !listed.contains(&name) => {
+                Err(self.unknown(name))
+            }
+            Piece::List(_) if self.scope < Scope::Cluster => {
+                Err("a list of nodes is not available in this command".to_owned())
+            }
+            Piece::List(list) if list.is_of_peers && self.scope < Scope::Node => {
+                Err("this command belongs to no node, so it has no peers; list `all` or `each`"
+                    .to_owned())
+            }
+            Piece::List(list) if list.is_nested() => {
+                Err("a list of nodes cannot hold another one".to_owned())
+            }
+            Piece::List(NodeList { kind: Some(kind), .. })
+                if !self.kinds.iter().any(|one| one == kind) =>
+            {
+                Err(format!("there is no kind `{kind}`; there are {}", self.kinds.join(", ")))
+            }
+            Piece::List(list) => self.check_with(list.item, &LISTED),
+            _ => Ok(()),
+        })
+    }
+
+    fn known(&self) -> impl Iterator<Item = &str> {
+        let built_in = PLACEHOLDERS.iter().filter(|(_, from)| *from <= self.scope);
+        built_in.map(|(name, _)| *name).chain(self.variables.iter().copied())
+    }
+
+    fn has(self, name: &str) -> bool {
+        self.known().any(|one| one == name)
+            || self.scope >= Scope::Cluster && addressed_node(name).is_some()
+    }
+
+    fn unknown(self, name: &str) -> String {
+        let names: Vec<&str> = self.known().collect();
+        let mut known: Vec<String> = names.iter().map(|name| format!("{{{name}}}")).collect();
+        known.extend((self.scope >= Scope::Cluster).then(|| format!("{{{ADDRESS_OF}n1}}")));
+        let known = known.join(", ");
+        if is_built_in(name) || nearest(name, &names).is_some() {
+            return format!("unknown name `{{{name}}}`; here there are {known}");
+        }
+        format!(
+            "unknown name `{{{name}}}`; for this text itself write `{{{{{name}}}}}`; here there are {known}"
+        )
+    }
+}
+
+/// Returns whether the harness gives this name a value in some command.
+pub(super) fn is_built_in(name: &str) -> bool {
+    PLACEHOLDERS.iter().any(|(one, _)| *one == name) || addressed_node(name).is_some()
+}
+
+/// Returns the node in a name like `address:n2`.
+pub(super) fn addressed_node(name: &str) -> Option<NodeId> {
+    name.strip_prefix(ADDRESS_OF)?.parse().ok()
+}
+
+/// Returns the names of all placeholders in a text, including those in lists.
+pub(super) fn names(text: &str) -> Vec<&str> {
+    let of = |piece| match piece {
+        Piece::Text(_) => Vec::new(),
+        Piece::Name(name) | Piece::Doubled(name) => vec![name],
+        Piece::List(list) => names(list.item),
+    };
+    pieces(text).into_iter().flat_map(of).collect()
+}
+
+/// Splits a text into placeholders and what lies between them.
+pub(super) fn pieces(text: &str) -> Vec<Piece<'_>> {
+    let (mut pieces, mut from) = (Vec::new(), 0);
+    for (at, _) in text.match_indices('{') {
+        if let Some((piece, length)) = (at >= from).then(|| placeholder(&text[at..])).flatten() {
+            pieces.extend((at > from).then(|| Piece::Text(&text[from..at])));
+            pieces.push(piece);
+            from = at + length;
+        }
+    }
+    pieces.extend((from < text.len()).then(|| Piece::Text(&text[from..])));
+    pieces
+}
+
+/// Parses the placeholder at the start of `text`, and returns it with its length.
+fn placeholder(text: &str) -> Option<(Piece<'_>, usize)> {
+    if let Some(name) = name_at(text) {
+        return Some((Piece::Name(name), name.len() + 2));
+    }
+    if let Some(name) = name_at(&text[1..]).filter(|name| text[name.len() + 3..].starts_with('}')) {
+        return Some((Piece::Doubled(name), name.len() + 4));
+    }
+    list_at(text)
+}
+
+fn name_at(text: &str) -> Option<&str> {
+    let rest = text.strip_prefix('{')?;
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '_' | ':');
+    let (name, rest) = rest.split_at(rest.find(|c| !plain(c))?);
+    (!name.is_empty() && rest.starts_with('}')).then_some(name)
+}
+
+fn list_at(text: &str) -> Option<(Piece<'_>, usize)> {
+    let (head, rest) = text[1..].split_at(text[1..].find([':', '(', '{'])?);
+    let (form, kind) = head.split_once('.').map_or((head, None), |(form, kind)| (form, Some(kind)));
+    let (separator, rest) = match (form, rest.strip_prefix('(')) {
+        ("all" | "peers", Some(rest)) => {
+            rest.split_once("):").map(|(one, rest)| (Some(one), rest))?
+        }
+        ("all" | "peers", None) => (Some(","), rest.strip_prefix(':')?),
+        ("each" | "each_peer", _) => (None, rest.strip_prefix(':')?),
+        _ => return None,
+    };
+    let mut depth = 1;
+    let end = rest.find(|c| {
+        depth += i32::from(c == '{') - i32::from(c == '}');
+        depth == 0
+    })?;
+    let item = &rest[..end];
+    let list = NodeList { is_of_peers: form.contains("peer"), kind, separator, item };
+    // Without a placeholder for the listed node, this is some other language's object, as in `{all: true}`.
+    let is_list = LISTED.iter().any(|name| item.contains(&format!("{{{name}}}")));
+    is_list.then_some((Piece::List(list), text.len() - rest.len() + end + 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_refused_where_nothing_is_known_of_it() {
+        let error =
+            |text: &str, scope| Names { scope, variables: &["sync"], kinds: &[] }.check(text).err();
+        assert_eq!(
+            error("{node}", Scope::File).unwrap(),
+            "unknown name `{node}`; here there are {here}, {bin}, {args}, {sync}"
+        );
+        assert!(error("{w:1}", Scope::Node).unwrap().contains("write `{{w:1}}`"));
+        for (text, smallest) in [
+            ("{pid}", Scope::Process),
+            ("{probe}", Scope::Probe),
+            ("{peers:{node}}", Scope::Node),
+            ("{all:{node}/{data}}", Scope::Node),
+            ("{each:{node}:{sync}}", Scope::Cluster),
+            ("{address:n1}", Scope::Cluster),
+            ("{sync} {{w:1}} {all: true} {\"a\":{}} {é} {", Scope::File),
+        ] {
+            for scope in [Scope::File, Scope::Cluster, Scope::Node, Scope::Probe, Scope::Process] {
+                assert_eq!(error(text, scope).is_none(), scope >= smallest, "{text} {scope:?}");
+            }
+        }
+        assert!(error("{address:m}", Scope::Process).is_some());
+    }
+}

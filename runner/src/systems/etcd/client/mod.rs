@@ -1,0 +1,339 @@
+//! The etcd client.
+//!
+//! An operation makes one or more attempts before its deadline, each with its own timeout. etcd has
+//! no sessions with which to deduplicate retries. A write is therefore retried only after attempts
+//! that certainly had no effect; after an attempt that may have had one, the operation ends with an
+//! unknown outcome. A read has no effect and may be retried after any error. The result of a read
+//! is the answer to its last attempt. That attempt begins and ends within the operation, so a
+//! retried read is as linearizable as a single one. After [`KvClient::stop_retrying`], a write
+//! makes a single attempt.
+//!
+//! Members forward requests to the leader when necessary, so a pinned client always asks the same
+//! member. A client that follows the leader looks for it before the first attempt and after each
+//! failed attempt. While no leader is known, and after a member has failed to answer, the client
+//! tries the members round-robin.
+//!
+//! Every answer about keys carries the revision of the whole store. The client records the revision in [`RevisionLog`],
+//! with timestamps taken just before and just after the successful attempt.
+
+mod store;
+mod watch;
+
+use super::answer::{self, Answer, AttemptError, MALFORMED, Next, PROTOCOL, TIMEOUT};
+use super::api::{
+    self, Compare, DeleteRangeRequest, Login, PutRequest, RangeRequest, RequestOp, Stub,
+};
+use super::probe::{Hosts, Members};
+use crate::recording::recorder::RevisionLog;
+use crate::systems::{ClientSettings, Route};
+use history::NodeId;
+use records::Revision;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until, timeout};
+use tonic::transport::Channel;
+use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store};
+
+/// The initial backoff between attempts. It doubles each time.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+/// The maximum backoff between attempts.
+const LONGEST_PAUSE: Duration = Duration::from_millis(160);
+/// How long to wait for a member to name the leader, unless a fifth of an attempt is longer.
+const LOCATE_LIMIT: Duration = Duration::from_millis(100);
+/// How long to avoid a member after an attempt on it times out, even if it is named as the leader.
+const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
+/// The minimum timeout of an attempt. If less time is left, the operation ends.
+const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
+
+/// When a failed attempt may be retried.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repeat {
+    /// The request is safe to execute twice.
+    Always,
+    /// Only if the attempt certainly had no effect.
+    IfRefused,
+}
+
+/// The result of an attempt. It includes the revision only if the revision is linearizable.
+type AttemptResult<T> = Result<(T, Option<SeenRevision>), AttemptError>;
+
+/// The fields of a [`Revision`] that come from the request and its answer.
+struct SeenRevision {
+    f: String,
+    key: String,
+    revision: u64,
+    wrote: bool,
+}
+
+impl SeenRevision {
+    fn new(f: &str, key: &str, revision: Option<u64>, wrote: bool) -> Option<Self> {
+        Some(Self { f: f.to_owned(), key: key.to_owned(), revision: revision?, wrote })
+    }
+}
+
+/// A client of etcd; see the [module](self).
+pub struct EtcdClient {
+    nodes: Vec<(NodeId, SocketAddr)>,
+    attempt: Duration,
+    /// Whether to retry a write after a definite error.
+    retries_writes: bool,
+    /// Index in `nodes` of the member to ask next.
+    target: usize,
+    pinned: bool,
+    /// Whether a member reported that `target` is the leader, and no attempt has failed since.
+    located: bool,
+    /// The index of the member that last timed out, and the end of its cooldown.
+    timed_out: Option<(usize, Instant)>,
+    members: Members,
+    login: Option<Arc<Login>>,
+    channels: BTreeMap<NodeId, Channel>,
+    asked: Option<NodeId>,
+    revisions: Option<Arc<RevisionLog>>,
+    /// When the current operation must end.
+    deadline: Instant,
+    watch: Option<watch::OpenWatch>,
+    /// The oldest revision of the member that cancelled the last watch.
+    oldest_revision: Option<u64>,
+}
+
+impl EtcdClient {
+    /// Creates a client without a connection. It records the revision of every answer in
+    /// `revisions`, if given.
+    #[must_use]
+    pub fn new(settings: &ClientSettings, revisions: Option<Arc<RevisionLog>>) -> Self {
+        let nodes: Vec<_> = settings.addresses.iter().map(|(node, at)| (*node, *at)).collect();
+        let (pinned, target) = match settings.route {
+            Route::Leader => (false, settings.first % nodes.len().max(1)),
+            Route::Node(node) => {
+                (true, nodes.iter().position(|(known, _)| *known == node).unwrap_or(nodes.len()))
+            }
+        };
+        Self {
+            nodes,
+            attempt: settings.attempt,
+            retries_writes: true,
+            target,
+            pinned,
+            located: false,
+            timed_out: None,
+            members: Members::default(),
+            login: None,
+            channels: BTreeMap::new(),
+            asked: None,
+            revisions,
+            deadline: Instant::now(),
+            watch: None,
+            oldest_revision: None,
+        }
+    }
+
+    /// Makes the client find the leader among containers with these names.
+    pub(super) fn with_hosts(mut self, hosts: Option<Hosts>) -> Self {
+        self.members.hosts = hosts;
+        self
+    }
+
+    pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
+        Self { login, ..self }
+    }
+
+    /// Retries until an attempt succeeds or the operation must end. `send` makes one attempt on a member.
+    async fn perform<T, F: Future<Output = AttemptResult<T>>>(
+        &mut self,
+        repeat: Repeat,
+        mut send: impl FnMut(NodeId, Stub) -> F,
+    ) -> Result<T, ClientError> {
+        let deadline = self.deadline;
+        let (mut worst, mut pause) = (None::<AttemptError>, FIRST_PAUSE);
+        let left = || {
+            let left = deadline.saturating_duration_since(Instant::now());
+            (left >= SHORTEST_ATTEMPT).then_some(left)
+        };
+        while let Some(before) = left() {
+            self.locate(before.min(LOCATE_LIMIT.max(self.attempt / 5))).await;
+            let Some(now) = left() else { break };
+            let error = match self.attempt(&mut send, now.min(self.attempt)).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            let indefinite = error.row.class == ErrorClass::Indefinite;
+            let retries = repeat == Repeat::Always || (self.retries_writes && !indefinite);
+            let over = error.row.next == Next::Stop || !retries;
+            let is_timeout = error.row == TIMEOUT;
+            self.select_next(is_timeout);
+            // Keep the error to report if no attempt succeeds: the last indefinite one, or else the
+            // last definite one.
+            if indefinite || worst.as_ref().is_none_or(|w| w.row.class == ErrorClass::Definite) {
+                worst = Some(error);
+            }
+            if over {
+                break;
+            }
+            if !is_timeout {
+                sleep_until((Instant::now() + pause).min(deadline)).await;
+                pause = (pause * 2).min(LONGEST_PAUSE);
+            }
+        }
+        Err(final_error(worst))
+    }
+
+    /// Makes one attempt, and records the revision of the answer.
+    async fn attempt<T, F: Future<Output = AttemptResult<T>>>(
+        &mut self,
+        send: &mut impl FnMut(NodeId, Stub) -> F,
+        limit: Duration,
+    ) -> Result<T, AttemptError> {
+        let Some((node, stub)) = self.stub(limit) else {
+            return Err(AttemptError::new(MALFORMED, "there is no such member"));
+        };
+        self.asked = Some(node);
+        let begin = self.revisions.as_ref().map(|revisions| revisions.now());
+        let answered = timeout(limit, send(node, stub)).await;
+        let (answer, seen) =
+            answered.map_err(|_| AttemptError::new(TIMEOUT, "no answer in time"))??;
+        if let (Some(log), Some(begin), Some(seen)) = (&self.revisions, begin, seen) {
+            let SeenRevision { f, key, revision, wrote } = seen;
+            log.append(&Revision { begin, end: log.now(), node, f, key, revision, wrote });
+        }
+        Ok(answer)
+    }
+
+    /// Asks a member who the leader is, and targets the leader unless it is in its timeout
+    /// cooldown.
+    async fn locate(&mut self, limit: Duration) {
+        if self.pinned || self.located {
+            return;
+        }
+        let Some((_, mut stub)) = self.stub(limit) else { return };
+        let leader = timeout(limit, self.members.leader(&mut stub)).await;
+        let Ok(Ok(Some(leader))) = leader else { return };
+        let position = self.nodes.iter().position(|(node, _)| *node == leader);
+        if let Some(position) = position.filter(|position| !self.is_cooling_down(*position)) {
+            (self.target, self.located) = (position, true);
+        }
+    }
+
+    /// Drops the connection after a failed attempt, and selects the next member unless the client
+    /// is pinned.
+    fn select_next(&mut self, is_timeout: bool) {
+        if let Some(node) = self.asked {
+            self.channels.remove(&node);
+        }
+        if self.pinned {
+            return;
+        }
+        if is_timeout {
+            self.timed_out = Some((self.target, Instant::now() + TIMEOUT_COOLDOWN));
+        }
+        let count = self.nodes.len().max(1);
+        let next = (self.target + 1) % count;
+        self.target = if self.is_cooling_down(next) { (next + 1) % count } else { next };
+        self.located = false;
+    }
+
+    fn is_cooling_down(&self, position: usize) -> bool {
+        self.timed_out
+            .is_some_and(|(timed_out, until)| timed_out == position && Instant::now() < until)
+    }
+
+    /// Returns the next member to ask and a stub for it, over an existing or a new connection.
+    fn stub(&mut self, limit: Duration) -> Option<(NodeId, Stub)> {
+        let (node, address) = self.nodes.get(self.target).copied()?;
+        let channel = self.channels.entry(node).or_insert_with(|| api::channel(address, limit));
+        Some((node, Stub::new(channel.clone()).with_login(self.login.clone())))
+    }
+}
+
+impl KvClient for EtcdClient {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        self.deadline = Instant::now() + deadline;
+        let reads = matches!(operation, KvOperation::Read { .. });
+        let repeat = if reads { Repeat::Always } else { Repeat::IfRefused };
+        Box::pin(self.perform(repeat, |_, stub| send(stub, operation)))
+    }
+
+    fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {
+        self.deadline = Instant::now() + deadline;
+        Some(self)
+    }
+
+    fn stop_retrying(&mut self) {
+        self.retries_writes = false;
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.asked
+    }
+}
+
+/// Returns the error to report when no attempt succeeded. If there was no attempt at all, nothing
+/// was sent, so the error is definite.
+fn final_error(worst: Option<AttemptError>) -> ClientError {
+    match worst {
+        // The history quotes this message, so no explanation is added to it.
+        Some(AttemptError { row: PROTOCOL, message }) => {
+            ClientError { class: PROTOCOL.class, code: PROTOCOL.code, message }
+        }
+        Some(AttemptError { row, message }) => ClientError {
+            class: row.class,
+            code: row.code,
+            message: format!("{} ({message})", row.about),
+        },
+        None => ClientError {
+            class: ErrorClass::Definite,
+            code: "not-sent",
+            message: "the deadline passed before the first attempt".to_owned(),
+        },
+    }
+}
+
+async fn send(mut stub: Stub, operation: &KvOperation) -> AttemptResult<KvAnswer> {
+    let key = operation.key().as_bytes().to_vec();
+    let Answer { answer, revision, wrote } = match operation {
+        KvOperation::Read { key: name } => {
+            answer::of_range(name, &stub.range(RangeRequest { key, range_end: Vec::new() }).await?)?
+        }
+        KvOperation::Write { value, .. } => {
+            answer::of_put(&stub.put(PutRequest { key, value: text(*value), lease: 0 }).await?)
+        }
+        KvOperation::Delete { .. } => {
+            answer::of_delete(&stub.delete_range(DeleteRangeRequest { key }).await?)
+        }
+        KvOperation::Cas { from, to, .. } => {
+            answer::of_txn(&stub.txn(swap(key, *from, *to)).await?)
+        }
+    };
+    Ok((answer, SeenRevision::new(function(operation), operation.key(), revision, wrote)))
+}
+
+/// Returns a transaction that writes `to` if the value of the key is `from`.
+fn swap(key: Vec<u8>, from: i64, to: i64) -> api::TxnRequest {
+    let (target, value) = (Compare::VALUE, Some(text(from)));
+    let compare = vec![Compare { target, key: key.clone(), value, ..Compare::default() }];
+    let put = Some(PutRequest { key, value: text(to), lease: 0 });
+    api::TxnRequest { compare, success: vec![RequestOp { put, ..RequestOp::default() }] }
+}
+
+/// Encodes a value as decimal text, so that a dump of a member's store is readable.
+fn text(value: i64) -> Vec<u8> {
+    value.to_string().into_bytes()
+}
+
+/// Returns the name of the operation in the history.
+fn function(operation: &KvOperation) -> &'static str {
+    match operation {
+        KvOperation::Read { .. } => "read",
+        KvOperation::Write { .. } => "write",
+        KvOperation::Cas { .. } => "cas",
+        KvOperation::Delete { .. } => "delete",
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,238 @@
+//! What is under test: the trait [`System`], and one folder for each built-in system.
+//!
+//! A system says three things: what it is ([`Profile`]), how a node is started, and how a client is created. The other
+//! methods of the trait have defaults. Everything else (processes, proxies, faults, recording, checking) is shared by
+//! all systems and never refers to one of them by name.
+//!
+//! To add a built-in system, write a folder here and add a line to `registry`. A system can also be described in a
+//! file, without any Rust code (`described`), or be started by a compose file (`compose`).
+//!
+//! Nodes reach each other in one of two ways ([`Addressing`]). In some systems, a node can be given
+//! a separate address for each of its peers. It then listens on any free port and reports that
+//! port. In other systems, all peers use the same address of a node. The harness then gives each
+//! node [`FixedAddresses`], and the node is ready once it listens there. These are in
+//! a network namespace of its own or, where the kernel does not allow namespaces, on a loopback
+//! address of the machine.
+//!
+//! Invariants:
+//!
+//! - Only `systems::reference` and the command `harness node` use the `cluster` crate.
+//! - The command line of a node depends only on the plan and on addresses, never on a clock or a
+//!   random source.
+//! - A client never runs past its deadline. It reports that an operation failed definitely only if
+//!   the node itself said so, or if nothing was sent.
+
+mod administrator;
+mod backups;
+mod bugs;
+pub(crate) mod call;
+mod claims;
+mod client_notes;
+mod clients;
+mod companion;
+#[doc(hidden)]
+pub mod compose;
+#[doc(hidden)]
+pub mod described;
+#[doc(hidden)]
+pub mod etcd;
+#[doc(hidden)]
+pub mod maelstrom;
+mod nodes;
+#[cfg(feature = "postgres")]
+#[doc(hidden)]
+pub mod postgres;
+mod profile;
+#[cfg(feature = "reference")]
+pub mod reference;
+mod registry;
+mod status;
+mod workplace;
+
+pub use administrator::{Administrator, AdministratorView, Change};
+#[doc(hidden)]
+pub use administrator::{HandoverError, HandoverRequest, NodeShards, ShardCalls, ShardReader};
+pub(crate) use backups::{BackupTrial, RestoredState, TryBackup};
+pub use bugs::{BugCount, SeededBug};
+pub use claims::{FaultProfile, Recovery};
+pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
+#[doc(hidden)]
+pub use clients::PROGRAMS;
+pub use clients::{ClientProfile, ClientSettings, Isolation, Route};
+#[doc(hidden)]
+pub use clients::{SetUp, SetUpError};
+pub use companion::Companion;
+#[doc(hidden)]
+pub use described::{Background, CommandOutput, Lifecycle, NodeFile, RetriedCommand, is_file};
+pub use nodes::{
+    Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
+    NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
+};
+#[doc(hidden)]
+pub use nodes::{KindProfile, Layers, NodeVariant, OWN_PROGRAM, Ports};
+#[doc(hidden)]
+pub use profile::{Choice, OwnCommand, OwnPrograms, Scaling};
+pub use profile::{Installation, Profile, Setting, Side};
+pub use records::Role;
+pub(crate) use records::plan::workload::RESTORE_WORKLOADS;
+pub use registry::{Selection, all, select};
+#[doc(hidden)]
+pub use registry::{SharedSystem, built_in};
+pub(crate) use status::NoProbe;
+pub use status::{NodeStatus, Probe, RaftState, ReplicaState};
+pub(crate) use workplace::{Account, Workplace};
+
+use faults::netns::NamespaceHandle;
+use faults::{Budget, NodeKind};
+use history::NodeId;
+use records::values::exit::Failure;
+use records::values::secrets::{Secret, Secrets};
+use std::any::Any;
+use std::net::SocketAddr;
+use std::time::Duration;
+use workloads::{KvClient, Workload};
+
+/// A database that can be put under test. Only the first three methods are required.
+pub trait System: Any + Sync {
+    /// Returns the system's name, and what it offers and claims.
+    fn profile(&self) -> &Profile;
+
+    /// Returns how to start the node that `spec` describes.
+    fn command(&self, spec: &NodeSpec) -> NodeCommand;
+
+    /// Creates a client for a new process of the history, without a session, a connection or any
+    /// state of earlier clients. The client connects on its first call, so creating it cannot fail.
+    /// The client reports side information, such as revisions, to `observers`.
+    fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient>;
+
+    /// Like [`client`](Self::client), for a client that is a program and can run on a `host` of the test's network.
+    #[doc(hidden)]
+    fn client_on(
+        &self,
+        _host: Option<&NamespaceHandle>,
+        settings: &ClientSettings,
+        observers: &ClientObservers,
+    ) -> Box<dyn KvClient> {
+        self.client(settings, observers)
+    }
+
+    /// Creates a probe that reads the status of the node at `address`. `spec` describes the node,
+    /// and is `None` if the node has just stopped. Needed if the nodes report a leader.
+    fn probe(&self, _spec: Option<&NodeSpec>, _address: SocketAddr) -> Box<dyn Probe> {
+        Box::new(NoProbe)
+    }
+
+    /// Parses the addresses from the line that a node writes to [`READY_FD`] when it is ready. Only nodes with
+    /// [`Addressing::Pairs`] write one. By default, the line is [`NodeAddresses`] as JSON.
+    ///
+    /// # Errors
+    /// Says what is wrong with the line, as a sentence fragment.
+    fn ready(&self, line: &str) -> Result<NodeAddresses, String> {
+        serde_json::from_str(line).map_err(|error| format!("unexpected ready line: {error}"))
+    }
+
+    /// Prepares a node for the SIGTERM that follows, for at most `limit`. The node is the process
+    /// `pid` and answers at `address`. This call blocks, and is made for all nodes in parallel.
+    fn stop(&self, _spec: &NodeSpec, _address: SocketAddr, _pid: i32, _limit: Duration) {}
+
+    /// Checks that this machine has the programs that the nodes run, and returns their version. Called before
+    /// anything starts.
+    ///
+    /// # Errors
+    /// Says what is missing, and what to do about it.
+    fn check_prerequisites(&self) -> Result<Installation, Failure> {
+        Ok(Installation::default())
+    }
+
+    /// Like [`check_prerequisites`](Self::check_prerequisites), for a machine that runs only one side of a test.
+    #[doc(hidden)]
+    fn check_side(&self, side: Side) -> Result<Installation, Failure> {
+        match side {
+            Side::Nodes => self.check_prerequisites(),
+            Side::Clients => Ok(Installation::default()),
+        }
+    }
+
+    /// Checks that the system can run with a setting.
+    ///
+    /// # Errors
+    /// Names the limit, and says how to stay within it.
+    fn check(&self, _setting: Setting) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Returns the faults that a cluster of `nodes` nodes claims to survive. Within this budget,
+    /// the cluster breaks no promise, and it recovers within the recovery limit after the last
+    /// fault. Schedules beyond the budget are refused. By default, a minority of the nodes may be down, and nothing
+    /// is claimed about files and clocks.
+    fn fault_budget(&self, nodes: u16) -> Budget {
+        Budget { down: Budget::majority(usize::from(nodes)).down, ..Budget::default() }
+    }
+
+    /// Returns the consistency model that a cluster of this size promises for a workload, one of
+    /// [`history::CONSISTENCY_MODELS`]. `None` means the workload's default model.
+    fn consistency(&self, _workload: &dyn Workload, _nodes: u16) -> Option<&'static str> {
+        None
+    }
+}
+
+impl dyn System {
+    /// Returns the system's name on the command line.
+    #[doc(hidden)]
+    pub fn name(&self) -> &str {
+        &self.profile().name
+    }
+
+    /// Returns the kinds of node in a cluster of `nodes` nodes, the main one first. There is at least one.
+    #[doc(hidden)]
+    pub fn kinds(&self, nodes: u16) -> Vec<NodeKind> {
+        match &self.profile().nodes.kinds[..] {
+            [] => {
+                let all = (1..=nodes).map(NodeId).collect();
+                vec![NodeKind::new(self.name(), all, self.fault_budget(nodes))]
+            }
+            several => several.iter().map(|one| one.kind.clone()).collect(),
+        }
+    }
+
+    /// Returns the further steps in the life of the nodes, if a file describes them.
+    #[doc(hidden)]
+    pub fn lifecycle(&self) -> Option<&Lifecycle> {
+        self.profile().nodes.lifecycle.as_deref()
+    }
+
+    /// Returns the classes of faults that the system defines itself.
+    #[doc(hidden)]
+    pub fn own_classes(&self) -> faults::OwnClasses {
+        let built_in = || self.profile().maintenance.iter().copied().collect();
+        self.lifecycle().map_or_else(built_in, Lifecycle::own_classes)
+    }
+
+    /// Returns what must not be written to the run folder. A part of a crash mark is left out, because masking it would
+    /// hide a crash.
+    #[doc(hidden)]
+    pub fn secrets(&self) -> Secrets {
+        let Profile { nodes, secrets, .. } = self.profile();
+        let all = nodes.containers.iter().flat_map(|project| &project.secrets).chain(secrets);
+        let is_mark = |one: &Secret| nodes.crash_marks.iter().any(|mark| mark.contains(&one.value));
+        Secrets::new(all.filter(|secret| !is_mark(secret)).cloned().collect())
+    }
+
+    /// Returns the version under test, or a text that says why there is none.
+    #[doc(hidden)]
+    pub fn version(&self) -> String {
+        let found = self.check_prerequisites().ok().and_then(|found| found.version);
+        found.unwrap_or_else(|| self.profile().version_note.unwrap_or("unknown").to_owned())
+    }
+}
+
+/// Makes paused time pass in small steps, for a test whose own tasks talk over loopback without Nagle's algorithm.
+/// Otherwise, time jumps to the next timeout whenever the kernel delivers a packet late.
+#[cfg(test)]
+fn step_paused_time() {
+    tokio::spawn(async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    });
+}
