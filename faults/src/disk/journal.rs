@@ -11,7 +11,7 @@
 use super::content::{ALL_PAGES, pages_of};
 use super::file::{Cut, Reshape};
 use super::metadata::Xattrs;
-use super::model::{Kind, Tree};
+use super::model::{Kind, ROOT, Tree};
 use super::{LostData, Promises, Torn};
 use crate::random::Random;
 use nix::errno::Errno;
@@ -320,6 +320,42 @@ impl Tree {
     /// Simulates a power loss. With [`Torn::Nothing`], only what is durable survives. Otherwise some unsynced changes of
     /// names and lengths survive too, and the unsynced sectors that `torn` keeps.
     pub fn lose(&mut self, torn: Torn, random: &mut Random) -> LostData {
+        self.lose_inodes(torn, random).0
+    }
+
+    /// Like [`lose`](Self::lose), and also returns the paths of the files that lost bytes or their name. `torn_file` has
+    /// lost a part of a write.
+    pub(super) fn lose_files(
+        &mut self,
+        torn: Torn,
+        torn_file: Option<u64>,
+        random: &mut Random,
+    ) -> (LostData, Vec<String>) {
+        let before = self.file_paths();
+        let (lost, mut changed) = self.lose_inodes(torn, random);
+        changed.extend(torn_file);
+        let after = self.file_paths();
+        let files = before.into_iter();
+        let files =
+            files.filter(|(path, file)| changed.contains(file) || after.get(path) != Some(file));
+        (lost, files.map(|(path, _)| path).collect())
+    }
+
+    fn file_paths(&self) -> BTreeMap<String, u64> {
+        let (mut files, mut next) = (BTreeMap::new(), vec![(String::new(), ROOT)]);
+        while let Some((path, inode)) = next.pop() {
+            match self.entries(inode) {
+                Ok(entries) => next
+                    .extend(entries.into_iter().map(|(name, one)| (format!("{path}/{name}"), one))),
+                Err(_) => drop(files.insert(path.trim_start_matches('/').to_owned(), inode)),
+            }
+        }
+        files
+    }
+
+    /// Returns what was lost, and the files that lost bytes.
+    fn lose_inodes(&mut self, torn: Torn, random: &mut Random) -> (LostData, BTreeSet<u64>) {
+        let mut files = BTreeSet::new();
         let end =
             if torn == Torn::Nothing { self.committed } else { self.commit_survivors(random) };
         let mut lost_shapes = BTreeMap::<u64, Vec<_>>::new();
@@ -341,7 +377,9 @@ impl Tree {
                     let own_end = shapes.first().map_or(self.clock, |(time, _)| time - 1);
                     let time = if is_ext4 { end } else { own_end };
                     let has_data_first = is_ext4 && file.is_syncing;
+                    let bytes = lost.bytes;
                     file.lose(torn, Cut { time, lost: shapes, has_data_first }, random, lost);
+                    files.extend((lost.bytes > bytes).then_some(*number));
                 }
                 Kind::Directory { live, durable } => {
                     let changed =
@@ -355,6 +393,24 @@ impl Tree {
         self.committed = self.clock;
         self.fill(false);
         self.recount();
-        lost
+        (lost, files)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_power_loss_names_the_files_that_lost_bytes_or_their_name() {
+        let mut tree = Tree::new(Promises::Posix, 1 << 20);
+        let folder = tree.make_directory(ROOT, "wal", 0o755).unwrap();
+        let [log, _, torn] =
+            ["log", "safe", "torn"].map(|name| tree.create(folder, name, 0o644).unwrap());
+        tree.sync_all();
+        tree.write(log, 0, b"entry").unwrap();
+        tree.create(ROOT, "new", 0o644).unwrap();
+        let (_, files) = tree.lose_files(Torn::Nothing, Some(torn), &mut Random::new(1, 1));
+        assert_eq!(files, ["new", "wal/log", "wal/torn"]);
     }
 }

@@ -236,6 +236,8 @@ pub enum WatchCommand {
     States(StateCommand),
     /// Change nothing, and return only the limitations that have shown.
     Limitations,
+    /// Change nothing, and return only the files that lost data in the last power loss.
+    LostFiles,
 }
 
 /// The reply to a [`WatchCommand`].
@@ -252,6 +254,9 @@ pub struct Sightings {
     /// How long ago each limitation first showed, if the command asked for that.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limitations: BTreeMap<Limitation, Duration>,
+    /// The reply to [`WatchCommand::LostFiles`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lost_files: Vec<String>,
 }
 
 /// A command about crash states.

@@ -8,9 +8,10 @@ use super::fuse::{Arguments, Header, op};
 use super::model::{Kind, ROOT, Tree};
 use super::requests;
 use super::states::Snapshots;
-use super::{Promises, Sightings, WatchCommand};
+use super::{LostData, Promises, Sightings, Torn, WatchCommand};
 use crate::moments::Moment;
 use crate::moments::names::{matches, path_kind};
+use crate::random::Random;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,8 @@ use std::time::{Duration, Instant};
 const SILENCE_LIMIT: Duration = Duration::from_secs(3);
 /// The most moments in one reply, which must fit into the buffer of a socket.
 const SEEN_LIMIT: usize = 128;
+/// The most files that a power loss names.
+const FILES_LIMIT: usize = 20;
 /// The most inodes and threads that are remembered.
 const MEMORY_LIMIT: usize = 4096;
 /// In a series of equal operations, the seed chooses among so many.
@@ -58,6 +61,7 @@ pub(super) struct Watch {
     wanted: Vec<Wanted>,
     seed: u64,
     tear: Option<Tear>,
+    lost_files: Vec<String>,
     pub(super) snapshots: Snapshots,
 }
 
@@ -71,6 +75,9 @@ impl Watch {
                     state: self.snapshots.execute(command),
                     ..Sightings::default()
                 };
+            }
+            WatchCommand::LostFiles => {
+                return Sightings { lost_files: self.lost_files.clone(), ..Sightings::default() };
             }
             WatchCommand::Report | WatchCommand::Limitations => {}
             WatchCommand::Release => self.release(),
@@ -107,16 +114,27 @@ impl Watch {
         (self.wanted, self.sightings.reached, self.tear) = (Vec::new(), None, None);
     }
 
-    /// Makes the first part of a held write durable, as the last thing before a power loss. Returns how many of its bytes
-    /// were kept and lost.
-    pub(super) fn lose_power(&mut self, tree: &mut Tree) -> (u64, u64) {
-        let torn = self.tear.take().and_then(|Tear { inode, offset, kept, lost_bytes }| {
-            tree.write(inode, offset, &kept).and_then(|()| tree.sync_data(inode)).ok()?;
-            Some((kept.len() as u64, lost_bytes))
+    /// Simulates a power loss. The first part of a held write becomes durable just before it. Also returns the
+    /// digest of the files that must be left.
+    pub(super) fn lose_power(
+        &mut self,
+        tree: &mut Tree,
+        torn: Torn,
+        random: &mut Random,
+    ) -> (LostData, u64) {
+        let tear = self.tear.take().filter(|Tear { inode, offset, kept, .. }| {
+            tree.write(*inode, *offset, kept).and_then(|()| tree.sync_data(*inode)).is_ok()
         });
         self.release();
         self.paths.clear();
-        torn.unwrap_or_default()
+        let before = (torn == Torn::Nothing).then(|| tree.durable().digest());
+        let (mut lost, files) = tree.lose_files(torn, tear.as_ref().map(|one| one.inode), random);
+        self.lost_files = files.into_iter().take(FILES_LIMIT).collect();
+        if let Some(Tear { kept, lost_bytes, .. }) = tear {
+            lost.torn_bytes += kept.len() as u64;
+            lost.bytes += lost_bytes;
+        }
+        (lost, before.unwrap_or_else(|| tree.durable().digest()))
     }
 
     /// Notes a request before it is carried out. Afterwards the watch may be holding.

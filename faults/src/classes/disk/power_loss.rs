@@ -12,7 +12,7 @@ use crate::classes::disks::{
     NodeReply, check_crash_budget, command_all, crash_load, disks, first_not_running, heal_all,
     kill_together,
 };
-use crate::disk::{DiskCommand, LostData, Torn};
+use crate::disk::{DiskCommand, LostData, Torn, WatchCommand};
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, PowerEffect, PowerStep, ProcessState};
 use crate::error::{EnvironmentError, TryFuture};
@@ -68,6 +68,8 @@ struct PowerLossOptions {
 struct Observed {
     killed: Vec<ObservedProcess>,
     lost: Vec<NodeReply>,
+    /// The files of each node that lost bytes or their name.
+    files: BTreeMap<NodeId, Vec<String>>,
     /// The nodes that reached a crash point.
     crash_points: Vec<NodeId>,
     /// The effects that the loss had on each machine.
@@ -223,6 +225,10 @@ impl Fault for PowerLoss {
             });
             seen.lost = run_all(losses.collect()).await.into_iter().collect::<Result<_, _>>()?;
             seen.lost.sort_by_key(|reply| reply.node);
+            for &node in context.nodes {
+                let files = disks.watch(node, WatchCommand::LostFiles).await?.lost_files;
+                seen.files.extend((!files.is_empty()).then_some((node, files)));
+            }
             Ok(json!(seen))
         })
     }
@@ -299,14 +305,16 @@ fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) 
         (false, format!("{node} was not seen running again"))
     } else {
         let LostData { bytes, names, torn_bytes } = all;
+        let files = seen.files.iter().map(|(node, files)| format!("; {node} lost data in {}", files.join(", ")));
+        let files: String = files.collect();
         (
             true,
             format!(
-                "{bytes} bytes and {names} names were lost, {torn_bytes} unsynced bytes survived, and the disk reads back as expected"
+                "{bytes} bytes and {names} names were lost, {torn_bytes} unsynced bytes survived, and the disk reads back as expected{files}"
             ),
         )
     };
-    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "crash_points": seen.crash_points, "restarted": restarted });
+    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "files": seen.files, "crash_points": seen.crash_points, "restarted": restarted });
     Evidence { effective, reason, evidence }
 }
 

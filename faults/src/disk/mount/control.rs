@@ -135,14 +135,10 @@ impl Mount {
         // A caller that is still alive is not part of the node.
         self.listener.iter_mut().for_each(|listener| _ = listener.release(|_| true));
         self.synced_all = None;
-        let (kept_bytes, lost_bytes) = self.watch.lose_power(&mut self.tree);
-        let before = (torn == Torn::Nothing).then(|| self.tree.durable().digest());
-        let mut lost = self.tree.lose(torn, &mut Random::new(seed, TORN_STREAM));
-        lost.torn_bytes += kept_bytes;
-        lost.bytes += lost_bytes;
+        let random = &mut Random::new(seed, TORN_STREAM);
+        let (lost, left) = self.watch.lose_power(&mut self.tree, torn, random);
         self.clear();
         self.closed.clear();
-        let left = before.unwrap_or_else(|| self.tree.durable().digest());
         Some(Ok(DiskReply { lost: Some(lost), digest: Some(left), ..self.reply() }))
     }
 
