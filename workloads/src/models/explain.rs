@@ -164,6 +164,7 @@ impl Words<'_> {
         let (mut path, written) =
             (anomaly.cases.concat(), stored(other).filter(|_| !failed(other)));
         let new = written.map_or_else(|| found_text(other), shortened);
+        let is_delete = written.is_some_and(Value::is_null);
         // The paths from several final reads may share steps.
         let mut told = HashSet::new();
         path.retain(|step| told.insert((step.from, step.to)));
@@ -179,7 +180,10 @@ impl Words<'_> {
                 "Both values had been written before either read began, and nodes must agree in the end.".to_owned(),
             ),
             AnomalyKind::Lost => (
-                format!("The acknowledged write of {new} is missing at the end: {did}"),
+                match is_delete {
+                    true => format!("The acknowledged delete is missing at the end: {did}"),
+                    false => format!("The acknowledged write of {new} is missing at the end: {did}"),
+                },
                 "an acknowledged write is missing",
                 match anomaly.cases.len() {
                     1 => format!("{name} was acknowledged and is newer than {old}, so the final reads must not return {old}."),
@@ -188,13 +192,17 @@ impl Words<'_> {
             ),
             _ => {
                 let after = match (other.process == read.process, written, path.last()) {
+                    (true, ..) if is_delete => "it had deleted the key itself".to_owned(),
+                    (_, _, Some(Step { link: Link::RealTime, .. })) if is_delete => "its deletion had been acknowledged".to_owned(),
+                    _ if is_delete => "it had seen an effect of its deletion".to_owned(),
                     (true, Some(_), _) => format!("it had written {new} itself"),
                     (true, None, _) if failed(other) => "a refusal had shown it a newer value".to_owned(),
                     (true, None, _) => format!("it had read the newer {new}"),
                     (_, _, Some(Step { link: Link::RealTime, .. })) => format!("{new} had been acknowledged"),
                     _ => format!("it had seen an effect of the newer {new}"),
                 };
-                let conclusion = format!("So {old} is older than {new}, and {} had to find {new} or a newer value.", read.process);
+                let (change, state) = if is_delete { ("the delete", "no value") } else { (&*new, &*new) };
+                let conclusion = format!("So {old} is older than {change}, and {} had to find {state} or a newer value.", read.process);
                 (format!("{did} after {after}"), "this value had been replaced", conclusion)
             }
         };

@@ -245,3 +245,11 @@ fn a_refused_compare_and_set_found_another_value() {
         "c0 was refused a compare-and-set from 1 on key x after it had written 1 itself.";
     assert!(told("sequential", own).starts_with(headline));
 }
+
+#[test]
+fn a_delete_is_not_called_null() {
+    for (model, reader) in [("read-after-write", 1), ("read-your-writes", 0)] {
+        let text = told(model, &format!("0 write x 1; 0 delete x null; {reader} read x 1"));
+        assert!(text.contains("delet") && !text.contains("null"), "{text}");
+    }
+}
