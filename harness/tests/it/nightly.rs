@@ -89,7 +89,11 @@ fn the_command_that_shrink_prints_fails_again() {
     place.file("tiny.toml", place.read("tiny.toml") + "nodes = 1\n");
     let words = "run --system tiny.toml --clients 2 --faults kill --fail-fast";
     assert_eq!(place.harness(words).code, 1);
-    let shrunk = document(&place.harness("shrink results/latest --budget 1s --jobs 4 --json"));
+    // Ten runs in turn take longer than that.
+    let start = std::time::Instant::now();
+    assert_eq!(place.harness("shrink results/latest --budget 1s").code, 2);
+    assert!(start.elapsed().as_secs() < 4, "{:?}", start.elapsed());
+    let shrunk = document(&place.harness("shrink results/latest --budget 20s --jobs 4 --json"));
     assert_eq!(shrunk["faults"], 0);
     assert!(place.read("results/latest/shrunk.md").contains("No fault is needed"));
     let again = place.harness(shrunk["command"].as_str().unwrap().trim_start_matches("harness "));

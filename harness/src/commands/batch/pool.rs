@@ -97,10 +97,16 @@ impl<T: Send + 'static> RunPool<T> {
 
     /// Waits until a run ends. Returns `None` if there is no run, or after SIGINT or SIGTERM.
     pub(crate) fn wait(&mut self) -> Option<(T, VerdictDocument)> {
+        self.wait_within(Duration::MAX)
+    }
+
+    /// Like [`Self::wait`], but also returns `None` after `limit`.
+    pub(crate) fn wait_within(&mut self, limit: Duration) -> Option<(T, VerdictDocument)> {
         self.runtime.block_on(async {
             tokio::select! {
                 biased;
                 () = self.signals.reached(1) => None,
+                () = tokio::time::sleep(limit) => None,
                 ended = self.running.join_next() => ended?.ok().map(|(tag, end)| (tag, end.document)),
             }
         })

@@ -31,7 +31,7 @@ use records::values::text::printable;
 use records::values::text::shell_path;
 use records::{RunFolder, write_text};
 use runner::plans::{Plan, schedule_text};
-use search::{CONFIRMATIONS, Shrunk};
+use search::Shrunk;
 use trials::RealTrials;
 
 /// Shrinks a run, and writes the schedule and its steps into the run's folder.
@@ -97,12 +97,12 @@ fn publish(
     example: &VerdictDocument,
     args: &ShrinkArgs,
 ) -> Result<Exit, Failure> {
-    let Shrunk { candidate, failures } = shrunk;
+    let Shrunk { candidate, failures, runs } = shrunk;
     let path = folder.shrunk_schedule();
     let here = std::env::current_dir().unwrap_or_default();
     let shown = path.strip_prefix(here).unwrap_or(&path);
     let command = candidate.command(shown).to_string();
-    let result = format!("Failed in {failures} of {CONFIRMATIONS} runs with {}", candidate.size());
+    let result = format!("Failed in {failures} of {runs} runs with {}", candidate.size());
     let schedule = schedule_text(&candidate.faults);
     write_text(&path, &format!("# {result}:\n# {command}\n{schedule}"))?;
     let steps = plan.system().own_classes().sync_scope(|| steps::steps(candidate, plan, example));
@@ -113,7 +113,7 @@ fn publish(
     write_text(&folder.shrunk_steps(), &page)?;
     let text = if args.output.json {
         let document = serde_json::json!({
-            "format": 1, "runs": CONFIRMATIONS, "failures": failures, "faults": candidate.faults.len(),
+            "format": 1, "runs": runs, "failures": failures, "faults": candidate.faults.len(),
             "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
         });
         format!("{document:#}\n")

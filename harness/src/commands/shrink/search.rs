@@ -1,7 +1,8 @@
 //! Searches for a small candidate that fails reliably, even though individual runs are nondeterministic.
 //!
 //! A variant is accepted if it fails in three of four short runs. Luck lets some weak variants through, so the result
-//! is confirmed by ten new and longer runs. If too few of them fail, the search backtracks.
+//! is confirmed by ten new and longer runs. If too few of them fail, the search backtracks. The
+//! search leaves a part of the budget to these runs, and nothing runs once the budget is spent.
 
 use super::candidate::Candidate;
 use records::values::exit::Failure;
@@ -39,8 +40,13 @@ pub(super) trait Trials {
         needed: Option<usize>,
     ) -> Result<usize, Failure>;
 
-    /// Returns whether the time budget allows another trial.
+    /// Returns whether the time budget allows another trial, and the confirmation after it.
     fn has_time(&self) -> bool;
+
+    /// Returns how many runs of the last call of [`Self::failures`] have ended.
+    fn ended(&self) -> usize {
+        CONFIRMATIONS
+    }
 }
 
 /// The result of a search.
@@ -49,6 +55,8 @@ pub(super) struct Shrunk {
     pub(super) candidate: Candidate,
     /// How many of the [`CONFIRMATIONS`] failed.
     pub(super) failures: usize,
+    /// How many of them ended within the budget.
+    pub(super) runs: usize,
 }
 
 impl Shrunk {
@@ -84,7 +92,7 @@ pub(super) fn shrink(
     loop {
         let mut candidate = longer(&best, CONFIRMATION_FACTOR);
         let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
-        confirmed.push(Shrunk { candidate, failures });
+        confirmed.push(Shrunk { candidate, failures, runs: trials.ended() });
         accepted.truncate(accepted.len() * 2 / 3);
         match accepted.last() {
             Some(larger) if failures < RELIABLE && trials.has_time() => best = larger.clone(),

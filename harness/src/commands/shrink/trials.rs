@@ -15,10 +15,12 @@ use runner::plans::Subject;
 use runner::plans::schedule_text;
 use std::fs;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// After this many consecutive runs that could not be judged, the environment is considered broken.
 const MAX_ERRORS: usize = 6;
+/// The share of the budget after which the search ends. The rest is for the confirmation.
+const SEARCH_SHARE: f64 = 0.6;
 
 pub(super) struct RealTrials<'a> {
     /// The verdict of the last run that reproduced the failure. Only the folder of this run is kept.
@@ -30,6 +32,7 @@ pub(super) struct RealTrials<'a> {
     start: Instant,
     last_seed: u64,
     errors: usize,
+    ended: usize,
     known: Subject,
 }
 
@@ -52,6 +55,7 @@ impl<'a> RealTrials<'a> {
             start: Instant::now(),
             last_seed: 0,
             errors: 0,
+            ended: 0,
             known: Subject::default(),
         })
     }
@@ -60,8 +64,15 @@ impl<'a> RealTrials<'a> {
         self.folder.join("trial.toml")
     }
 
+    /// Returns the time that is left for the search, or else for the confirmation.
+    fn time_left(&self, is_search: bool) -> Duration {
+        let budget =
+            if is_search { self.args.budget.mul_f64(SEARCH_SHARE) } else { self.args.budget };
+        budget.saturating_sub(self.start.elapsed())
+    }
+
     /// Returns three counts: runs that reproduced the failure, runs that did not, and those of the latter that failed
-    /// differently.
+    /// differently. Runs that outlast the budget are killed, and not counted.
     fn count(
         &mut self,
         candidate: &Candidate,
@@ -78,11 +89,16 @@ impl<'a> RealTrials<'a> {
                 (started, self.last_seed) = (started + 1, self.last_seed + 1);
                 pool.add((), command.clone().with("seed", self.last_seed), candidate.time);
             }
-            let ((), document) = pool.wait().ok_or_else(|| Failure {
-                exit: Exit::Interrupted,
-                ..Failure::usage("interrupted before a schedule was confirmed")
-                    .hint(format!("the last candidate was `{command}`"))
-            })?;
+            // Until a run has reproduced the failure, there is nothing to save time for.
+            let left = self.time_left(needed.is_some() && self.example.is_some());
+            let Some(((), document)) = pool.wait_within(left) else {
+                if !self.signals.any() {
+                    break;
+                }
+                let failure = Failure::usage("interrupted before a schedule was confirmed")
+                    .hint(format!("the last candidate was `{command}`"));
+                return Err(Failure { exit: Exit::Interrupted, ..failure });
+            };
             self.errors = if document.verdict == Verdict::Error { self.errors + 1 } else { 0 };
             if self.errors == MAX_ERRORS {
                 let failure =
@@ -140,7 +156,7 @@ impl Trials for RealTrials<'_> {
             announce(
                 quiet,
                 "Warning",
-                "the `--budget` is used up, so the result may not be the smallest",
+                "the search has used its part of the `--budget`, so the result may not be the smallest",
             );
         }
         let text = format!(
@@ -153,6 +169,7 @@ impl Trials for RealTrials<'_> {
         let counts = self.count(candidate, runs, needed);
         self.tidy();
         let [hits, misses, others] = counts?;
+        self.ended = hits + misses;
         let other =
             if others > 0 { format!(", and in another way in {others}") } else { String::new() };
         announce(quiet, "", &format!("failed in {hits} of {}{other}", hits + misses));
@@ -168,6 +185,10 @@ impl Trials for RealTrials<'_> {
     }
 
     fn has_time(&self) -> bool {
-        self.start.elapsed() < self.args.budget
+        !self.time_left(self.example.is_some()).is_zero()
+    }
+
+    fn ended(&self) -> usize {
+        self.ended
     }
 }
