@@ -96,8 +96,8 @@ pub mod terminal {
 #[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts`")]
 pub mod verdict {
-    pub use crate::verdicts::*;
     pub use reader::verdicts::Verdict as Ruling;
+    pub use reader::verdicts::*;
 }
 
 #[doc(hidden)]

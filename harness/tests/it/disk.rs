@@ -41,6 +41,7 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
     // A power loss by the clock may find nothing to lose.
     let keys = "fault = 'power-loss', target = 'all', moment = 'during write wal-*', within = '500ms', how.torn = 'subset'";
     for loss in survive(&place, keys) {
+        assert!(loss["evidence"]["files"].to_string().contains("wal-"), "{loss}");
         for told in loss["evidence"]["lost"].as_array().unwrap() {
             let answer = &told["answer"];
             assert!(

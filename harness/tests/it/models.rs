@@ -17,6 +17,16 @@ fn a_stale_read_is_measured_and_judged_by_the_promise() {
     assert_eq!(check["strongest_level"], "ordered-sequential", "{check}");
     assert_eq!(check["weakest_violated"]["operations"], json!([0, 2]), "{check}");
 
+    let said = |flags: &str| place.harness(&format!("check h.edn {flags}")).stdout;
+    assert!(
+        said("").contains("`--consistency ordered-sequential`")
+            && !said("").contains("Consistency models")
+    );
+    assert!(
+        said("--consistency linearizable").contains("Holds ordered-sequential, and no stronger")
+    );
+    assert!(said("--verbose").contains("Consistency models"));
+
     let weak = place.harness("check h.edn --consistency causal --certificate order.jsonl");
     assert_eq!(weak.code, 0, "{weak:?}");
     assert!(weak.stdout.contains("consistency   valid"), "{weak:?}");

@@ -75,7 +75,8 @@ fn the_example_is_valid_and_its_folder_starts_no_program() {
 #[test]
 fn the_race_of_the_example_is_found_and_can_be_checked_again() {
     let Some(place) = booking() else { return };
-    let left = place.harness(&format!("{RUN} --rate 1000 --time 2m --fail-fast -- race=true"));
+    let left =
+        place.harness(&format!("{RUN} --rate 1000 --time 2m --fail-fast --verbose -- race=true"));
     assert_ends(&left, 1, "counterexample.jsonl --model new/model.py");
     let again = place.harness("check results/latest/counterexample.jsonl --model new/model.py");
     assert_ends(&again, 1, "which no order of the operations explains");

@@ -56,7 +56,8 @@ fn repeatable_read_keeps_its_promise_and_has_phantoms() {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
-    let stricter = place.harness("check results/latest/history.jsonl --consistency serializable");
+    let stricter =
+        place.harness("check results/latest/history.jsonl --consistency serializable --verbose");
     assert!(
         stricter.code == 1 && stricter.stdout.contains("a phantom (G2)"),
         "{}",

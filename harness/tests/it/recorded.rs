@@ -71,7 +71,7 @@ fn what_a_killed_harness_recorded_is_judged() {
 #[test]
 fn a_violation_in_a_killed_run_gets_its_counterexample() {
     let place = killed(&read_after_two_writes("3"));
-    let left = place.harness("check 20261120-152419-register-7");
+    let left = place.harness("check 20261120-152419-register-7 --verbose");
     assert_eq!(left.code, 1, "a run is found by its name alone: {left:?}");
     let again = place.harness(&format!("check {RUN}/counterexample.jsonl"));
     assert_eq!(again.code, 1, "{again:?}");
@@ -219,7 +219,7 @@ fn a_counterexample_needs_no_flags() {
 fn the_proof_of_an_earlier_verdict_does_not_stay() {
     let place = failed(&read_after_two_writes("7"));
     place.file(&format!("{RUN}/counterexample.jsonl"), read_after_two_writes("3"));
-    let left = place.harness(&format!("check {RUN}"));
+    let left = place.harness(&format!("check {RUN} --verbose"));
     assert_eq!(left.code, 255, "{left:?}");
     assert!(!left.stdout.contains("Recheck"), "{}", left.stdout);
     assert!(!place.directory.path().join(RUN).join("counterexample.jsonl").exists());
@@ -229,7 +229,7 @@ fn the_proof_of_an_earlier_verdict_does_not_stay() {
 fn of_a_file_nothing_is_written() {
     let place = Place::new();
     place.file("h.jsonl", read_after_two_writes("3"));
-    let left = place.harness("check h.jsonl");
+    let left = place.harness("check h.jsonl --verbose");
     assert_eq!(left.code, 1, "{left:?}");
     assert!(!left.stdout.contains("Recheck") && !left.stdout.contains("Replay"), "{left:?}");
     assert_eq!(std::fs::read_dir(place.directory.path()).unwrap().count(), 1);

@@ -71,7 +71,7 @@ fn every_kind_of_anomaly_is_explained_in_plain_words() {
         match number.unwrap_or_else(|| panic!("{case}\n{violations:#?}")) {
             0 => {
                 let screen = place.harness(&command).stdout;
-                let parts = screen.split("\n\n").filter(|part| !part.contains("Isolation level"));
+                let parts = screen.split("\n\n");
                 screens.extend(
                     parts
                         .filter(|part| !part.contains("Report "))
@@ -101,7 +101,7 @@ fn the_promise_decides_the_exit_code() {
         ("update-serializable", 1),
         ("strong-serializable", 1),
     ] {
-        let left = place.harness(&format!("check h.jsonl --consistency {level}"));
+        let left = place.harness(&format!("check h.jsonl --verbose --consistency {level}"));
         assert_eq!(left.code, code, "{level}: {left:?}");
         assert!(!left.stdout.contains("Isolation level"), "a promise was stated: {left:?}");
     }
@@ -165,7 +165,7 @@ fn isovista_files_have_a_start_value_a_setup_and_aborted_transactions() {
         ("w(1,7,0,-2)", "--format isovista", 254, ""),
     ] {
         place.file("h.txt", text.replace(' ', "\n") + "\n");
-        let left = place.harness(format!("check h.txt {flags}").trim_end());
+        let left = place.harness(format!("check h.txt --verbose {flags}").trim_end());
         assert!(left.code == code && left.stdout.contains(words), "{text} {flags}: {left:?}");
     }
 }

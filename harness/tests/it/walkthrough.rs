@@ -66,7 +66,7 @@ impl Step {
         let planning = "Planning kv on chain · 3 nodes";
         self.assert_shows(
             left,
-            &[planning, "linearizable  valid", "coverage      valid", " VALID kv"],
+            &[planning, "Passed linearizable, crashes, recovery, coverage", " VALID kv"],
         );
     }
 }
@@ -90,8 +90,13 @@ fn the_bug_is_found_and_shrunk() {
     place.file("store.py", STORE);
     let left = place.harness(&failing.words.replace("--time 6s", "--time 60s"));
     assert_eq!(left.code, 1, "{left:?}");
-    let parts =
-        ["Fault partition", "linearizable  INVALID", "Counterexample: ", "Shrink harness shrink"];
+    let parts = [
+        "Working partition",
+        "linearizable  INVALID",
+        "Counterexample: ",
+        "Fault: ",
+        "Shrink harness shrink",
+    ];
     failing.assert_shows(&left, &parts);
     if std::env::var("NIGHT").is_ok_and(|night| night == "1") {
         let left = place.harness(shrink.words);

@@ -4,8 +4,8 @@
 //! linear, except for long gaps in which no operation is in flight.
 
 use crate::values::text::{duration, label};
-use crate::verdicts::explanation::fault_captions;
-use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind, Violation};
+use crate::verdicts::explanation::{Origin, fault_captions, needed_rows};
+use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
 use serde::Serialize;
 
 /// The maximum number of operations to draw.
@@ -76,7 +76,7 @@ impl Drawing {
     /// Lays out the violation of a check that has this number.
     pub(crate) fn new(check: &Check, number: usize, explanation: &Explanation) -> Self {
         let violation = &check.violations[number];
-        let rows = drawn_rows(violation, explanation);
+        let rows = drawn_rows(check, number, explanation);
         let origin = rows.iter().map(|row| span(row).0).min().unwrap_or_default();
         let bars: Vec<Bar> = rows.iter().map(|row| bar(row, origin, explanation)).collect();
         let mut spans: Vec<(u64, u64)> =
@@ -91,6 +91,8 @@ impl Drawing {
         let captions = fault_captions(check, number);
         let earlier = violation.faults.len().saturating_sub(captions.len());
         let faults = violation.faults[earlier..].iter().zip(captions);
+        let is_named = Origin::fault_filter(check);
+        let faults = faults.filter(|(fault, _)| number > 0 || is_named(fault.start));
         let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
         let since = |start| match start < origin.min(LONGEST_RUN_NANOS) {
             true => format!(", since {}", duration(start)),
@@ -106,7 +108,7 @@ impl Drawing {
             origin: if origin > LONGEST_RUN_NANOS { 0 } else { origin },
             length: length.max(1),
             gaps: gaps(&spans),
-            omitted: violation.operations.len() - bars.len(),
+            omitted: needed_rows(check, number).len() - bars.len(),
             bars,
             bands: bands.collect(),
             noun: if check.is(CheckName::Isolation) { "transaction" } else { "operation" },
@@ -125,11 +127,14 @@ impl Drawing {
 
 /// Returns the operations to draw: the first ones of the violation, always including the one with the wrong answer.
 pub(crate) fn drawn_rows<'a>(
-    violation: &'a Violation,
+    check: &'a Check,
+    number: usize,
     explanation: &Explanation,
 ) -> Vec<&'a OperationRow> {
-    let (first, rest) = violation.operations.split_at(violation.operations.len().min(BARS_LIMIT));
-    first.iter().chain(rest.iter().find(|row| Some(row.operation) == explanation.culprit)).collect()
+    let rows = needed_rows(check, number).into_iter().enumerate();
+    let rows =
+        rows.filter(|(at, row)| *at < BARS_LIMIT || Some(row.operation) == explanation.culprit);
+    rows.map(|(_, row)| row).collect()
 }
 
 fn span(row: &OperationRow) -> (u64, Option<u64>) {

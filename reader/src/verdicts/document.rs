@@ -290,6 +290,11 @@ impl Check {
     /// Adds a violation that has no operations, but happened at `time`. A check has only such violations, or none.
     pub(crate) fn add_violation_at(&mut self, time: Nanos, violation: Violation) {
         self.violations.push(violation);
+        self.set_moment(time);
+    }
+
+    /// Records the time of the next failure without operations.
+    pub(crate) fn set_moment(&mut self, time: Nanos) {
         self.push_fact(MOMENTS, time.0);
     }
 

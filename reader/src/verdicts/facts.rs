@@ -4,7 +4,7 @@ use super::document::Overlap;
 use crate::records::event::Phase;
 use crate::records::recovery::{LostTime, WaitRecord};
 use crate::records::{Observation, Observed, Role};
-use faults::{Cause, Link, PartitionShape};
+use faults::{Cause, Fault, Link, OwnClass, PartitionShape, registry};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) recovery_limit: Duration,
     /// Whether the system itself states its recovery limit.
     pub(crate) recovery_claimed: bool,
+    /// Whether nodes report the revision of their store in place of an index of their log.
+    pub(crate) has_revisions: bool,
     /// The functions of the workload, except those that the system is known to lack.
     pub(crate) functions: &'a [&'static str],
     /// The history.
@@ -72,6 +74,12 @@ impl Injection {
     pub(crate) fn overlaps(&self, from: Nanos, to: Nanos) -> bool {
         self.start <= to && self.end.is_none_or(|end| end >= from)
     }
+
+    /// Returns whether the fault ends the processes of its nodes, so that they keep only what is in their files.
+    pub(super) fn is_crash(&self) -> bool {
+        self.fault == OwnClass::WIPE
+            || registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
+    }
 }
 
 impl From<&Injection> for Overlap {
@@ -89,12 +97,18 @@ impl<'a> Facts<'a> {
             own_clients: false,
             recovery_limit: Duration::ZERO,
             recovery_claimed: true,
+            has_revisions: false,
             functions: &[],
             history,
             injections: &[],
             observations: &[],
             waits: None,
         }
+    }
+
+    /// Returns the name of the number that says how far a replica has come.
+    pub(super) fn position(&self) -> &'static str {
+        if self.has_revisions { "revision" } else { "index" }
     }
 
     /// Returns the time of the last recorded event.
@@ -173,7 +187,7 @@ impl<'a> Facts<'a> {
 
 /// Returns whether faults of this class hand keys over to another shard.
 pub fn is_handover(class: &str) -> bool {
-    faults::registry::by_name(class).is_some_and(faults::Fault::needs_shards)
+    registry::by_name(class).is_some_and(Fault::needs_shards)
 }
 
 /// Returns when the client got an answer or gave up.

@@ -41,10 +41,12 @@ pub fn revisions(revisions: &[Revision]) -> Check {
             ),
         ),
     };
-    Check::of(CheckName::Revisions, ruling, message)
-        .fact("answers", count)
-        .fact("highest", highest)
-        .fact("contradictions", contradictions)
+    let mut check = Check::of(CheckName::Revisions, ruling, message);
+    if let Some((earlier, later)) = found.first() {
+        check = check.at_nodes(&[later.node, earlier.node]);
+        check.set_moment(later.end);
+    }
+    check.fact("answers", count).fact("highest", highest).fact("contradictions", contradictions)
 }
 
 /// Attributes the invalid checks to `bug`, a known bug of the tested version, if stale reads after a pause explain the
@@ -73,7 +75,7 @@ pub(crate) fn name_known_bug(
         check.verdict == Verdict::Invalid && names.iter().any(|name| check.is(*name))
     };
     for check in checks.iter_mut().filter(explained) {
-        check.message.push_str(&format!("; probably a known bug: {bug}"));
+        add_known_bug(check, bug);
     }
 }
 
@@ -81,7 +83,15 @@ pub(crate) fn name_known_bug(
 pub fn name_lease_bug(checks: &mut [Check], bug: &str) {
     let early = Some(Reason::Broken(Rule::LeaseEndedEarly));
     for check in checks.iter_mut().filter(|check| check.released_reason() == early) {
-        check.message.push_str(&format!("; probably a known bug: {bug}"));
+        add_known_bug(check, bug);
+    }
+}
+
+fn add_known_bug(check: &mut Check, bug: &str) {
+    check.message.push_str(&format!("; probably a known bug: {bug}"));
+    if let Some(explanation) = check.violations.first_mut().and_then(|one| one.explanation.as_mut())
+    {
+        explanation.circumstances.push(format!("This is probably a known bug: {bug}."));
     }
 }
 

@@ -26,7 +26,7 @@ pub fn render(
         lines.push(format!("{INDENT}Its last steps:"));
         lines.extend(steps.iter().map(|step| style.hanging(INDENT, &style.dim(step))));
     }
-    lines.extend(summary::conclusion(document, &context, style));
+    lines.extend(summary::conclusion(document, &context, style, smallest.is_some()));
     let word = if document.verdict == Verdict::Valid { "Seed" } else { "Again" };
     lines.push(style.command(word, again));
     summary::joined(lines, style)

@@ -2,9 +2,13 @@
 
 use super::simulation::{Cluster, Reply, SimulatedRun, Simulation};
 use history::NodeId;
+use reader::output::terminal::{style::Style, summary};
 use reader::output::terminal::{style::Style, summary::findings};
 use reader::verdicts::Verdict;
+use reader::verdicts::Verdict;
 use records::event::Event;
+use records::event::Event;
+use records::values::exit::Exit;
 use records::values::exit::Exit;
 use std::time::Duration;
 use workloads::KvOperation;
@@ -17,6 +21,49 @@ const KILL: &str = "[[entry]]\nat = '300ms'\nfault = 'kill'\ntarget = 'n2'\nfor 
 fn invocations(run: &SimulatedRun, f: &str) -> usize {
     let events = run.lines("history.jsonl");
     events.iter().filter(|event| event["type"] == "invoke" && event["f"] == f).count()
+}
+
+/// Returns the summary of a run, without line breaks in sentences.
+fn told(run: &SimulatedRun) -> String {
+    let style = Style { columns: Some(1_000), ..Style::default() };
+    summary::render(run.verdict(), &summary::Context::default(), &style)
+}
+
+#[test]
+fn a_write_that_is_gone_after_an_outage_is_told_once_as_lost_and_without_advice() {
+    let system = Simulation::of_file("durable = true")
+        .schedule(&KILL.replace("n2", "all").replace("300ms", "2s"));
+    let shown = told(&system.losing_writes().run("--time 5s").expect(Exit::Invalid));
+    for part in [" is lost: ", "Every node had crashed in between", "Fault: n1 n2 n3 killed, from "]
+    {
+        assert_eq!(shown.matches(part).count(), 1, "{part}: {shown}");
+    }
+    assert!(!shown.contains("--consistency") && !shown.contains("Consistency models"), "{shown}");
+}
+
+#[test]
+fn a_weaker_model_is_advised_only_if_no_promise_was_stated() {
+    let is_advised = |system: Simulation, flags: &str| {
+        let lag = |is_on| move |cluster: &Cluster| cluster.set_lagging(N2, is_on);
+        let run =
+            system.replying(|_| Reply::Stale).at(SECOND, lag(true)).at(SECOND * 4, lag(false));
+        told(&run.run(&format!("--faults none --time 6s {flags}")).expect(Exit::Invalid))
+            .contains("`--consistency ")
+    };
+    assert!(is_advised(Simulation::of_file(""), ""));
+    assert!(!is_advised(Simulation::of_file(""), "--consistency linearizable"));
+    assert!(!is_advised(Simulation::default(), ""));
+}
+
+#[test]
+fn a_fault_that_the_system_forbids_is_not_advised() {
+    let run =
+        Simulation::of_file("durable = true\npowers = ['pause']").run("--faults all --time 9s");
+    let warnings = run.check("coverage").warnings.concat();
+    assert!(
+        warnings.contains("durability was not tested") && !warnings.contains("`kill`"),
+        "{warnings}"
+    );
 }
 
 #[test]
@@ -115,8 +162,9 @@ fn a_node_that_ends_by_itself_ends_the_run_and_is_quoted() {
     assert_eq!(crashes.verdict, Verdict::Invalid);
     let quote = "(exit code 1): ValueError: the log is damaged (node.py:7)";
     assert!(crashes.message.contains(quote), "{}", crashes.message);
-    let shown = findings(run.verdict(), &Style::default()).concat();
-    assert!(shown.contains("the log is damaged"), "{shown}");
+    let shown = told(&run);
+    assert_eq!(shown.matches("the log is damaged").count(), 1, "{shown}");
+    assert!(shown.contains("Fault: None had been injected."), "{shown}");
 }
 
 #[test]

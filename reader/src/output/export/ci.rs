@@ -32,7 +32,16 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
             lines.extend(explanation.reasons.iter().chain(&explanation.circumstances).cloned());
             (&explanation.headline, lines)
         }
-        None => (&check.message, check.hints.clone()),
+        None => {
+            let origin = Origin::lines(std::slice::from_ref(check)).into_iter();
+            (
+                &check.message,
+                origin
+                    .map(|(name, text)| format!("{name}: {text}"))
+                    .chain(check.hints.clone())
+                    .collect(),
+            )
+        }
     };
     // A warning of any check may cast doubt on a violation.
     lines.extend(ShownChecks::new(&page.checks).all_warnings().cloned());

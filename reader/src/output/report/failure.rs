@@ -9,7 +9,6 @@ use crate::values::text::printable;
 use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
 use crate::verdicts::{Check, Explanation};
 use maud::{Markup, html};
-use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// How many undecided keys of a check are listed.
@@ -83,7 +82,7 @@ fn finding(check: &Check) -> Markup {
         let key = one.key.as_ref().map_or_else(String::new, |key| format!("key {key}: "));
         format!("{key}{}; {} states, {}", one.reason, thousands(one.explored), one.reached)
     });
-    let strongest = check.facts.get("strongest_level").and_then(Value::as_str);
+    let strongest = check.strongest_level();
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
     let unreached = check.unreached().map(|text| format!("Not seen: {text}"));
     let notes = warnings.chain(unreached).chain(undecided).chain(strongest);

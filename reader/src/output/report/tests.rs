@@ -110,7 +110,7 @@ fn moments_and_the_strike_before_a_crash_are_shown() {
     fs::write(folder.path().join("verdict.json"), verdict.to_string()).unwrap();
     let html = render(&RunFolder::open(folder.path()).unwrap());
     for told in [
-        "Last fault:</b> n1 lost power before the sync of <code>&lt;wal&gt;</code>",
+        "Fault:</b> n1 lost power before the sync of <code>&lt;wal&gt;</code>",
         "struck 1 of the 4 moments",
         "<td>5 s</td>",
         "<li><code>connect",
@@ -118,4 +118,18 @@ fn moments_and_the_strike_before_a_crash_are_shown() {
     ] {
         assert!(html.contains(told), "{told}");
     }
+}
+
+#[test]
+fn the_kind_of_a_node_is_shown_and_an_unknown_version_is_not() {
+    use serde_json::{Value, json};
+    let text = fs::read_to_string(testdata("invalid").join("plan.json")).unwrap();
+    let mut plan: Value = serde_json::from_str(&text).unwrap();
+    plan["version"] = "unknown".into();
+    plan["kinds"] = json!([{"name": "filer", "nodes": ["n2"], "budget": {"down": 0, "crash": 0},
+        "ports": {"peers": [], "client": 1}, "has_probe": false}]);
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
+    let html = render(&RunFolder::open(folder.path()).unwrap());
+    assert!(html.contains(r#""kinds":{"n2":"filer"}"#) && !html.contains("reference unknown"));
 }

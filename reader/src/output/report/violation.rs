@@ -37,7 +37,7 @@ fn panel(
     let (violation, moment) = (&check.violations[number], check.moment(number).map(micros));
     let explains_cycle = !has_shorter_proof(check, number);
     let explanation = violation.explanation.clone()?;
-    let rows = drawn_rows(violation, &explanation).into_iter();
+    let rows = drawn_rows(check, number, &explanation).into_iter();
     let operations: Vec<ProofOperation> =
         rows.map(|row| proof_operation(row, span(row), violation)).collect();
     let first =

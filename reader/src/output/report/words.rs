@@ -19,7 +19,11 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
     }
     let header = inputs.history.as_ref().map(|history| &history.header);
     if let Some(plan) = &inputs.plan {
-        let version = plan.version.iter().map(|version| format!(" {version}"));
+        let version = plan
+            .version
+            .iter()
+            .filter(|version| *version != "unknown")
+            .map(|version| format!(" {version}"));
         let system = match inputs.system.as_ref().filter(|name| **name != plan.system) {
             Some(name) => format!("{name} ({})", plan.system),
             None => plan.system.clone(),

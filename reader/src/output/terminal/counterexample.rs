@@ -1,42 +1,53 @@
-//! The first violation of a verdict: its headline, its drawing and its proof.
+//! The story of a failure, told once: what went wrong, the drawing, why it is wrong, and where and after which fault.
 
 use super::status::{count, thousands};
 use super::style::Style;
-use super::timeline;
+use super::{summary, timeline};
 use crate::output::drawing::{Drawing, Unit};
 use crate::values::text::{label, printable};
-use crate::verdicts::{VerdictDocument, Violation, explanation};
+use crate::verdicts::explanation::{self, Origin};
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use std::collections::BTreeSet;
 
-/// Renders the first violation, surrounded by blank lines. Returns nothing if there is no violation.
-pub(super) fn lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
-    let Some((check, explanation)) = explanation::first(document) else { return Vec::new() };
-    let (violation, drawing) = (&check.violations[0], Drawing::new(check, 0, &explanation));
+/// Renders the failure that the headline names, and a row for each other failed check. Returns nothing unless the
+/// verdict is invalid. `is_in_view` says that the reader sees the drawing together with the last lines.
+pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style) -> Vec<String> {
+    let failed = || document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    let first = explanation::first(document);
+    let Some(check) = first.as_ref().map(|(check, _)| *check).or_else(|| failed().next()) else {
+        return Vec::new();
+    };
     let paragraph = |text: &str| style.hanging("  ", text);
-    let mut lines = vec![
-        String::new(),
-        paragraph(&style.bad(&explanation.headline)),
-        paragraph(&format!("Broken promise: {}", explanation.promise)),
-    ];
-    let origin = explanation::Origin::lines(&document.checks);
-    lines.extend(
-        origin.iter().map(|(name, text)| paragraph(&format!("{name}: {}", printable(text)))),
-    );
-    lines.push(String::new());
-    if !violation.operations.is_empty() {
-        lines.push(paragraph(&style.dim(&caption(violation, &drawing, document))));
-        lines.extend(timeline::draw(&drawing, &explanation, style));
+    let headline = first.as_ref().map_or(&check.message, |(_, one)| &one.headline);
+    let mut lines = vec![String::new(), summary::row(check, headline, style), String::new()];
+    let mut promise = explanation::promise(check, None);
+    if let Some((_, explanation)) = &first {
+        let (violation, drawing) = (&check.violations[0], Drawing::new(check, 0, explanation));
+        if !violation.operations.is_empty() {
+            lines.push(paragraph(&style.dim(&caption(check, &drawing, document))));
+            lines.extend(timeline::draw(&drawing, explanation, style));
+            lines.push(String::new());
+        }
+        let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
+        lines.extend(sentences.map(|sentence| paragraph(sentence)));
+        lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
+        promise.clone_from(&explanation.promise);
     }
+    lines.push(paragraph(&format!("Broken promise: {promise}")));
+    let origin = Origin::lines_beside(&document.checks, is_in_view).into_iter();
+    lines.extend(origin.map(|(name, text)| paragraph(&format!("{name}: {}", printable(&text)))));
     lines.push(String::new());
-    let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
-    lines.extend(sentences.map(|sentence| paragraph(sentence)));
-    lines.extend(others(violation, document).map(|others| paragraph(&style.dim(&others))));
+    let others = failed().filter(|other| !std::ptr::eq(*other, check));
+    lines.extend(others.map(|other| summary::row(other, &other.message, style)));
     lines.push(String::new());
     lines.dedup_by(|one, other| one.is_empty() && other.is_empty());
     lines
 }
 
-fn caption(violation: &Violation, drawing: &Drawing, document: &VerdictDocument) -> String {
+fn caption(check: &Check, drawing: &Drawing, document: &VerdictDocument) -> String {
+    let violation = &check.violations[0];
+    let keys = BTreeSet::from_iter(check.violations.iter().map(|one| &one.key)).len() as u64;
+    let others = if keys > 1 { format!(" ({} failed)", count(keys, "key")) } else { String::new() };
     let key =
         violation.key.as_ref().map_or(String::new(), |key| format!(", on key {}", label(key, 36)));
     let total = count(document.totals().total(), drawing.noun);
@@ -46,19 +57,22 @@ fn caption(violation: &Violation, drawing: &Drawing, document: &VerdictDocument)
         Unit::None => "; the history has no times",
     };
     let size = if violation.exact { "" } else { "; it may not be the smallest" };
-    let shown = thousands(violation.operations.len() as u64);
-    format!("Counterexample: {shown} of {total}{key}{axis}{size}")
+    let shown = thousands((drawing.bars.len() + drawing.omitted) as u64);
+    format!("Counterexample: {shown} of {total}{key}{others}{axis}{size}")
 }
 
-/// Returns a sentence about the violations that are not shown, or `None` if there are no others.
-fn others(shown: &Violation, document: &VerdictDocument) -> Option<String> {
-    let others: Vec<&Violation> = document.violations().skip(1).collect();
-    let keys = others.iter().map(|other| &other.key).filter(|key| **key != shown.key);
-    let keys: BTreeSet<&Option<String>> = keys.collect();
-    match (keys.len() as u64, others.len() as u64) {
-        (0, 0) => None,
-        (0, 1) => Some("There is 1 other violation.".to_owned()),
-        (0, more) => Some(format!("There are {more} other violations.")),
-        (keys, _) => Some(format!("And {} cannot be explained either.", count(keys, "other key"))),
+/// Returns a sentence about what the check has found besides its first violation.
+fn others(check: &Check) -> Option<String> {
+    let (shown, others) = check.violations.split_first()?;
+    // These messages name the anomalies, or count what is wrong in the whole history.
+    let sums_up = !check.is(CheckName::Linearizable)
+        && shown.blocked.is_empty()
+        && !shown.operations.is_empty();
+    let number = count(check.violations.len() as u64, "violation");
+    if sums_up && !others.is_empty() || check.facts.contains_key("wrong_answers") {
+        return Some(format!("In all, {number}: {}.", printable(&check.message)));
     }
+    // The caption counts the keys.
+    let is_uncounted = !others.is_empty() && others.iter().all(|other| other.key == shown.key);
+    is_uncounted.then(|| format!("This is the first of {number}."))
 }

@@ -2,8 +2,8 @@
 
 use super::style::Style;
 use crate::values::text::printable;
+use crate::verdicts::Check;
 use crate::verdicts::explanation::LevelTable;
-use crate::verdicts::{Check, Verdict};
 
 /// Returns a title and a line for each group of levels with the same result.
 pub(super) fn table(check: &Check, style: &Style) -> Vec<String> {
@@ -19,19 +19,4 @@ pub(super) fn table(check: &Check, style: &Style) -> Vec<String> {
     }
     lines.extend(proof.map(|proof| style.hanging("  ", &printable(&proof))));
     lines
-}
-
-/// Returns the strongest level that holds, and the flag that checks it. If no level is known to hold, returns a
-/// sentence that says so.
-pub(super) fn strongest(check: &Check) -> Option<String> {
-    let strongest = check.facts.get("strongest_level")?;
-    if check.verdict == Verdict::Valid {
-        return None;
-    }
-    Some(match strongest.as_str() {
-        Some(level) => {
-            format!("{level} is the strongest level that holds: `--consistency {level}`")
-        }
-        None => "no weaker level is known to hold".to_owned(),
-    })
 }

@@ -3,6 +3,7 @@
 use super::style::{Style, escaped};
 use super::{Terminal, output};
 use std::fmt::{Debug, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
@@ -11,8 +12,16 @@ use tracing::{Event, Metadata, Subscriber};
 /// The crates whose events are shown. Libraries such as `h2` log every frame.
 const CRATES: [&str; 6] = ["harness", "history", "checker", "workloads", "faults", "cluster"];
 
-/// Shows the log from now on. Its times count from this call.
+static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
+
+/// Returns whether `--verbose` was given, which also adds details to the progress and the summary.
+pub(super) fn is_verbose() -> bool {
+    IS_VERBOSE.load(Ordering::Relaxed)
+}
+
+/// Shows the log and all details from now on. The times of the log count from this call.
 pub fn show_log() {
+    IS_VERBOSE.store(true, Ordering::Relaxed);
     let Terminal { style, live, .. } = Terminal::new(false);
     // This fails only if a program that embeds the harness has a subscriber, which then gets the events.
     let _ = tracing::subscriber::set_global_default(Log { start: Instant::now(), style, live });

@@ -1,8 +1,9 @@
 //! All output to the terminal. No other module prints.
 //!
 //! Progress and errors go to stderr. The summary, or the verdict document with `--json`, goes to stdout. On a terminal,
-//! the live line is redrawn in place at most ten times a second. Elsewhere, each phase and fault gets one line, and
-//! there is a progress line every ten seconds. The output can be understood without colour. Pure functions ([`status`],
+//! the live line is redrawn in place at most ten times a second. Elsewhere, a progress line sums up the faults at
+//! intervals. With `--verbose`, each phase and fault gets a line of its own.
+//! The output can be understood without colour. Pure functions ([`status`],
 //! [`summary`]) create the text, so tests can check it as a value. A closed pipe is not an error, but any other failure
 //! to write the result is. All text leaves through `output`, which escapes what a terminal or a CI runner would execute.
 
@@ -27,6 +28,7 @@ use crate::values::characters::Lookalike;
 use crate::values::exit::{Exit, Failure};
 use parking_lot::Mutex;
 use std::backtrace::Backtrace;
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::Duration;
 use style::Style;
@@ -39,8 +41,9 @@ pub use output::{print_value, stream_to_stdout};
 
 /// The minimum interval between redraws of the live line.
 const REDRAW: Duration = Duration::from_millis(100);
-/// How often to print a progress line when the terminal cannot redraw.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// The shortest and the longest interval between progress lines when the terminal cannot redraw. Between these limits,
+/// it is a quarter of the work.
+const PROGRESS_INTERVALS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
 
 /// Shows progress on stderr.
 #[derive(Debug)]
@@ -48,6 +51,7 @@ pub struct Terminal {
     style: Style,
     live: bool,
     quiet: bool,
+    verbose: bool,
     state: Mutex<ScreenState>,
 }
 
@@ -57,6 +61,8 @@ struct ScreenState {
     drawn: bool,
     /// When progress was last shown, as a time since the start of the run.
     last_progress: Option<Duration>,
+    /// How many faults of each class have been injected.
+    faults: BTreeMap<String, u64>,
 }
 
 impl Terminal {
@@ -65,20 +71,25 @@ impl Terminal {
     pub fn new(quiet: bool) -> Self {
         let style = Style::stderr();
         let live = std::io::stderr().is_terminal() && !style.dumb;
-        Self { style, live, quiet, state: Mutex::default() }
+        Self { style, live, quiet, verbose: log::is_verbose(), state: Mutex::default() }
     }
 
     fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
-        let elapsed = match event {
-            Event::Progress(progress) => Some(progress.elapsed),
-            Event::Busy { elapsed, .. } => Some(*elapsed),
-            Event::Simulated { .. } => Some(at),
+        let (shortest, longest) = PROGRESS_INTERVALS;
+        let progress = match event {
+            Event::Progress(one) => Some((one.elapsed, (one.total / 4).clamp(shortest, longest))),
+            Event::Busy { elapsed, .. } => Some((*elapsed, shortest)),
+            Event::Simulated { .. } => Some((at, shortest)),
+            Event::Injected { fault, .. } => {
+                *state.faults.entry(fault.clone()).or_default() += 1;
+                None
+            }
             _ => None,
         };
-        if let Some(elapsed) = elapsed {
-            let every = if self.live { REDRAW } else { PROGRESS_INTERVAL };
+        if let Some((elapsed, interval)) = progress {
+            let every = if self.live { REDRAW } else { interval };
             let due = state.last_progress.is_none_or(|last| at >= last + every);
-            if !due || (!self.live && elapsed < PROGRESS_INTERVAL) {
+            if !due || (!self.live && elapsed < interval) {
                 return None;
             }
             state.last_progress = Some(at);
@@ -91,7 +102,11 @@ impl Terminal {
                 style.live(&text)
             })
             .or_else(|| {
-                let line = status::line(event, at)?;
+                let line = if self.verbose {
+                    status::line(event, at)
+                } else {
+                    status::brief(event, at, &state.faults)
+                }?;
                 state.drawn = false;
                 Some(self.style.status(&line) + "\n")
             })

@@ -4,6 +4,7 @@
 use crate::records::event::{Event, Phase, WorkProgress};
 use crate::values::duration::short;
 use history::NodeId;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The width of the text between the status word and the time, in columns.
@@ -84,6 +85,30 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
     Some(if timed { timed_line(word, &facts, at) } else { format!("{word:>12} {facts}") })
 }
 
+/// Like [`line`], but without a line for each phase and fault. `faults` counts those of each class so far.
+pub(super) fn brief(event: &Event, at: Duration, faults: &BTreeMap<String, u64>) -> Option<String> {
+    let classes =
+        Vec::from_iter(faults.iter().map(|(class, number)| format!("{number} {class}"))).join(", ");
+    let (word, text) = match event {
+        Event::Progress(progress) if faults.is_empty() => ("Working", pace(progress)),
+        Event::Progress(progress) => {
+            ("Working", format!("{}   faults so far: {classes}", pace(progress)))
+        }
+        Event::AllHealed { .. } if !faults.is_empty() => {
+            ("Healed", format!("{}: {classes}", count(faults.values().sum(), "fault")))
+        }
+        Event::Deployed { .. }
+        | Event::Elected { .. }
+        | Event::Injected { .. }
+        | Event::Healed { .. }
+        | Event::AllHealed { .. }
+        | Event::FinalReads { .. }
+        | Event::Checked { .. } => return None,
+        _ => return line(event, at),
+    };
+    Some(format!("{word:>12} {text}"))
+}
+
 fn timed_line(word: &str, facts: &str, time: Duration) -> String {
     format!("{word:>12} {facts:<FACTS_WIDTH$} {:>8}", short(time))
 }
@@ -140,22 +165,23 @@ fn bar(done: Duration, total: Duration) -> String {
     format!("{}{head}{}", "━".repeat(full), "─".repeat((BAR_WIDTH - full).saturating_sub(1)))
 }
 
+fn pace(WorkProgress { elapsed, total, rate_per_second, .. }: &WorkProgress) -> String {
+    let rate = thousands(rate_per_second.round() as u64);
+    format!("{:.0} s / {:.0} s   {rate} op/s", elapsed.as_secs_f64(), total.as_secs_f64())
+}
+
+/// The faults come first, because a narrow terminal cuts off the end.
 fn progress_text(progress: &WorkProgress) -> String {
-    let mut text = format!(
-        "{:.0} s / {:.0} s   {} op/s",
-        progress.elapsed.as_secs_f64(),
-        progress.total.as_secs_f64(),
-        thousands(progress.rate_per_second.round() as u64),
-    );
+    let mut text = pace(progress);
+    if !progress.faults.is_empty() {
+        text.push_str(&format!("   fault: {}", progress.faults.join(", ")));
+    }
     if let Some(p99) = progress.p99 {
         text.push_str(&format!("   p99 {}", short(p99)));
     }
     match progress.leader {
         Some(leader) => text.push_str(&format!("   {}", leading(leader, progress.term))),
         None => text.push_str("   no leader known"),
-    }
-    if !progress.faults.is_empty() {
-        text.push_str(&format!("   fault: {}", progress.faults.join(", ")));
     }
     text
 }

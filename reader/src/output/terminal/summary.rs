@@ -1,10 +1,11 @@
-//! The summary at the end of a command: the checks, the counterexample, the verdict and the next steps.
+//! The summary at the end of a command: the checks, the story of a failure, the verdict and the next command.
 //!
-//! The verdict comes last, so that long output does not scroll it off the screen.
+//! A reader of a log sees its end. So checks that passed and warnings come first, and the last [`SCREEN_LINES`] lines say
+//! what broke, where, and after which fault. `--verbose` adds a row for every check, the table of models and all commands.
 
 use super::status::{count, thousands};
 use super::style::Style;
-use super::{counterexample, levels, wrap};
+use super::{counterexample, levels, log, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
 use crate::values::duration::short;
 use crate::values::exit::Failure;
@@ -17,6 +18,8 @@ use std::time::Duration;
 
 /// The maximum number of undecided keys to list. The rest are only counted.
 const MAX_UNDECIDED: usize = 3;
+/// How many lines a reader is assumed to see at once.
+const SCREEN_LINES: usize = 25;
 /// The indentation of every line that is not a status line.
 #[doc(hidden)]
 pub const INDENT: &str = "             ";
@@ -47,34 +50,81 @@ pub fn subject(workload: &str, bug: Option<&str>) -> String {
 /// Renders the whole summary.
 #[must_use]
 pub fn render(document: &VerdictDocument, context: &Context, style: &Style) -> String {
-    let mut lines = findings(document, style);
-    lines.extend(conclusion(document, context, style));
-    joined(lines, style)
+    render_with(document, context, style, log::is_verbose())
+}
+
+pub(super) fn render_with(
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+    is_verbose: bool,
+) -> String {
+    let told = |is_in_view: bool| {
+        let mut lines = counterexample::lines(document, is_in_view, style);
+        lines.extend(conclusion(document, context, style, !is_in_view));
+        lines.extend(next(document, context, style, is_verbose));
+        lines
+    };
+    let is_in_view = joined(told(true), style).trim_start().lines().count() <= SCREEN_LINES;
+    joined([checks(document, style, is_verbose), told(is_in_view)].concat(), style)
 }
 
 /// Returns everything above the verdict.
 #[doc(hidden)]
 pub fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
+    [checks(document, style, log::is_verbose()), counterexample::lines(document, true, style)]
+        .concat()
+}
+
+/// Returns what the checks have found, apart from failures.
+fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<String> {
+    let shown = ShownChecks::new(&document.checks);
+    let is_invalid = document.verdict == Verdict::Invalid;
+    let has_row = |check: &&Check| match check.verdict {
+        _ if is_verbose => true,
+        Verdict::Valid => shown.rows.len() == 1 || !is_invalid && has_news(check),
+        verdict => verdict != Verdict::Invalid,
+    };
     let mut lines = vec!["────────────".to_owned()];
-    let checks = ShownChecks::new(&document.checks);
-    let width = checks.rows.iter().map(|check| check.name.len()).max().unwrap_or(0).max(12);
-    lines.extend(checks.rows.iter().map(|check| row(check, width, style)));
-    lines.extend(checks.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
-    lines.extend(warnings(&checks, style));
-    lines.extend(document.checks.iter().flat_map(|check| levels::table(check, style)));
+    let passed =
+        shown.rows.iter().filter(|check| check.verdict == Verdict::Valid && !has_row(check));
+    let names = Vec::from_iter(passed.clone().map(|check| check.name.as_str())).join(", ");
+    lines.extend((!names.is_empty()).then(|| style.labelled(&style.good("      Passed"), &names)));
+    let coverage = passed.filter(|check| check.is(CheckName::Coverage) && !is_invalid);
+    lines.extend(coverage.map(|check| style.labelled("Tested", &printable(&check.message))));
+    lines.extend(shown.rows.iter().filter(has_row).map(|check| {
+        let by = algorithms(check).filter(|_| is_verbose).map(|by| format!(" · by {by}"));
+        row(check, &(check.message.clone() + &by.unwrap_or_default()), style)
+    }));
+    lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
+    lines.extend(warnings(&shown, style));
+    lines.extend(
+        document.checks.iter().filter(|_| is_verbose).flat_map(|check| levels::table(check, style)),
+    );
     lines.extend(undecided(document, style));
-    lines.extend(counterexample::lines(document, style));
     lines
 }
 
-/// Returns the verdict and the next steps.
+/// Returns whether the message of a check that passed limits the pass, or has figures that the user asked for.
+fn has_news(check: &Check) -> bool {
+    check.is(CheckName::Planted)
+        || check.is(CheckName::Messages)
+        || ["promise", "unsupported"].iter().any(|fact| check.facts.contains_key(*fact))
+}
+
+/// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.
 #[doc(hidden)]
-pub fn conclusion(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
+pub fn conclusion(
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+    has_scrolled: bool,
+) -> Vec<String> {
     let mut lines = vec![String::new(), verdict_line(document, context, style)];
-    if document.verdict != Verdict::Valid {
+    if has_scrolled && document.verdict == Verdict::Invalid {
         lines.push(style.hanging(INDENT, &explanation::headline(document)));
     }
-    lines.extend(next(document, context, style));
+    lines.extend(hints(document, context, style));
     lines
 }
 
@@ -88,7 +138,7 @@ pub fn joined(mut lines: Vec<String>, style: &Style) -> String {
 /// Renders the counterexample and report path of the first failed run in a series.
 #[doc(hidden)]
 pub fn first_failure(document: &VerdictDocument, context: &Context, style: &Style) -> String {
-    let mut lines = counterexample::lines(document, style);
+    let mut lines = counterexample::lines(document, true, style);
     lines.extend(context.report.iter().map(|path| style.labelled("Report", &style.path(path))));
     joined(lines, style)
 }
@@ -97,7 +147,7 @@ pub fn first_failure(document: &VerdictDocument, context: &Context, style: &Styl
 #[doc(hidden)]
 pub fn series_conclusion(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let mut lines = vec![style.labelled("Failure", &explanation::headline(document))];
-    lines.extend(next(document, context, style));
+    lines.extend(next(document, context, style, log::is_verbose()));
     joined(lines, style)
 }
 
@@ -185,20 +235,19 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
     let fits = wrap::width(&line) + outcomes.len() < style.width();
     if fits {
         format!("{line} {outcomes}")
+    } else if document.verdict == Verdict::Invalid {
+        line
     } else {
         format!("{line}\n{}", style.hanging(INDENT, &outcomes))
     }
 }
 
-fn row(check: &Check, width: usize, style: &Style) -> String {
+/// Returns the name and the verdict of a check, followed by `text`.
+pub(super) fn row(check: &Check, text: &str, style: &Style) -> String {
     let ruling = check.verdict.to_string();
     let ruling = if check.verdict == Verdict::Invalid { ruling.to_uppercase() } else { ruling };
     let ruling = style.ruling(check.verdict, &format!("{ruling:<7}"));
-    let by = algorithms(check).map_or(String::new(), |by| style.dim(&format!(" · by {by}")));
-    style.hanging(
-        &format!("  {:<width$}  {ruling}  ", check.name),
-        &(printable(&check.message) + &by),
-    )
+    style.hanging(&format!("  {:<12}  {ruling}  ", check.title()), &printable(text))
 }
 
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,
@@ -237,20 +286,45 @@ fn warnings(checks: &ShownChecks, style: &Style) -> Vec<String> {
         .collect()
 }
 
-/// Returns the next steps, with the most useful one last.
-fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
-    let mut lines = Vec::new();
-    let has_failed = document.verdict != Verdict::Valid;
-    // If there is a counterexample, hints on how to find more are only noise.
-    let undecided = document.verdict == Verdict::Unknown;
-    let checks = document.checks.iter().filter(|c| undecided && c.verdict != Verdict::Valid);
-    let strongest = document.checks.iter().find_map(levels::strongest);
-    for hint in checks.flat_map(|check| &check.hints).chain(&strongest) {
-        lines.push(style.labelled("hint:", &style.path(&completed(hint, document, context))));
+/// Returns the hints, what holds in a foreign history that fails, and what a pass has not seen.
+fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
+    let is_wanted = |check: &&Check| match document.verdict {
+        // If there is a counterexample, hints on how to find more are only noise.
+        Verdict::Invalid => check.verdict == Verdict::Invalid && check.unknown.is_empty(),
+        verdict => verdict == Verdict::Unknown && check.verdict != Verdict::Valid,
+    };
+    let hints = document.checks.iter().filter(is_wanted).flat_map(|check| &check.hints);
+    let hints =
+        hints.map(|hint| style.labelled("hint:", &style.path(&completed(hint, document, context))));
+    let mut lines = Vec::from_iter(hints);
+    if let [check] = &document.checks[..]
+        && lines.is_empty()
+        && check.verdict != Verdict::Valid
+        && check.facts.contains_key("levels")
+    {
+        let level = check.strongest_level().map(|level| format!("{level}, and no stronger level"));
+        lines.push(
+            style.labelled(
+                "Holds",
+                level.as_deref().unwrap_or("none of the levels that were decided"),
+            ),
+        );
     }
     let unreached = document.checks.iter().flat_map(Check::unreached);
     lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(text))));
-    if let Some(seed) = &context.seed {
+    lines
+}
+
+/// Returns the report and the next command.
+fn next(
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+    is_verbose: bool,
+) -> Vec<String> {
+    let mut lines = Vec::new();
+    let has_failed = document.verdict != Verdict::Valid;
+    if let Some(seed) = context.seed.as_ref().filter(|_| is_verbose) {
         let note = style.dim("fixes the plan, not the timing");
         lines.push(style.labelled("Seed", &format!("{}   {note}", style.path(seed))));
     }
@@ -259,20 +333,20 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     } else if has_failed && let Some(arguments) = &context.report_arguments {
         lines.push(style.command("Report", &format!("harness report {arguments}")));
     }
-    if document.violations().next().is_some()
+    if is_verbose
+        && document.violations().next().is_some()
         && let Some(path) = &context.counterexample
     {
-        lines.push(style.command(
-            "Recheck",
-            &format!("harness check {}{}", shell_path(path), model_flag(document)),
-        ));
+        let command = format!("harness check {}{}", shell_path(path), model_flag(document));
+        lines.push(style.command("Recheck", &command));
     }
-    if has_failed && let Some(path) = &context.replay {
-        lines.push(style.command("Replay", &format!("harness run --replay {}", shell_path(path))));
+    if let Some(path) = context.replay.as_deref().filter(|_| has_failed).map(shell_path) {
         let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-        if failed.any(|check| !check.is(CheckName::States)) {
-            lines.push(style.command("Shrink", &format!("harness shrink {}", shell_path(path))));
-        }
+        let can_shrink = failed.any(|check| !check.is(CheckName::States));
+        let replay = format!("harness run --replay {path}");
+        lines.extend((is_verbose || !can_shrink).then(|| style.command("Replay", &replay)));
+        lines
+            .extend(can_shrink.then(|| style.command("Shrink", &format!("harness shrink {path}"))));
     }
     lines
 }

@@ -1,7 +1,7 @@
 //! Compares every line that the terminal can print with snapshots, so that a change in the output shows as one diff.
 
 use super::style::Style;
-use super::{files, render_failure, status, summary, wrap};
+use super::{ScreenState, Terminal, files, render_failure, status, summary, wrap};
 use crate::output::assert_snapshot;
 use crate::records::event::{Event, Phase, WorkProgress};
 use crate::values::exit::Failure;
@@ -100,6 +100,34 @@ fn golden_status_lines() {
         }
     }
     assert_snapshot("status_lines", &text);
+}
+
+#[test]
+fn a_log_sums_up_the_faults_and_a_terminal_keeps_no_line_of_them() {
+    let shown = |live, verbose| {
+        let terminal = Terminal { style: Style::default(), live, verbose, ..Terminal::new(false) };
+        let (mut state, mut lines) = (ScreenState::default(), Vec::new());
+        for elapsed in (1..=40).map(Duration::from_secs) {
+            let fault = Event::Injected { fault: "kill".to_owned(), detail: "n2".to_owned() };
+            let events = [fault, Event::Progress(WorkProgress { elapsed, ..beat() })];
+            lines.extend(
+                events.iter().filter_map(|event| terminal.show(&mut state, elapsed, event)),
+            );
+        }
+        lines.extend(terminal.show(
+            &mut state,
+            Duration::MAX,
+            &Event::AllHealed { first_ok: None },
+        ));
+        lines.retain(|line| line.ends_with('\n'));
+        lines
+    };
+    let healed = "      Healed 40 faults: 40 kill\n";
+    let working =
+        |at| format!("     Working {at} s / 60 s   1,244 op/s   faults so far: {at} kill\n");
+    assert_eq!(shown(false, false), [&working(15), &working(30), healed]);
+    assert_eq!(shown(true, false), [healed]);
+    assert_eq!(shown(true, true).len(), 41);
 }
 
 fn document(verdict: Verdict, check: Check) -> VerdictDocument {
@@ -261,6 +289,7 @@ fn summaries(plain: Style) -> String {
         text.push_str(&summary::render(&document, &context(), &plain));
         text.push_str(&summary::one_line(&document, "3/20", "9", "results/x", &plain));
     }
+    text.push_str(&summary::render_with(&failed, &context(), &plain, true));
     text.push_str(&files::judged("history.edn", "register", &failed, &plain));
     text.push_str(&summary::first_failure(&failed, &context(), &plain));
     text.push_str(&summary::series_conclusion(&failed, &context(), &plain));
@@ -283,9 +312,9 @@ fn other_violations_are_counted_by_key() {
         check.violations.extend(keys.iter().map(of));
         summary::render(&document(Verdict::Invalid, check), &context(), &Style::default())
     };
-    assert!(!told(&["a"]).contains("other"));
-    assert!(told(&["a", "a"]).contains("There is 1 other violation."));
-    assert!(told(&["a", "b", "a", "b"]).contains("And 1 other key cannot be explained either."));
+    assert!(!told(&["a"]).contains("violations") && !told(&["a"]).contains("keys failed"));
+    assert!(told(&["a", "a"]).contains("This is the first of 2 violations."));
+    assert!(told(&["a", "b", "a", "b"]).contains("on key a (2 keys failed)"));
 }
 
 #[test]
@@ -300,6 +329,8 @@ fn a_long_proof_is_drawn_in_part() {
     assert!(text.contains("… and 30 more"), "{text}");
     assert!(text.contains("Counterexample: 70 of 72,804 operations"), "{text}");
     assert!(text.contains("write 7 had finished"), "{text}");
+    let end = Vec::from_iter(text.lines().rev().take(4)).concat();
+    assert!(end.contains("write 7 had finished"), "the headline has scrolled away: {text}");
 }
 
 #[test]

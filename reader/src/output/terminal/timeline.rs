@@ -69,7 +69,12 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     let callers =
         drawing.bars.iter().map(|bar| width(&style.plain(&bar.caller)) + 2).max().unwrap_or(0);
     let has_axis = drawing.unit != Unit::None;
-    let axis = Axis { drawing, width: total * 4 / 9 };
+    // The axis gives way, down to a third of the width, if all texts then fit on one line.
+    let longest =
+        drawing.bars.iter().map(|bar| callers + width(&description(bar))).max().unwrap_or(0);
+    let narrow = total.saturating_sub(longest).min(total * 4 / 9);
+    let axis =
+        Axis { drawing, width: if narrow < (total / 3).max(24) { total * 4 / 9 } else { narrow } };
     let left = if has_axis { total - axis.width } else { total };
     let mut out = Vec::new();
     let beside = |caller: &str, indent: usize, text: &str, picture: &str| -> Vec<String> {

@@ -60,6 +60,7 @@ impl Run {
 
     fn facts(&self) -> Facts<'_> {
         Facts {
+            has_revisions: false,
             requested: &self.requested,
             nodes: 2,
             own_clients: false,

@@ -53,7 +53,7 @@ pub(in crate::verdicts) struct Conditions<'a> {
     pub(super) facts: &'a Facts<'a>,
     pub(super) receipts: &'a [Receipt],
     pub(super) properties: Properties,
-    plan: Option<&'a PlanRecord>,
+    pub(super) plan: Option<&'a PlanRecord>,
     writes: WriteTrace<'a>,
     is_refuted: bool,
 }

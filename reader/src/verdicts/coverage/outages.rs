@@ -8,6 +8,7 @@ use crate::verdicts::{Check, Verdict};
 use faults::disk::DiskReply;
 use faults::{Budget, Capability, Receipt, registry};
 use history::NodeId;
+use records::plan::PlanRecord;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -62,12 +63,7 @@ pub(in crate::verdicts) fn note_durability(
                 "durability was not tested: no write from before a crash of all nodes was read after it",
             ),
         ),
-        (false, true) if is_claimed => (
-            "untested",
-            Some(
-                "durability was not tested: the nodes never crashed all at once; `--faults power-loss` or `kill` does that",
-            ),
-        ),
+        (false, true) if is_claimed => ("untested", Some(never_crashed(conditions.plan))),
         (false, true) => (
             "untested",
             Some(
@@ -83,6 +79,22 @@ pub(in crate::verdicts) fn note_durability(
         check.message.push_str(" · durability not tested");
     }
     check.warnings.extend(never_synced(receipts));
+}
+
+/// Says what would crash all nodes. A plan tells what `powers` allows only by the classes that it has or omits.
+fn never_crashed(plan: Option<&PlanRecord>) -> &'static str {
+    let crashes = ["kill", "power-loss"];
+    if crashes.iter().any(|class| plan.iter().flat_map(|plan| &plan.faults).any(|one| one == class))
+    {
+        "durability was not tested: the nodes never crashed all at once; a longer `--time` may do that"
+    } else if crashes
+        .iter()
+        .all(|class| plan.iter().flat_map(|plan| &plan.omitted).any(|one| one.fault == *class))
+    {
+        "durability was not tested: the faults that crash nodes were omitted"
+    } else {
+        "durability was not tested: the nodes never crashed all at once; where the system's `powers` allow it, `--faults power-loss` or `kill` does that"
+    }
 }
 
 /// Returns whether this is a power loss before which none of its nodes had made a sync.

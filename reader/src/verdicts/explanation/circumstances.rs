@@ -4,15 +4,14 @@
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
 use crate::records::{Observation, Observed, Role, SURVIVED_PANIC};
-use crate::values::text::duration;
 use crate::verdicts::document::{NodeRole, OperationRow, Overlap, Violation};
-use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::facts::Injection;
 use history::{Nanos, NodeId};
 
 /// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;
 /// The maximum number of faults to name.
-pub(super) const FAULTS_LIMIT: usize = 6;
+const FAULTS_LIMIT: usize = 6;
 /// The maximum number of new leaders to name.
 const LEADERS_LIMIT: usize = 4;
 /// A poll that comes this long after an answer is too late to show the node's role at the time of the answer.
@@ -24,8 +23,9 @@ pub(super) fn describe(
     injections: &[Injection],
     observations: &[Observation],
 ) -> (Vec<NodeRole>, Vec<String>) {
-    let is_run = !observations.is_empty();
-    let mut sentences: Vec<String> = faults(violation, injections, is_run).into_iter().collect();
+    // The faults of a run are named by its `Origin`.
+    let mut sentences =
+        Vec::from_iter(faults(violation, injections).filter(|_| observations.is_empty()));
     let mut roles = Vec::new();
     for row in &violation.operations[violation.operations.len().saturating_sub(ROLES_LIMIT)..] {
         let Some((text, deposed)) = role(row, observations) else { continue };
@@ -33,12 +33,14 @@ pub(super) fn describe(
         let deposed = deposed.filter(|sentence| !sentences.contains(sentence));
         sentences.extend(deposed);
     }
-    sentences.extend(election(violation, observations));
+    let is_told = roles.iter().any(|role| role.is_deposed);
+    sentences.extend(election(violation, observations, is_told));
     (roles, sentences)
 }
 
-/// Names the leaders in turn, if a new one was seen between the first invocation and the last answer.
-fn election(violation: &Violation, observations: &[Observation]) -> Option<String> {
+/// Names the leaders in turn, if a new one was seen between the first invocation and the last answer. If one change
+/// `is_told` already, there must be more.
+fn election(violation: &Violation, observations: &[Observation], is_told: bool) -> Option<String> {
     let start = violation.operations.first()?.invoked;
     let end = violation.operations.iter().filter_map(|row| row.completed).max()?;
     let (mut newest, old) = leader_at(start, observations)?;
@@ -55,12 +57,12 @@ fn election(violation: &Violation, observations: &[Observation]) -> Option<Strin
     let skipped = later.len().saturating_sub(LEADERS_LIMIT);
     let others = if skipped > 0 { "others, then to " } else { "" };
     let later = later[skipped..].join(", then to ");
-    (!later.is_empty())
+    (leaders.len() > 1 + usize::from(is_told))
         .then(|| format!("Meanwhile the leader changed from {old} to {others}{later}."))
 }
 
 /// Returns the newest leader that had been seen by `time`, with its term.
-fn leader_at(time: Nanos, observations: &[Observation]) -> Option<(u64, NodeId)> {
+pub(super) fn leader_at(time: Nanos, observations: &[Observation]) -> Option<(u64, NodeId)> {
     let polls =
         observations.iter().take_while(|one| one.time <= time).filter_map(Observation::status);
     let leaders = polls.filter(|(_, role, _)| *role == Role::Leader);
@@ -106,7 +108,7 @@ fn role(row: &OperationRow, observations: &[Observation]) -> Option<(String, Opt
 }
 
 /// Returns the role of a node at a time. For a deposed leader, also returns a sentence that names its successor.
-fn role_at(
+pub(super) fn role_at(
     node: NodeId,
     time: Nanos,
     observations: &[Observation],
@@ -145,50 +147,22 @@ fn role_at(
     Some((text(last) + &change.unwrap_or_default(), None))
 }
 
-/// Names the faults during a violation, or else the last one before it. A history from a file may not record its faults,
-/// and the drawing of a run shows them already, unless there are too many.
-fn faults(violation: &Violation, injections: &[Injection], is_run: bool) -> Option<String> {
-    let count = violation.faults.len();
-    if count > 0 {
-        let mut named = captions(violation, injections);
-        named.dedup();
-        named.extend((count > FAULTS_LIMIT).then(|| format!("{} earlier", count - FAULTS_LIMIT)));
-        return (!is_run || count > FAULTS_LIMIT)
-            .then(|| format!("Faults during these operations: {}.", named.join("; ")));
-    }
-    let start = violation.operations.first().filter(|_| is_run)?.invoked;
-    let none = || "No fault was active during or before these operations.".to_owned();
-    Some(last_fault(start, injections).unwrap_or_else(none))
+/// Names the faults during a violation, which the drawing of a history without a clock cannot show.
+fn faults(violation: &Violation, injections: &[Injection]) -> Option<String> {
+    let (count, mut named) = (violation.faults.len(), captions(violation, injections));
+    named.dedup();
+    named.extend((count > FAULTS_LIMIT).then(|| format!("{} earlier", count - FAULTS_LIMIT)));
+    (count > 0).then(|| format!("Faults during these operations: {}.", named.join("; ")))
 }
 
-/// Names the fault that was healed last before `time`, at which none was active.
-fn last_fault(time: Nanos, injections: &[Injection]) -> Option<String> {
-    let healed = injections.iter().filter_map(|one| Some((one, time.0.checked_sub(one.end?.0)?)));
-    let (last, ago) = healed.min_by_key(|(_, ago)| *ago)?;
-    let (last, ago) = (last.caption(), duration(ago));
-    Some(format!("No fault was active. The last one ({last}) had ended {ago} earlier."))
-}
-
-/// Returns sentences about the faults at one moment, and about the role of a node then.
-pub(in crate::verdicts) fn circumstances_at(
+/// Returns a sentence about the role of a node at one moment.
+pub(in crate::verdicts) fn role_sentence(
+    node: NodeId,
     time: Nanos,
-    node: Option<NodeId>,
-    facts: &Facts<'_>,
-) -> Vec<String> {
-    let active = facts.injections.iter().filter(|one| one.overlaps(time, time)).take(FAULTS_LIMIT);
-    let named =
-        |one: &Injection| format!("{}, for {}", one.caption(), duration(time.0 - one.start.0));
-    let active: Vec<String> = active.map(named).collect();
-    let faults = match active.is_empty() {
-        true => last_fault(time, facts.injections)
-            .unwrap_or_else(|| "No fault had been injected yet.".to_owned()),
-        false => format!("Faults at that moment: {}.", active.join("; ")),
-    };
-    let role = node.and_then(|node| {
-        let (role, deposed) = role_at(node, time, facts.observations)?;
-        Some(deposed.unwrap_or_else(|| format!("The role of {node}: {role}.")))
-    });
-    [faults].into_iter().chain(role).collect()
+    observations: &[Observation],
+) -> Option<String> {
+    let (role, deposed) = role_at(node, time, observations)?;
+    Some(deposed.unwrap_or_else(|| format!("The role of {node}: {role}.")))
 }
 
 /// Describes the last faults of a violation.

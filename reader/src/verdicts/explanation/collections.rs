@@ -43,10 +43,9 @@ fn repeated(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
     let is_unique = proof.others.iter().filter(|one| enqueues(one, item)).count() == 1;
     let (item, one, other) = (shown(item), first.process, proof.culprit.process);
     is_unique.then(|| Diagnosis {
-        headline: format!("The queue{} handed out item {item} twice", proof.key(" ")),
-        contradicted: None,
         objection: Some(format!("{one} received {item} too")),
         reasons: vec![format!("Item {item} was enqueued once, but {one} and {other} dequeued it.")],
+        ..Diagnosis::new(format!("The queue{} handed out item {item} twice", proof.key(" ")))
     })
 }
 
@@ -104,9 +103,9 @@ fn absence(proof: &Proof<'_>, added: &Operation, headline: String) -> Diagnosis 
     // Workloads that do not promise a legal order already explain the loss in one sentence.
     let has_order = !proof.violation.steps.is_empty();
     Diagnosis {
-        headline,
         contradicted: Some(added.index),
         objection: Some(format!("{item} is missing")),
         reasons: if has_order { vec![proof.precedence(added), still] } else { Vec::new() },
+        ..Diagnosis::new(headline)
     }
 }

@@ -1,8 +1,9 @@
 //! Explains violations to a reader who does not know the checker.
 //!
 //! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
-//! `other_key` recognise common violations by their operations, and `transactions` asks the workload. Any other violation
-//! is explained by the checker's own sentences. `circumstances` adds the roles of the nodes and the faults, and
+//! `other_key` recognise common violations by their operations, `loss` tells a lost write from a stale read, and
+//! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
+//! `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, `origin` puts that
 //! into words, and `checks` says which checks are worth a row. Nothing here changes a verdict or guesses a cause.
 
@@ -10,6 +11,7 @@ mod checks;
 mod circumstances;
 mod collections;
 mod levels;
+mod loss;
 mod origin;
 mod other_key;
 mod promise;
@@ -23,7 +25,7 @@ mod transactions;
 mod tests;
 
 pub(crate) use checks::ShownChecks;
-pub(super) use circumstances::circumstances_at;
+pub(super) use circumstances::role_sentence;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::Origin;
 pub use promise::promise;
@@ -31,7 +33,9 @@ pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
 
 use super::Verdict;
-use super::document::{Check, CheckName, Explanation, OutcomeKind, VerdictDocument, Violation};
+use super::document::{
+    Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
+};
 use super::facts::Injection;
 use crate::records::Observation;
 use crate::values::text::{capitalized, label, printable};
@@ -47,6 +51,8 @@ pub(crate) const EXPLAINED: usize = 20;
 const HEADLINE_LIMIT: usize = 200;
 /// The fact of a check that lists the violations whose explanation has a shorter proof than their sentences.
 const SHORTER_PROOFS: &str = "shorter_proofs";
+/// The fact of a check that lists the operations which an explanation does without, each after its violation's number.
+const UNNEEDED: &str = "unneeded_operations";
 /// The fact of a check that describes the last faults of each explained violation.
 const FAULT_CAPTIONS: &str = "fault_captions";
 
@@ -64,11 +70,19 @@ pub(crate) struct Recording<'a> {
     pub(crate) advice: &'a [usize],
 }
 
-/// Adds an explanation to each of the first violations of a check, keeping any existing explanation.
-pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
+/// Adds an explanation to each of the first violations of a check, keeping any existing explanation. Returns whether
+/// a new explanation tells a lost write.
+pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     let is_new = check.violations.first().is_some_and(|first| first.explanation.is_none());
+    let mut has_loss = false;
     for number in 0..check.violations.len().min(EXPLAINED) {
-        check.violations[number].explanation = Some(explanation(check, number, recording));
+        let (explanation, diagnosis) = explanation(check, number, recording);
+        check.violations[number].explanation = Some(explanation);
+        diagnosis
+            .unneeded
+            .iter()
+            .for_each(|index| check.push_fact(UNNEEDED, [number as u64, *index]));
+        has_loss |= diagnosis.is_loss;
     }
     let summaries = recording.summaries.iter().take(EXPLAINED).enumerate();
     let shorter = summaries.filter(|(_, one)| one.is_some_and(|one| !one.reasons.is_empty()));
@@ -91,12 +105,22 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
         };
         Origin::new(first, keys, recording.observations).store(check);
     }
+    has_loss
 }
 
 /// Returns whether the explanation of a violation tells a missed write in place of the checker's proof.
 pub(crate) fn has_shorter_proof(check: &Check, number: usize) -> bool {
     let numbers = check.facts.get(SHORTER_PROOFS).and_then(|fact| fact.as_array());
     numbers.is_some_and(|numbers| numbers.iter().any(|one| *one == number))
+}
+
+/// Returns the operations that the explanation of a violation needs. The checker also needs those that made their inputs.
+pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
+    let unneeded =
+        check.facts.get(UNNEEDED).and_then(|all| Vec::<(usize, u64)>::deserialize(all).ok());
+    let (unneeded, rows) =
+        (unneeded.unwrap_or_default(), check.violations[number].operations.iter());
+    rows.filter(|row| !unneeded.contains(&(number, row.operation))).collect()
 }
 
 /// Describes the last faults of a violation, such as `n2 killed`.
@@ -109,7 +133,7 @@ pub(crate) fn fault_captions(check: &Check, number: usize) -> Vec<String> {
 /// Returns the first check that has violations, with the explanation of the first one.
 pub(crate) fn first(document: &VerdictDocument) -> Option<(&Check, Explanation)> {
     let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
-    Some((check, explanation(check, 0, &Recording::default())))
+    Some((check, explanation(check, 0, &Recording::default()).0))
 }
 
 /// Says in one line what went wrong, or why there is no decision.
@@ -124,10 +148,15 @@ pub fn headline(document: &VerdictDocument) -> String {
     }
 }
 
-fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Explanation {
+/// Returns the explanation of a violation, and the diagnosis behind it if it is new.
+fn explanation(
+    check: &Check,
+    number: usize,
+    recording: &Recording<'_>,
+) -> (Explanation, Diagnosis) {
     let violation = &check.violations[number];
     if let Some(explanation) = &violation.explanation {
-        return explanation.clone();
+        return (explanation.clone(), Diagnosis::default());
     }
     let properties = recording.workload.map_or(Properties::DEFAULT, Workload::properties);
     let summary = recording.summaries.get(number).copied().flatten();
@@ -139,7 +168,7 @@ fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Expla
         let proof = proof.as_ref()?;
         match properties.object {
             Object::Register => other_key::diagnose(proof, recording.operations)
-                .or_else(|| register::diagnose(proof)),
+                .or_else(|| register::diagnose(proof, recording)),
             object
             @ (Object::Set | Object::GrowingSet | Object::Queue | Object::UnorderedQueue) => {
                 other_key::diagnose(proof, recording.operations)
@@ -155,19 +184,20 @@ fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Expla
     reasons.extend(register.and_then(|proof| register::latest_value(&proof, recording.operations)));
     let (roles, circumstances) =
         circumstances::describe(violation, recording.injections, recording.observations);
-    Explanation {
+    let explanation = Explanation {
         headline: label(diagnosis.headline.trim_end_matches('.'), HEADLINE_LIMIT),
         promise: promise(check, recording.workload),
         culprit,
         contradicted: diagnosis.contradicted,
         objection: label(
-            &diagnosis.objection.unwrap_or_else(|| objection(violation, culprit)),
+            &diagnosis.objection.clone().unwrap_or_else(|| objection(violation, culprit)),
             200,
         ),
         reasons: reasons.iter().map(|reason| printable(reason)).collect(),
         roles,
         circumstances,
-    }
+    };
+    (explanation, diagnosis)
 }
 
 /// Returns the operation whose answer shows the violation, if the workload has not named it.

@@ -3,33 +3,39 @@
 //! A history records the node that a client asked, and not the node that produced the answer. So a follower is named
 //! together with its leader, and neither is said to have served the request.
 
-use super::circumstances::followed;
-use super::scene::Scene;
+use super::circumstances::{followed, leaders_between};
 use crate::records::Observation;
-use crate::values::text::duration;
-use crate::verdicts::facts::Injection;
-use crate::verdicts::{Check, OutcomeKind, Verdict, Violation};
-use faults::Receipt;
+use crate::values::text::{and_more, duration, label};
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, CheckName, Verdict, Violation};
+use faults::{Fault, NodeKind, Receipt, registry};
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The fact of a failed check that holds its [`Origin`].
 const FACT: &str = "origin";
+/// How long after its heal a fault still counts, because nodes restart, elect and catch up.
+const AFTERMATH_NANOS: u64 = 5_000_000_000;
+/// The maximum number of faults to name, and of files that lost data.
+const NAMED_LIMIT: usize = 2;
 
 /// Where and when the first failure of a check showed. A text is empty if it is unknown.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Origin {
     pub(super) node: String,
+    /// Whether `node` says that another node may have produced the answer.
+    pub(super) is_forwarded: bool,
+    kind: String,
     pub(super) shard: String,
     fault: String,
-    /// The nodes that `node` names.
-    pub(super) nodes: Vec<NodeId>,
+    /// When the faults that `fault` names took effect.
+    starts: Option<Vec<Nanos>>,
+    /// The nodes of the failure, starting with the one at which it showed.
+    nodes: Vec<NodeId>,
     /// The deposed leader that the node with the wrong answer followed.
     deposed: Option<NodeId>,
-    /// The operation that the wrong answer conflicts with: its outcome, its invocation and its completion.
-    conflict: Option<(OutcomeKind, Nanos, Nanos)>,
     /// The groups that held the keys.
     pub(super) groups: Vec<u64>,
     /// The keys of the wrong reads, if the system stores them under these names.
@@ -39,12 +45,38 @@ pub(crate) struct Origin {
 impl Origin {
     /// Returns the labelled lines for the failure that the headline names.
     pub(crate) fn lines(checks: &[Check]) -> Vec<(&'static str, String)> {
+        Self::lines_beside(checks, false)
+    }
+
+    /// Like [`Self::lines`]. Beside a drawing, the nodes are left out unless there is more to say about them.
+    pub(crate) fn lines_beside(checks: &[Check], has_drawing: bool) -> Vec<(&'static str, String)> {
         // Only that failure is given a fault.
         let failed = checks.iter().filter(|check| check.verdict == Verdict::Invalid);
         let origin =
             failed.map(Self::of).min_by_key(|one| one.fault.is_empty()).unwrap_or_default();
-        let lines = [("Node", origin.node), ("Shard", origin.shard), ("Last fault", origin.fault)];
+        let node = if has_drawing && !origin.is_forwarded { String::new() } else { origin.node };
+        let lines = [
+            ("Node", node),
+            ("Kind", origin.kind),
+            ("Shard", origin.shard),
+            ("Fault", origin.fault),
+        ];
         lines.into_iter().filter(|(_, text)| !text.is_empty()).collect()
+    }
+
+    /// Returns whether the drawing of the first violation shows the fault that took effect at `start`.
+    pub(crate) fn fault_filter(check: &Check) -> impl Fn(Nanos) -> bool + use<> {
+        let starts = Self::of(check).starts;
+        move |start| starts.as_ref().is_none_or(|starts| starts.contains(&start))
+    }
+
+    pub(in crate::verdicts) fn of_fault(fault: String) -> Self {
+        Self { fault, ..Self::default() }
+    }
+
+    /// Forgets the nodes and their leaders, which are those of the map in a cluster with shards.
+    pub(super) fn without_leaders(self) -> Self {
+        Self { keys: self.keys, ..Self::default() }
     }
 
     pub(in crate::verdicts) fn of(check: &Check) -> Self {
@@ -65,15 +97,11 @@ impl Origin {
         let Some(explanation) = &violation.explanation else { return origin };
         let rows = &violation.operations;
         let row_of = |index: Option<u64>| rows.iter().find(|row| Some(row.operation) == index);
-        let failed = rows.iter().rfind(|row| {
-            row.outcome == OutcomeKind::Fail && Some(row.operation) != explanation.culprit
-        });
-        let conflict = row_of(explanation.contradicted).or(failed);
-        origin.conflict = conflict.and_then(|row| Some((row.outcome, row.invoked, row.completed?)));
         let mut name = |index: Option<u64>| {
             let row = row_of(index)?;
             let (node, leader) = (row.node?, followed(row, observations));
             origin.nodes.extend([node].into_iter().chain(leader.map(|(leader, _)| leader)));
+            origin.is_forwarded |= leader.is_some() && index == explanation.culprit;
             if index == explanation.culprit {
                 origin.deposed =
                     leader.and_then(|(leader, is_deposed)| is_deposed.then_some(leader));
@@ -92,7 +120,13 @@ impl Origin {
         };
         let unknown =
             || explanation.culprit.map(|_| "a node that the client did not record".to_owned());
-        let Some(wrong) = name(explanation.culprit).or_else(unknown) else { return origin };
+        let Some(wrong) = name(explanation.culprit).or_else(unknown) else {
+            let nodes = BTreeSet::from_iter(rows.iter().filter_map(|row| row.node));
+            if !nodes.is_empty() {
+                origin.node = format!("The answers came from {}.", listed(nodes));
+            }
+            return origin;
+        };
         let node_of = |index: Option<u64>| row_of(index).and_then(|row| row.node);
         let is_same = node_of(explanation.culprit) == node_of(explanation.contradicted);
         let earlier = name(explanation.contradicted).map(|node| match is_same {
@@ -113,55 +147,119 @@ impl Origin {
         }
     }
 
-    /// Describes the last effective fault before the failure, after the sentence about a `strike` if there is one.
-    /// Adds the fault during the conflicting operation and the key's handover during the scene. If the last fault
-    /// spared the named nodes, also adds the last fault of the scene that hit one of them.
+    /// Names the faults that touched both the nodes and the time of the failure of `check`, which showed at `to`.
+    ///
+    /// The nodes are those of the proof and their leaders. A fault that had ended before the proof began is named only
+    /// if there is no other, and if it hit the very node at which the failure showed.
     pub(in crate::verdicts) fn name_faults(
         &mut self,
-        scene: &Scene,
-        injections: &[Injection],
+        check: &Check,
+        to: Nanos,
+        facts: &Facts<'_>,
         receipts: &[Receipt],
-        strike: Option<&str>,
     ) {
-        let earlier =
-            injections.iter().filter(|one| one.start <= scene.to && one.ineffective.is_none());
-        let in_scene = earlier.clone().filter(|one| one.overlaps(scene.from, scene.to));
-        let hits = |one: &Injection| one.targets().iter().any(|node| self.nodes.contains(node));
+        let first = check.violations.first();
+        let rows = first.map_or(&[][..], |one| &one.operations);
+        let contradicted = first.and_then(|one| one.explanation.as_ref()?.contradicted);
+        let conflict = rows.iter().find(|row| Some(row.operation) == contradicted);
+        let from = match conflict.or(rows.first()) {
+            Some(row) => row.invoked,
+            // A replica keeps its damage, and a system that is stuck stays so.
+            None if check.is(CheckName::Replicas) || check.is(CheckName::Recovery) => Nanos(0),
+            None => Nanos(to.0.saturating_sub(AFTERMATH_NANOS)),
+        };
+        if self.groups.is_empty() && self.nodes.is_empty() && !self.is_forwarded {
+            self.nodes.extend(
+                check.failed_nodes().into_iter().chain(rows.iter().filter_map(|row| row.node)),
+            );
+        }
+        let leaders = leaders_between(from, to, facts.observations);
+        let is_near = |node: &NodeId| self.nodes.contains(node) || leaders.contains(node);
+        let hits =
+            |one: &Injection| self.nodes.first().is_some_and(|node| one.targets().contains(node));
         let receipt = |fault: &Injection| receipts.iter().find(|one| one.id == fault.id);
         let moves_key = |one: &Injection| receipt(one).and_then(|one| self.moves_key(one));
-        let last = earlier.clone().next_back();
-        let describe = |one: &Injection| {
-            let text = one.caption();
-            let text = match moves_key(one) {
-                Some(true) => format!("{} of the key's shard", one.fault),
-                // An older handover may have brought the key to a previous group.
-                Some(false) if last.is_some_and(|last| last.id == one.id) => {
-                    format!("{} that handed over another shard", one.fault)
-                }
-                _ if one.fault == "pause" && !one.cut.is_empty() => text + " and cut off",
-                _ => text,
-            };
-            timed(&text, one, scene.to)
+        let touches = |one: &&Injection| {
+            moves_key(one).unwrap_or_else(|| {
+                self.nodes.is_empty()
+                    || one.targets().iter().any(is_near)
+                    || one.cut.iter().any(|link| is_near(&link.from) && is_near(&link.to))
+            })
         };
-        let during = self.conflict.and_then(|(outcome, from, to)| {
-            let label = match outcome {
-                OutcomeKind::Fail => "During the failed operation",
-                _ => "During the contradicted operation",
-            };
-            Some((label, earlier.clone().rfind(|one| one.overlaps(from, to))?))
+        // A fault that takes nodes down is without a proven effect also if they never come back.
+        let takes_down = |one: &Injection| {
+            !one.nodes.is_empty() && registry::by_name(&one.fault).is_some_and(Fault::takes_down)
+        };
+        let earlier = facts
+            .injections
+            .iter()
+            .filter(|one| one.began <= to && (one.ineffective.is_none() || takes_down(one)));
+        let lasts_until = |one: &Injection, time: u64| one.end.is_none_or(|end| end.0 >= time);
+        let mut named =
+            Vec::from_iter(earlier.clone().filter(|one| lasts_until(one, from.0)).filter(touches));
+        named.sort_by_key(|one| {
+            let is_between = conflict.is_some_and(|row| row.invoked <= one.start);
+            std::cmp::Reverse((moves_key(one), hits(one), one.is_crash() && is_between, one.start))
         });
-        let handover = in_scene.clone().rfind(|one| moves_key(one) == Some(true));
-        let other = in_scene.clone().rfind(|one| hits(one));
-        let others = handover.into_iter().chain(other).map(|one| ("Earlier", one));
-        let none = || "None with a proven effect came before the failure".to_owned();
-        let mut text = strike.map(str::to_owned).or(last.map(describe)).unwrap_or_else(none);
-        let mut named = BTreeSet::from_iter(last.map(|one| one.id));
-        for (label, fault) in during.into_iter().chain(others) {
-            if named.insert(fault.id) {
-                text += &format!(". {label}: {}", describe(fault));
+        let suspects = named.iter().filter(|one| hits(one)).count();
+        named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
+        let describe = |one: &Injection| {
+            let text = match (receipt(one).and_then(strike), moves_key(one)) {
+                (Some(sentence), _) => sentence,
+                (_, Some(true)) => format!("{} of the key's shard", one.fault),
+                _ if one.fault == "pause" && !one.cut.is_empty() => one.caption() + " and cut off",
+                _ => one.caption(),
+            };
+            timed(&text, one, to)
+                + &receipt(one).and_then(|one| self.lost_files(one)).unwrap_or_default()
+        };
+        let before = earlier
+            .clone()
+            .rfind(|one| hits(one) && lasts_until(one, from.0.saturating_sub(AFTERMATH_NANOS)));
+        let fault = match before {
+            _ if check.is(CheckName::Replicas) && suspects > 1 => {
+                format!(
+                    "{}. It was the last of {suspects} on {}",
+                    describe(named[0]),
+                    self.nodes[0]
+                )
             }
-        }
-        self.fault = text + ".";
+            _ if !named.is_empty() => {
+                Vec::from_iter(named.iter().map(|one| describe(one))).join(". Also: ")
+            }
+            Some(before) => format!("None at that time. Shortly before: {}", describe(before)),
+            None if facts.injections.iter().all(|one| one.began > to) => {
+                "None had been injected".to_owned()
+            }
+            None => "None touched these nodes at that time".to_owned(),
+        };
+        (self.fault, self.starts) =
+            (fault + ".", Some(named.iter().map(|one| one.start).collect()));
+    }
+
+    /// Names the files that lost data in a power loss, if possible those of the node at which the failure showed.
+    fn lost_files(&self, receipt: &Receipt) -> Option<String> {
+        let files =
+            BTreeMap::<NodeId, Vec<String>>::deserialize(&receipt.evidence["files"]).ok()?;
+        let own = self.nodes.iter().find_map(|node| files.get_key_value(node));
+        let (node, files) = own.or(files.first_key_value())?;
+        let named = listed(files.iter().take(NAMED_LIMIT).map(|file| label(file, 60)));
+        Some(format!(
+            "; {node} lost unsynced data in {}",
+            and_more(&named, files.len().saturating_sub(NAMED_LIMIT))
+        ))
+    }
+
+    /// Says of which kinds the nodes of the failure are.
+    pub(in crate::verdicts) fn name_kinds<'a>(
+        &mut self,
+        kinds: impl Iterator<Item = &'a NodeKind>,
+    ) {
+        let texts = kinds.filter_map(|kind| {
+            let nodes = listed(kind.nodes.iter().filter(|node| self.nodes.contains(node)));
+            (!nodes.is_empty()).then(|| format!("{} ({nodes})", kind.name))
+        });
+        self.kind = listed(texts);
     }
 
     /// Returns whether a handover filled a group that held a key. `None` for other faults, or if that is unknown.
@@ -173,10 +271,29 @@ impl Origin {
 }
 
 fn timed(text: &str, fault: &Injection, failed: Nanos) -> String {
-    let ago = |time: Nanos| duration(failed.0 - time.0);
+    let ago = |time: Nanos| duration(failed.0.saturating_sub(time.0));
     let start = ago(fault.start);
     match fault.end.filter(|end| *end < failed) {
         Some(end) => format!("{text}, from {start} to {} before the failure", ago(end)),
         None => format!("{text}, starting {start} before the failure"),
     }
+}
+
+fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
+}
+
+/// Describes a fault that struck at a moment.
+fn strike(receipt: &Receipt) -> Option<String> {
+    let strike = receipt.strike()?;
+    let what = match receipt.fault.as_str() {
+        "power-loss" => "lost power".to_owned(),
+        "kill" => "was killed".to_owned(),
+        "pause" => "was paused".to_owned(),
+        "partition" => "was cut off".to_owned(),
+        class => format!("got the fault {class}"),
+    };
+    let others = listed(receipt.nodes.iter().filter(|node| **node != strike.node));
+    let with = if others.is_empty() { "" } else { ", together with " };
+    Some(format!("{} {what} {}{with}{others}", strike.node, strike.describe()))
 }

@@ -28,12 +28,11 @@ pub(super) fn diagnose(proof: &Proof<'_>, all: &[Operation]) -> Option<Diagnosis
     })?;
     let (node, key) = (proof.node(), proof.key("key "));
     Some(Diagnosis {
-        headline: format!(
-            "{node} returned {value} for {key}, a value that came from another key, {home}"
-        ),
-        contradicted: None,
         objection: Some(format!("{value} belongs to key {home}")),
         reasons: vec![format!("Clients stored {value} only in key {home}, and never in {key}.")],
+        ..Diagnosis::new(format!(
+            "{node} returned {value} for {key}, a value that came from another key, {home}"
+        ))
     })
 }
 

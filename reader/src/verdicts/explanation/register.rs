@@ -1,5 +1,7 @@
 //! Recognises stale reads, lost writes and conflicting compare-and-sets.
 
+use super::Recording;
+use super::loss;
 use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
 use history::Operation;
 use serde_json::Value;
@@ -7,8 +9,8 @@ use serde_json::Value;
 /// How many earlier operations are searched for the latest value of a key.
 const SEARCHED: usize = 50_000;
 
-pub(super) fn diagnose(proof: &Proof<'_>) -> Option<Diagnosis> {
-    let seen = observed(proof.culprit)?;
+pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
+    let Some(seen) = observed(proof.culprit) else { return refusal(proof, recording) };
     let (node, value) = (proof.node(), shown(seen));
     let did = match proof.culprit.f.as_str() {
         "read" if seen.is_null() => format!("{node} returned no value{}", proof.key(" for ")),
@@ -29,18 +31,25 @@ pub(super) fn diagnose(proof: &Proof<'_>) -> Option<Diagnosis> {
         return Some(Diagnosis::new(format!("{did}, {why}")));
     }
     let conflict = if origins == 1 { conflict(proof, seen) } else { None };
-    conflict.or_else(|| stale(proof, seen, &sources, &did))
+    conflict.or_else(|| stale(proof, seen, &sources, &did, recording))
 }
 
-/// Recognises a stale read of `seen`. `sources` are the writes of that value.
-fn stale(proof: &Proof<'_>, seen: &Value, sources: &[&Operation], did: &str) -> Option<Diagnosis> {
-    let (newer, value) = proof.before().find_map(|one| {
+/// Recognises a stale read of `seen`, or a lost write. `sources` are the writes of that value.
+fn stale(
+    proof: &Proof<'_>,
+    seen: &Value,
+    sources: &[&Operation],
+    did: &str,
+    recording: &Recording<'_>,
+) -> Option<Diagnosis> {
+    let (newer, new) = proof.before().find_map(|one| {
         let value = written(one).or_else(|| observed(one)).filter(|value| *value != seen)?;
-        Some((one, shown(value)))
+        Some((one, value))
     })?;
+    let value = if new.is_null() { "no value".to_owned() } else { shown(new) };
     let headline = match newer.f.as_str() {
         "read" => format!("{did} after an earlier read had returned {value}"),
-        "delete" => format!("{did} after its deletion had been acknowledged"),
+        _ if new.is_null() => format!("{did} after its deletion had been acknowledged"),
         _ => format!("{did} after {value} had been acknowledged"),
     };
     let mut diagnosis = Diagnosis { contradicted: Some(newer.index), ..Diagnosis::new(headline) };
@@ -59,7 +68,33 @@ fn stale(proof: &Proof<'_>, seen: &Value, sources: &[&Operation], did: &str) -> 
         let last = format!("Nothing {restored} in between, so the {f} must not find {old}.");
         diagnosis.objection = Some(objection);
         diagnosis.reasons = first.into_iter().chain([proof.precedence(newer), last]).collect();
+        let is_needed = |one: &&&Operation| {
+            one.index == newer.index || sources.iter().any(|source| source.index == one.index)
+        };
+        diagnosis.unneeded =
+            proof.others.iter().filter(|one| !is_needed(one)).map(|one| one.index).collect();
+        loss::tell(&mut diagnosis, proof, newer, did, recording);
     }
+    Some(diagnosis)
+}
+
+/// Recognises a compare-and-set that was refused, although it expected the value of the only other operation.
+fn refusal(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
+    let (culprit, [write]) = (proof.culprit, &proof.others[..]) else { return None };
+    let expected = culprit.input.get(0).filter(|_| culprit.f == "cas" && has_failed(culprit))?;
+    let applies =
+        written(write) == Some(expected) && !expected.is_null() && proof.before().next().is_some();
+    let value = shown(expected);
+    let did =
+        format!("{} refused a compare-and-set{} from {value}", proof.node(), proof.key(" of "));
+    let unchanged = format!("Nothing changed the key in between, so the cas must find {value}.");
+    let mut diagnosis = applies.then(|| Diagnosis {
+        contradicted: Some(write.index),
+        objection: Some(format!("the value had to be {value}")),
+        reasons: vec![proof.precedence(write), unchanged],
+        ..Diagnosis::new(format!("{did} after {value} had been acknowledged"))
+    })?;
+    loss::tell(&mut diagnosis, proof, write, &did, recording);
     Some(diagnosis)
 }
 
@@ -71,14 +106,13 @@ fn conflict(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
     let rival = proof.others.iter().find(|one| replaces(one) && replaces(proof.culprit))?;
     let (old, key) = (shown(seen), proof.key(" of "));
     Some(Diagnosis {
-        headline: format!("Two compare-and-sets{key} both succeeded in replacing {old}"),
-        contradicted: None,
         objection: Some(format!("only one of the two can have found {old}")),
         reasons: vec![
             format!("A compare-and-set (cas) from {old} succeeds only while the value is {old}."),
             format!("{} and {} both succeeded.", proof.name(rival), proof.name(proof.culprit)),
             format!("Whichever came first replaced {old}, so the other had to fail."),
         ],
+        ..Diagnosis::new(format!("Two compare-and-sets{key} both succeeded in replacing {old}"))
     })
 }
 
@@ -91,18 +125,17 @@ pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<Strin
     let changes = acknowledged.filter_map(|one| Some((one, written(one)?)));
     let (latest, value) = changes.max_by_key(|(one, _)| one.end)?;
     proof.others.iter().all(|one| one.index != latest.index).then(|| {
-        format!(
-            "In the whole history, the last value acknowledged before this {} was {}, from a {} of {} that the proof does not need.",
-            culprit.f,
-            shown(value),
-            latest.f,
-            latest.process
-        )
+        let change = if value.is_null() {
+            "a delete".to_owned()
+        } else {
+            format!("the write of {}", shown(value))
+        };
+        format!("The last acknowledged change of the key was {change}.")
     })
 }
 
 /// Returns the value that a successful operation observed.
-fn observed(operation: &Operation) -> Option<&Value> {
+pub(super) fn observed(operation: &Operation) -> Option<&Value> {
     match operation.f.as_str() {
         "read" => answer(operation),
         "cas" => answer(operation).and(operation.input.get(0)),
@@ -111,7 +144,7 @@ fn observed(operation: &Operation) -> Option<&Value> {
 }
 
 /// Returns the value that an operation stores if it takes effect.
-fn written(operation: &Operation) -> Option<&Value> {
+pub(super) fn written(operation: &Operation) -> Option<&Value> {
     match operation.f.as_str() {
         "write" => Some(&operation.input),
         "cas" => operation.input.get(1),

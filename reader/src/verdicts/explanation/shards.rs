@@ -1,7 +1,6 @@
 //! Describes the groups of a cluster with shards during a violation: their handovers and their new leaders.
 
 use super::Origin;
-use super::circumstances::FAULTS_LIMIT;
 use crate::records::shards::{GroupHistory, ShardRecord, groups};
 use crate::values::shard_keys::stored_key;
 use crate::values::text::printable;
@@ -22,22 +21,19 @@ pub(in crate::verdicts) fn add_shards(checks: &mut [Check], records: &[ShardReco
             continue;
         };
         explanation.roles.clear();
-        // The first sentence is about faults, unless the drawing shows them all.
-        let is_drawn = (1..=FAULTS_LIMIT).contains(&violation.faults.len());
-        explanation.circumstances.truncate(usize::from(!is_drawn));
-        explanation.circumstances.extend(sentences(&groups, from, to));
+        explanation.circumstances = sentences(&groups, from, to);
     }
     for check in checks {
         let Some(first) = check.violations.first() else { continue };
-        let mut origin = Origin::new(first, Origin::of(check).keys, &[]);
+        let mut origin = Origin::of(check).without_leaders();
         let keys = origin.keys.iter().take(NAMED_LIMIT);
         let (holders, homes): (Vec<_>, Vec<_>) =
             keys.filter_map(|key| home(key, &groups, answer_time(first)?)).unzip();
         (origin.groups, origin.shard) = (holders, homes.join(" "));
-        origin.nodes.clear();
         let culprit = first.explanation.as_ref().and_then(|one| one.culprit);
         let row = first.operations.iter().find(|row| Some(row.operation) == culprit);
         if let Some(asked) = row.and_then(|row| row.node) {
+            origin.is_forwarded = true;
             origin.node = format!(
                 "The client asked {asked}, which passes requests on to the group that holds the key."
             );

@@ -2,26 +2,31 @@
 
 use super::{Origin, Scene, scene};
 use crate::records::Observation;
-use crate::verdicts::facts::Injection;
+use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};
-use history::{Nanos, NodeId};
+use history::{Header, History, Nanos, NodeId, Order};
 use serde_json::{Value, json};
 
 /// Judges a sequential history. Each operation is written as `function[@key] argument answer`, and operation `i` is
-/// invoked at `10 * i` ms. Reads go to n2, and other operations to n1. Each poll is (time in ms, node, role, term),
+/// invoked at `10 * i` ms. Reads go to n2, and other operations to n1, as does `n1:read`.
+/// Each poll is (time in ms, node, role, term),
 /// and followers follow n3.
 fn judged(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> VerdictDocument {
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     for (process, operation) in operations.split("; ").enumerate() {
         let words: Vec<&str> = operation.split(' ').collect();
         let (f, key) = words[0].split_once('@').unwrap_or((words[0], "k7"));
-        let node = if f == "read" { "n2" } else { "n1" };
+        let (node, f) = f.split_once(':').unwrap_or((if f == "read" { "n2" } else { "n1" }, f));
+        let end = if words.contains(&"mismatch") { "fail" } else { "ok" };
         for (index, (kind, value)) in
-            (2 * process..).zip([("invoke", words[1]), ("ok", words[words.len() - 1])])
+            (2 * process..).zip([("invoke", words[1]), (end, words[words.len() - 1])])
         {
             let (value, time) = (serde_json::from_str::<Value>(value).unwrap(), index * 5_000_000);
             let mut event = json!({"index": index, "time": time, "process": process, "type": kind, "f": f, "value": value, "node": node});
+            if kind == "fail" {
+                event["error"] = "mismatch".into();
+            }
             if !matches!(workload, "broadcast" | "append" | "rw-register") {
                 event["key"] = key.into();
             }
@@ -53,6 +58,11 @@ fn headlines_use_the_words_of_the_workload() {
             "n2 returned 41 for k7 after 69 had been acknowledged",
         ),
         ("kv", "write 41; read null", "n2 returned no value for k7 after 41 had been acknowledged"),
+        (
+            "kv",
+            "write 1; cas [1,2] mismatch [1,2]",
+            "n1 refused a compare-and-set of k7 from 1 after 1 had been acknowledged",
+        ),
         ("kv", "read null; read null 5", "n2 returned 5 for k7, which no write explains"),
         (
             "kv",
@@ -114,7 +124,7 @@ fn the_latest_value_is_named_even_if_the_proof_does_not_need_it() {
     let explanation =
         explain("kv", "write 290; write 298; cas [298,350]; cas [350,398]; read null 290", &[]);
     let reasons = explanation.reasons.join(" ");
-    assert!(reasons.contains("last value acknowledged before this read was 398"), "{reasons}");
+    assert!(reasons.contains("change of the key was the write of 398"), "{reasons}");
     assert!(!reasons.contains("finds"), "{reasons}");
 }
 
@@ -145,6 +155,7 @@ fn partition(start_ms: u64) -> Injection {
         cut: [1, 2, 4].map(NodeId).into_iter().flat_map(links).collect(),
         // No explanation may take its nodes from this text.
         detail: "n8 ┃ n9".to_owned(),
+        began: Nanos(start_ms * 1_000_000),
         start: Nanos(start_ms * 1_000_000),
         ..Injection::default()
     }
@@ -210,16 +221,6 @@ fn an_append_that_shows_later_is_not_called_lost() {
 }
 
 #[test]
-fn the_fault_during_the_contradicted_write_is_named() {
-    let document = judged("kv", "write 41; read null", &[(0, "n2", "leader", 1)]);
-    let faults = [partition(1), partition(7)];
-    let mut origin = Origin::of(&document.checks[0]);
-    origin.name_faults(&scene(&document, &faults, &[]).unwrap(), &faults, &[], None);
-    let text = json!(origin)["fault"].to_string();
-    assert!(text.contains("contradicted operation: n5 cut off from n1 n2 n4, starting 14.0 ms"));
-}
-
-#[test]
 fn times_replace_the_cases_of_a_proof() {
     let history = r#"txn [["w","x",1],["w","y",2]]; txn [["w","x",3],["w","y",4]]; txn [["r","x",3],["r","y",2]]"#;
     assert_eq!(
@@ -232,20 +233,112 @@ fn times_replace_the_cases_of_a_proof() {
 }
 
 #[test]
-fn the_last_fault_is_effective_and_precedes_the_answer() {
-    let document = judged("kv", "write 41; read null", &[(0, "n2", "leader", 1)]);
-    let kill = Injection {
-        fault: "kill".to_owned(),
-        nodes: vec![NodeId(2)],
-        cut: Vec::new(),
-        ..partition(1)
-    };
-    let idle = Injection { ineffective: Some(String::new()), ..partition(6) };
-    let faults = [kill, partition(3), idle, partition(16)];
-    let mut origin = Origin::of(&document.checks[0]);
-    origin.name_faults(&scene(&document, &faults, &[]).unwrap(), &faults, &[], None);
+fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
+    let (lost, stale) = (
+        "The acknowledged write of 2 is lost: n2 returned 1 for k7",
+        "n2 returned 1 for k7 after 2 had been acknowledged",
+    );
+    for (later, headline) in [
+        ("; n1:read null 1", lost),
+        ("; n1:read null 1; write 3; read null 3", lost),
+        ("", stale),
+        ("; read null 1; write 3; n1:read null 3", stale),
+        ("; n1:read null 1; read null 2", stale),
+        ("; write 1; n1:read null 1", stale),
+    ] {
+        let document = judged("kv", &format!("write 1; write 2; read null 1{later}"), &[]);
+        assert_eq!(super::headline(&document), headline, "{later}");
+        assert_eq!(document.checks[0].hints.is_empty(), headline == lost, "{later}: the advice");
+    }
+    let polls = [(0, "n1", "leader", 1), (17, "n2", "leader", 2)];
+    assert_eq!(explain("kv", "write 1; write 2; read null 1; read null 1", &polls).headline, lost);
+    let untested = explain("kv", "write 1; write 2; read null 1", &polls);
+    assert!(untested.headline == stale && untested.reasons.concat().contains("may be lost"));
+}
+
+#[test]
+fn an_operation_that_the_explanation_does_without_is_not_drawn() {
+    let document = judged("kv", "write 1; cas [1,2]; write 3; read null 2", &[]);
+    let rows = super::needed_rows(&document.checks[0], 0);
     assert_eq!(
-        json!(origin)["fault"],
-        "n5 cut off from n1 n2 n4, starting 12.0 ms before the failure. Earlier: n2 killed, starting 14.0 ms before the failure."
+        Vec::from_iter(rows.iter().map(|row| &*row.text)),
+        ["cas 1 → 2", "write 3", "read → 2"]
+    );
+}
+
+#[test]
+fn a_delete_is_not_called_null() {
+    for operations in [
+        "write 1; delete null; read null 1",
+        "write 1; write 2; delete null; read null 1",
+        "write 1; delete null; read null 1; n1:read null 1",
+    ] {
+        let Explanation { headline, reasons, .. } = explain("kv", operations, &[]);
+        let text = headline + &reasons.concat();
+        assert!(text.contains("delet") && !text.contains("null"), "{text}");
+    }
+}
+
+fn kill(node: u16, start_ms: u64, end_ms: u64) -> Injection {
+    let (fault, nodes) = ("kill".to_owned(), vec![NodeId(node)]);
+    Injection {
+        fault,
+        nodes,
+        cut: Vec::new(),
+        end: Some(Nanos(end_ms * 1_000_000)),
+        ..partition(start_ms)
+    }
+}
+
+/// Names the faults of a write through n1 from 10 to 15 ms, and of a wrong read through n2 from 20 to 25 ms.
+fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
+    let document = judged("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
+    let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+    let (check, facts) = (&document.checks[0], Facts { injections, ..Facts::of(&history) });
+    let mut origin = Origin::of(check);
+    origin.name_faults(check, Nanos(25_000_000), &facts, receipts);
+    origin
+}
+
+#[test]
+fn the_fault_that_is_named_touched_the_nodes_and_the_time_of_the_proof() {
+    let idle =
+        Injection { fault: "slow".to_owned(), ineffective: Some(String::new()), ..kill(2, 18, 19) };
+    let never_back = Injection { end: None, ineffective: Some(String::new()), ..kill(1, 16, 0) };
+    for (faults, text) in [
+        (
+            vec![kill(1, 16, 17), partition(18), idle, kill(2, 26, 27)],
+            "n1 killed, from 9.0 ms to 8.0 ms before the failure.",
+        ),
+        (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
+        (
+            vec![kill(1, 1, 2), partition(12), kill(3, 16, 17)],
+            "None touched these nodes at that time.",
+        ),
+        (
+            vec![kill(2, 1, 2)],
+            "None at that time. Shortly before: n2 killed, from 24.0 ms to 23.0 ms before the failure.",
+        ),
+        (vec![kill(2, 26, 27)], "None had been injected."),
+    ] {
+        assert_eq!(json!(origin(&faults, &[]))["fault"], text);
+    }
+}
+
+#[test]
+fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
+    let files = json!({"n1": ["other"], "n2": ["db", "wal/1", "wal/2"]});
+    let receipt = json!({"id": 16, "fault": "power-loss", "target": "all", "nodes": ["n1", "n2"], "injected": 16_000_000,
+        "in_effect": 16_000_000, "healed": null, "evidence": {"files": files}, "effective": true, "reason": ""});
+    let receipts = [serde_json::from_value(receipt).unwrap()];
+    let mut origin = origin(&crate::verdicts::injection::injections(&receipts, &[]), &receipts);
+    let kind =
+        |name, node| faults::NodeKind::new(name, vec![NodeId(node)], faults::Budget::majority(1));
+    origin.name_kinds([kind("filer", 2), kind("volume", 3)].iter());
+    let origin = json!(origin);
+    assert_eq!(origin["kind"], "filer (n2)");
+    assert!(
+        origin["fault"].to_string().contains("; n2 lost unsynced data in db, wal/1, and 1 more"),
+        "{origin}"
     );
 }

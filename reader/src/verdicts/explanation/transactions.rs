@@ -17,7 +17,7 @@ pub(super) fn diagnose(
     Some(Diagnosis {
         contradicted: summary.contradicted,
         objection: summary.culprit.map(|_| summary.objection.clone()),
-        headline: summary.headline.clone(),
         reasons: summary.reasons.clone(),
+        ..Diagnosis::new(summary.headline.clone())
     })
 }

@@ -124,6 +124,12 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
             if checks.iter().all(|other| other.verdict != Verdict::Invalid) {
                 let promise = explanation::promise(&check, None);
                 check.violations.push(violation(state, failure, promise));
+                let fault = format!(
+                    "A power loss of {} {}, simulated on a copy of its files.",
+                    state.node,
+                    state.moment.describe()
+                );
+                explanation::Origin::of_fault(fault).store(&mut check);
             }
         }
     } else if let Some(why) = unconfirmed {
@@ -136,11 +142,10 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
 }
 
 fn violation(state: &CrashState, failure: &StateFailure, promise: String) -> Violation {
-    let CrashState { node, time, moment, survived, .. } = state;
+    let CrashState { node, time, survived, .. } = state;
     let mut reasons = vec![format!(
-        "At {:.3} s, {}, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
+        "At {:.3} s, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
         time.as_seconds(),
-        moment.describe()
     )];
     let is_answer = failure.kind == StateFailureKind::WrongAnswer;
     let prefix = if is_answer { "" } else { "Its log: " };

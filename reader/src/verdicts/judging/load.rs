@@ -94,6 +94,7 @@ impl CheckInput {
             own_clients: plan.is_some_and(|plan| !plan.has_client_program()),
             recovery_claimed: plan.is_none_or(|plan| !plan.recovery_unclaimed),
             recovery_limit: plan.map(|plan| plan.recovery_limit).unwrap_or_default(),
+            has_revisions: self.revisions.is_some(),
             functions,
             history: &self.history,
             injections,

@@ -358,7 +358,7 @@ fn judge_since(
         ..VerdictDocument::of(&recorded.name, checks)
     };
     recorded.plan.iter().for_each(|plan| unreached::note(&mut document, plan, folder));
-    moments::name_last_strike(&mut document, &facts, &recorded.receipts);
+    moments::complete_origin(&mut document, &facts, recorded);
     Ok((document, orders.unwrap_or_default()))
 }
 

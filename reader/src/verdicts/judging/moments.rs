@@ -1,10 +1,11 @@
 //! Says in a verdict how many moments were struck, and which fault or strike came before a failure.
 
+use super::CheckInput;
 use crate::records::{RunFolder, moments};
 use crate::verdicts::explanation::{Origin, scene};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
-use faults::{Aim, Entry, Growth, Moment, Receipt, Strike};
+use faults::{Aim, Entry, Growth, Moment, Receipt};
 use records::plan::PlanRecord;
 use serde::{Deserialize, Serialize};
 
@@ -69,43 +70,23 @@ pub(super) fn add_to_coverage(
     check.facts.insert(FACT.to_owned(), serde_json::json!(coverage));
 }
 
-/// Completes the [`Origin`] of the failure with the last fault before it, and with its moment if it was a strike.
-pub(super) fn name_last_strike(
+/// Completes the [`Origin`] of the failure with its faults and the kinds of its nodes, and records the last strike.
+pub(super) fn complete_origin(
     document: &mut VerdictDocument,
     facts: &Facts<'_>,
-    receipts: &[Receipt],
+    CheckInput { receipts, plan, .. }: &CheckInput,
 ) -> Option<()> {
     let scene = scene(document, facts.injections, facts.observations)
         .filter(|_| !facts.observations.is_empty())?;
-    let last =
-        receipts.iter().filter(|one| one.injected <= scene.to).max_by_key(|one| one.injected);
-    let (strike, sentence) = last.and_then(strike_sentence).unzip();
     let invalid = document.checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid);
     let check = invalid.min_by_key(|check| check.violations.is_empty())?;
     let mut origin = Origin::of(check);
-    origin.name_faults(&scene, facts.injections, receipts, sentence.as_deref());
-    match (check.violations.first_mut(), sentence) {
-        (Some(violation), _) => origin.name_deposed(violation),
-        (None, Some(sentence)) => check.warnings.insert(0, format!("before that, {sentence}")),
-        (None, None) => {}
-    }
+    check.violations.iter_mut().take(1).for_each(|violation| origin.name_deposed(violation));
+    origin.name_faults(check, scene.to, facts, receipts);
+    origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|one| &one.kind));
     origin.store(check);
-    check.facts.insert("last_strike".to_owned(), serde_json::json!(strike?));
+    let last =
+        receipts.iter().filter(|one| one.injected <= scene.to).max_by_key(|one| one.injected);
+    check.facts.insert("last_strike".to_owned(), serde_json::json!(last?.strike()?));
     Some(())
-}
-
-fn strike_sentence(receipt: &Receipt) -> Option<(Strike, String)> {
-    let strike = receipt.strike()?;
-    let what = match receipt.fault.as_str() {
-        "power-loss" => "lost power".to_owned(),
-        "kill" => "was killed".to_owned(),
-        "pause" => "was paused".to_owned(),
-        "partition" => "was cut off".to_owned(),
-        class => format!("got the fault {class}"),
-    };
-    let others = receipt.nodes.iter().filter(|node| **node != strike.node);
-    let others = Vec::from_iter(others.map(ToString::to_string)).join(" ");
-    let with = if others.is_empty() { "" } else { ", together with " };
-    let sentence = format!("{} {what} {}{with}{others}", strike.node, strike.describe());
-    Some((strike, sentence))
 }

@@ -152,6 +152,7 @@ mod tests {
         let receipts: Vec<Receipt> = (1..).zip(steps).map(receipt).collect();
         let time = Nanos(9_000_000_000);
         let facts = Facts {
+            has_revisions: false,
             requested: &[],
             nodes: 3,
             own_clients: true,

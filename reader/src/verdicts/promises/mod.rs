@@ -9,7 +9,7 @@ mod programs;
 #[cfg(test)]
 mod tests;
 
-use super::explanation::{EXPLAINED, circumstances_at, promise};
+use super::explanation::{EXPLAINED, promise, role_sentence};
 use super::facts::Facts;
 use super::{Check, CheckName, Coverage, Explanation, Overlap, Reason, Verdict, Violation};
 use crate::records::event::Phase;
@@ -104,7 +104,9 @@ fn invalid(
             headline: label(&headline, 200),
             promise: promise(&check, None),
             reasons: reasons.iter().map(|reason| printable(reason)).collect(),
-            circumstances: circumstances_at(time, statement.node, facts),
+            circumstances: Vec::from_iter(
+                statement.node.and_then(|node| role_sentence(node, time, facts.observations)),
+            ),
             ..Explanation::default()
         };
         let violation = Violation {

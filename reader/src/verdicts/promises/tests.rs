@@ -77,9 +77,10 @@ fn the_earliest_violation_is_explained_with_its_moment_and_details() {
     assert_eq!(check.moment(0), Some(Nanos(8 * SECOND)));
     let explanation = check.violations[0].explanation.as_ref().unwrap();
     assert_eq!(explanation.reasons, ["n2 reported this at 8.00 s.", "Details: {\"x\":1}"]);
-    assert!(
-        explanation.circumstances[0].contains("(n2 killed) had ended 1.000 s earlier"),
-        "{explanation:?}"
+    assert_eq!(
+        check.failed_nodes(),
+        [history::NodeId(2)],
+        "the origin names the faults of this node"
     );
 }
 

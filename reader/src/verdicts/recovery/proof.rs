@@ -33,7 +33,7 @@ pub(super) fn judge(
     let (from, limit) = (period.from.as_seconds(), short(limit));
     let heal = period.to.map_or("the last heal".to_owned(), |_| format!("the heal at {from:.1} s"));
     let (reason, message, evidence) =
-        describe(delay, delays, required, &format!("within {limit} of {heal}"));
+        describe(facts, delay, delays, required, &format!("within {limit} of {heal}"));
     let span = vec![from, period.to.unwrap_or_else(|| facts.end()).as_seconds()];
     let mut check =
         Check::of(CheckName::Recovery, verdict, message + excuse).fact("period_seconds", span);
@@ -72,6 +72,7 @@ fn when(facts: &Facts<'_>, period: CalmPeriod) -> String {
 
 /// Returns the reason, the message, and what was seen as sentences without capitals and full stops.
 fn describe(
+    facts: &Facts<'_>,
     delay: &Delay,
     all: &[Delay],
     required: &[Service],
@@ -99,8 +100,18 @@ fn describe(
             (Reason::StuckKey, message, errors(&what))
         }
         Duty::CatchUp { node, index, target } => {
-            let place = format!("it reached only index {index}, and others had reached {target}");
-            (Reason::NodeBehind, format!("{node} did not catch up {within}: {place}"), Vec::new())
+            let place = format!(
+                "it reached only {} {index}, and others had reached {target}",
+                facts.position()
+            );
+            let meaning = facts.has_revisions.then(|| {
+                format!("a revision counts changes and is no index of the log, so {node} either lags or has skipped entries")
+            });
+            (
+                Reason::NodeBehind,
+                format!("{node} did not catch up {within}: {place}"),
+                Vec::from_iter(meaning),
+            )
         }
         Duty::Replace(node) => {
             (Reason::StuckChange, format!("{node} could not be replaced {within}"), Vec::new())

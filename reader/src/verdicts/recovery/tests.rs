@@ -89,6 +89,7 @@ impl Run {
         events.sort_by_key(|event| event.time);
         events.iter_mut().zip(0..).for_each(|(event, index)| event.index = index);
         judge(&Facts {
+            has_revisions: false,
             requested: &["kill".to_owned(), "pause".to_owned()],
             nodes: 1,
             own_clients: true,

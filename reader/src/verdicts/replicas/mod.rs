@@ -51,29 +51,33 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     if indexes.is_empty() && apart.is_empty() {
         return None;
     }
+    let position = facts.position();
     let (compared, alone): (Vec<_>, Vec<_>) =
         indexes.iter().partition(|(_, replicas)| replicas.len() > 1);
     let alone = alone.into_iter().flat_map(|(index, replicas)| {
-        replicas.iter().map(move |one| format!("{} was at index {index}", one.node))
+        replicas.iter().map(move |one| format!("{} was at {position} {index}", one.node))
     });
     apart.extend(alone);
     let (nodes, differences): (Vec<Vec<NodeId>>, Vec<String>) =
-        compared.iter().flat_map(|(index, replicas)| differences(**index, replicas)).unzip();
+        compared.iter().flat_map(|(index, replicas)| differences(facts, **index, replicas)).unzip();
     let (ruling, message) = match (first_of(&differences), compared.last()) {
         (Some(message), _) => (Verdict::Invalid, message),
         (None, Some((index, replicas))) => (
             Verdict::Valid,
             match earlier {
-                0 => format!("{} nodes hold the same state at index {index}", replicas.len()),
+                0 => format!("{} nodes hold the same state at {position} {index}", replicas.len()),
                 _ => format!(
-                    "{} nodes hold the same state at index {index}, and {earlier} times before",
+                    "{} nodes hold the same state at {position} {index}, and {earlier} times before",
                     replicas.len()
                 ),
             },
         ),
         (None, None) => {
             let apart = apart.join(", ");
-            (Verdict::Unknown, format!("no two nodes could be compared at the same index: {apart}"))
+            (
+                Verdict::Unknown,
+                format!("no two nodes could be compared at the same {position}: {apart}"),
+            )
         }
     };
     let mut check = Check::of(CheckName::Replicas, ruling, message)
@@ -89,7 +93,11 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
 
 /// Compares each node with the largest group of nodes that agree, and describes those that differ. Each description
 /// comes with the node that differs, followed by that group.
-fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<(Vec<NodeId>, String)> {
+fn differences(
+    facts: &Facts<'_>,
+    index: u64,
+    replicas: &[Replica<'_>],
+) -> Vec<(Vec<NodeId>, String)> {
     let equal_to = |one: &Replica<'_>| -> Vec<&Replica<'_>> {
         replicas.iter().filter(|other| other.digests == one.digests).collect()
     };
@@ -99,20 +107,22 @@ fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<(Vec<NodeId>, String
     let Some(most) = groups.max_by_key(Vec::len) else { return Vec::new() };
     let others = replicas.iter().filter(|one| one.digests != most[0].digests);
     let nodes = |first| Vec::from_iter([first].into_iter().chain(most.iter().map(|one| one.node)));
-    others.map(|one| (nodes(one.node), difference(index, one, &most))).collect()
+    others.map(|one| (nodes(one.node), difference(facts, index, one, &most))).collect()
 }
 
 /// Returns a sentence such as "n3 has applied the same entries as n1 and n2 (up to index 9), but
 /// holds other data: k1 is 7 on n3, and 8 on n1".
-fn difference(index: u64, one: &Replica<'_>, most: &[&Replica<'_>]) -> String {
+fn difference(facts: &Facts<'_>, index: u64, one: &Replica<'_>, most: &[&Replica<'_>]) -> String {
     let (node, other) = (one.node, most[0]);
     let nodes = listed(most.iter().map(|one| one.node.to_string()));
     let parts =
         other.digests.iter().filter(|(part, digest)| one.digests.get(*part) != Some(digest));
     let parts = listed(parts.map(|(part, _)| part.clone()));
-    let text = format!(
-        "{node} has applied the same entries as {nodes} (up to index {index}), but holds other {parts}"
-    );
+    let same = match facts.has_revisions {
+        true => format!("is at revision {index} like {nodes}"),
+        false => format!("has applied the same entries as {nodes} (up to index {index})"),
+    };
+    let text = format!("{node} {same}, but holds other {parts}");
     let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "missing".to_owned());
     let key = one.differing.iter().find(|(key, value)| other.differing.get(*key) != Some(value));
     let Some((key, own)) = key else { return text };
@@ -154,12 +164,17 @@ mod tests {
     }
 
     fn judged(observed: Vec<Observed>) -> Option<Check> {
+        judged_with(observed, false)
+    }
+
+    fn judged_with(observed: Vec<Observed>, has_revisions: bool) -> Option<Check> {
         let history = History::from_events(Header::new("kv"), Vec::<Event>::new(), Order::Time);
         let observations: Vec<Observation> =
             observed.into_iter().map(|what| Observation { time: Nanos(0), what }).collect();
         replicas(&Facts {
             nodes: 3,
             own_clients: true,
+            has_revisions,
             observations: &observations,
             ..Facts::of(&history.unwrap())
         })
@@ -184,6 +199,12 @@ mod tests {
         );
         let two = judged(vec![replica(1, 9, "7"), replica(2, 9, "8")]).unwrap();
         assert!(two.message.starts_with("n2 has applied the same entries as n1 "), "{two:?}");
+    }
+
+    #[test]
+    fn a_revision_is_not_called_an_index_of_the_log() {
+        let check = judged_with(vec![replica(1, 9, "7"), replica(2, 9, "8")], true).unwrap();
+        assert!(check.message.starts_with("n2 is at revision 9 like n1, but holds"), "{check:?}");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Adds the results for each isolation level to the check of a transactional history.
 
-use crate::verdicts::{Check, Dependency};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, Dependency, Verdict};
 use serde_json::{Value, json};
 use workloads::{IsolationResult, LevelVerdict};
 
@@ -36,4 +37,20 @@ pub(super) fn add_table(check: Check, levels: &[LevelVerdict]) -> Check {
         return check;
     }
     check.fact("strongest_level", strongest.map(|found| found.level)).fact("levels", levels)
+}
+
+/// Advises the strongest level that holds, unless a promise was stated. Built-in systems state theirs. After a loss, the
+/// caller gives no such advice, because it would hide the loss.
+pub(super) fn advise(check: &mut Check, facts: &Facts<'_>) {
+    let is_stated = facts.own_clients || facts.history.header.consistency.is_some();
+    let level = check.strongest_level().filter(|_| !is_stated && check.verdict != Verdict::Valid);
+    check.hints.extend(level.map(|level| {
+        format!("no promise was stated, and {level} is the strongest level that holds: `--consistency {level}`")
+    }));
+}
+
+impl Check {
+    pub(crate) fn strongest_level(&self) -> Option<String> {
+        Some(self.facts.get("strongest_level")?.as_str()?.to_owned())
+    }
 }

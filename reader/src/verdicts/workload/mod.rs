@@ -41,17 +41,18 @@ pub(crate) fn workload(
     let judge = || judge_with_notation(workload, facts, options);
     match catch_unwind(AssertUnwindSafe(judge)) {
         Ok(judged) => {
+            let mut is_loss = false;
             let (check, orders) = match judged? {
                 Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
                 Judged::Decided(judgement, advice) => {
                     let (mut check, orders) = render(workload, facts, judgement, stopped);
                     let recording = Recording { advice: &advice, ..recording(workload, facts) };
-                    explain(&mut check, &recording);
+                    is_loss = explain(&mut check, &recording);
                     (check, orders)
                 }
                 Judged::Isolation(verdict) => transactions(workload, facts, verdict, stopped),
             };
-            let check = models::add(check, workload, facts.history, options);
+            let check = models::add(check, workload, facts, options, is_loss);
             let further = workload.facts(facts.history, options).into_iter();
             let check = further.fold(check, |check, (name, value)| check.fact(name, value));
             let check = downgrade_if_weak(check, workload, facts);
@@ -131,6 +132,9 @@ fn transactions(
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
     explain(&mut check, &Recording { summaries: &summaries, ..recording(workload, facts) });
+    if verdict.lost_writes == 0 && !verdict.is_durability_in_doubt {
+        levels::advise(&mut check, facts);
+    }
     (check, orders)
 }
 

@@ -1,17 +1,20 @@
 //! Adds to the check of registers which models hold, and how stale reads were.
 
+use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, Verdict};
-use history::History;
 use serde_json::json;
 use workloads::{JudgeOptions, LevelVerdict, RegisterHistory, Workload};
 
-/// A linearizable history keeps every model and has no stale read, so it is not examined again.
+/// A linearizable history keeps every model and has no stale read, so it is not examined again. `is_loss` says
+/// that a violation is a lost write.
 pub(super) fn add(
     check: Check,
     workload: &dyn Workload,
-    history: &History,
+    facts: &Facts<'_>,
     options: &JudgeOptions<'_>,
+    is_loss: bool,
 ) -> Check {
+    let history = facts.history;
     // A verdict that depends on an assumption does not name its promise yet.
     let check =
         match workloads::weaker_register_promise(workload, history.header.consistency.as_deref()) {
@@ -34,5 +37,10 @@ pub(super) fn add(
         0,
         LevelVerdict { level: "linearizable", ruling: checker::Verdict::Invalid, reason: None },
     );
-    super::levels::add_table(check, &levels).fact("weakest_violated", json!(weakest))
+    let mut check =
+        super::levels::add_table(check, &levels).fact("weakest_violated", json!(weakest));
+    if !is_loss {
+        super::levels::advise(&mut check, facts);
+    }
+    check
 }

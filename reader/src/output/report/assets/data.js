@@ -10,6 +10,7 @@
  * @property {{ fault: string, detail: string, start: number, end: number | null, effective: boolean | null }[]} faults
  * @property {{ node: string, stretches: { start: number, end: number, role: string, term: number }[] }[]} nodes
  * @property {{ node: string, periods: { start: number, version: string, is_upgraded: boolean }[] }[]} versions
+ * @property {Record<string, string | undefined>} kinds
  * @property {{ bucket: number, ok: number[], fail: number[], info: number[], p50: Quantile[], p99: Quantile[] }} rate
  * @property {{ lanes: Lane[], keys: string[], errors: string[], rows: Row[], weights: number[] }} operations
  * @property {Violation[]} violations

@@ -151,7 +151,7 @@ function drawNodes(surface) {
   surface.background();
   page.nodes.forEach(({ node, stretches }, row) => {
     const middle = (row + 0.5) * ROW_HEIGHT;
-    surface.name(node, middle);
+    surface.name(`${page.kinds[node] ?? ""} ${node}`.trim(), middle);
     stretches.forEach(({ start, end, role, term }, at) => {
       // A role lasts until the next different poll. The time of the change in between is not known.
       const until = stretches[at + 1]?.start ?? end, height = ROLE_HEIGHTS.get(role) ?? 4;

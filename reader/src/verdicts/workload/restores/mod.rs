@@ -21,7 +21,7 @@ mod tests;
 mod windows;
 
 use crate::values::text::{and_more, capitalized, label, printable};
-use crate::verdicts::explanation::{EXPLAINED, circumstances_at, promise};
+use crate::verdicts::explanation::{EXPLAINED, promise};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
 use accesses::Accesses;
@@ -171,7 +171,6 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
         headline: capitalized(&headline(interval, found)),
         promise: promise(check, None),
         reasons: sentences.clone(),
-        circumstances: circumstances_at(until, None, facts),
         ..Explanation::default()
     };
     let faults = facts.injections.iter().filter(|one| one.overlaps(from, until));
