@@ -1,7 +1,8 @@
-//! `harness clean`: removes what dead runs have left in the container engine.
+//! `harness clean`: removes what dead runs have left in the container engine, and the images of exact runs.
 //!
 //! The supervisor of every run with containers ends with this command, and names its own run by hidden flags.
 
+use crate::commands::exact;
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
@@ -20,12 +21,17 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     if args.removal.project.is_some() {
         return args.removal.execute(&docker).map(|_| Exit::Valid).map_err(Failure::environment);
     }
+    let say = |line: String| terminal::to_stdout(&format!("{}\n", printable(&line)));
+    let images = exact::clear_cache()?;
+    images.clone().map_or(Ok(()), say)?;
+    if images.is_some() && exact::on_path("docker").is_none() {
+        return Ok(Exit::Valid);
+    }
     let runs = leftovers(&docker).map_err(|why| {
         Failure::environment(why)
             .hint("`harness clean` needs the `docker` program and the right to use its engine")
     })?;
-    let say = |line: String| terminal::to_stdout(&format!("{}\n", printable(&line)));
-    if runs.is_empty() {
+    if runs.is_empty() && images.is_none() {
         say("No run has left anything.".to_owned())?;
     }
     let mut errors = Vec::new();

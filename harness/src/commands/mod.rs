@@ -10,6 +10,7 @@ mod clean;
 pub(crate) mod cli;
 #[cfg(feature = "reference")]
 pub mod client;
+mod exact;
 pub mod generate;
 pub mod help;
 pub mod hunt;
@@ -84,6 +85,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         #[cfg(feature = "postgres")]
         Command::Postgres(args) => runner::systems::postgres::node::execute(&args),
         Command::Supervisor(args) => supervisor::execute(args),
+        Command::Guest => exact::guest::execute(),
         Command::Disk(args) => disk_server::execute(args),
         Command::Agent { folder, ended } => hosts::agent::execute(&folder, ended),
         Command::Uplinks { namespace, devices } => traffic::add_uplinks(&namespace, &devices)

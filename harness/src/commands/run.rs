@@ -6,6 +6,7 @@
 
 use crate::commands::batch::{RunCommand, RunEnd, RunPool, Throttle};
 use crate::commands::cli::RunArgs;
+use crate::commands::exact;
 use crate::engine::{self, RunResult, Signals};
 use reader::output::terminal::progress::{Progress, busy};
 use reader::output::terminal::style::Style;
@@ -16,7 +17,7 @@ use records::event::{Event, Sink};
 use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
 use records::{RunFolder, moments, point_latest};
-use runner::plans::Plan;
+use runner::plans::{Plan, Subject};
 use runner::recording::stall::{Stalls, WaitMeter};
 use runner::systems::compose::starts_containers;
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// When the arguments do not resolve to a valid plan, or when the only run could not be judged.
 pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     args.check_count()?;
+    let args = &exact::complete(args)?;
     if args.jobs > 1 && !is_series(args) {
         return Err(Failure::usage("`--jobs` needs a series of runs")
             .hint("add `--count N` or `--until-failure`"));
@@ -78,7 +80,9 @@ fn is_series(args: &RunArgs) -> bool {
 
 fn moments_file(args: &RunArgs) -> Option<std::path::PathBuf> {
     let learns = is_series(args) && args.replay.is_none() && args.request.schedule.is_none();
-    args.moments.clone().or_else(|| learns.then(|| moments::usual_shared_file(&args.results)))
+    let usual = || learns.then(|| moments::usual_shared_file(&args.results));
+    // Nothing may enter an emulated machine while it runs.
+    args.moments.clone().or_else(usual).filter(|_| !args.exact.is_on)
 }
 
 fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
@@ -88,7 +92,11 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
         })?;
         tracing::debug!("reading the plan of {}", folder.root().display());
         let mut plan = Plan::from(read_plan(&folder)?);
-        if plan.pacing.strikes_moments {
+        plan.subject.is_emulated = args.exact.is_on;
+        if args.exact.is_on {
+            exact::check_system(&plan.system, !plan.hosts.is_empty())?;
+        }
+        if plan.pacing.strikes_moments && !args.exact.is_repetition() {
             plan.strikes = moments::read(&folder)?.map(|log| log.strikes).unwrap_or_default();
         }
         let time = plan.time;
@@ -116,7 +124,8 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
         }
     };
     let _connecting = args.request.hosts.as_ref().map(|hosts| connecting(args, hosts));
-    Plan::resolve(&args.request, seed)
+    let subject = Subject { is_emulated: args.exact.is_on, ..Subject::default() };
+    Plan::resolve_for(&args.request, seed, subject)
 }
 
 fn connecting(args: &RunArgs, hosts: &str) -> Progress {
@@ -125,9 +134,12 @@ fn connecting(args: &RunArgs, hosts: &str) -> Progress {
 
 fn single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {
     let (finished, folder) = execute_one(args, plan, signals)?;
+    exact::show_comparison(&folder, args.output.quiet);
     let style = Style::stdout();
     let text = if args.output.json {
         summary::json(&finished.verdict)?
+    } else if let Some(text) = exact::stop_summary(&folder, &style) {
+        text
     } else {
         summary::render(&finished.verdict, &context(plan, &folder), &style)
     };
@@ -141,7 +153,8 @@ fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
         counterexample: at(&folder.counterexample()),
         report: at(&folder.report()),
         replay: Some(folder.root().display().to_string()),
-        seed: Some(plan.seed.to_string()),
+        // The summary says that a seed does not fix the timing.
+        seed: (!plan.subject.is_emulated).then(|| plan.seed.to_string()),
         report_arguments: None,
     }
 }
@@ -201,6 +214,7 @@ impl Series<'_> {
     fn show(&mut self, number: u64, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
         let (style, is_json) = (Style::stdout(), self.args.output.json);
         let (seed, place) = (self.seed(number).to_string(), folder.root().display().to_string());
+        exact::show_comparison(folder, self.args.output.quiet);
         let line = match is_json {
             true => summary::json_line(document),
             false => Ok(summary::one_line(document, &self.label(number), &seed, &place, &style)),
@@ -346,6 +360,8 @@ fn child_command(args: &RunArgs) -> Result<RunCommand, Failure> {
     if let Some(path) = moments_file(args) {
         command = command.with("moments", path.display());
     }
+    command = command.with_switch("exact", args.exact.is_on);
+    command = command.with_switch("new-timing", args.exact.new_timing);
     // The first child would change where the link `latest` leads.
     if let Some(path) = &args.replay {
         command = command.with("replay", RunFolder::open(path)?.root().display());
@@ -384,11 +400,17 @@ fn execute_one(
         ..engine::Options::default()
     };
     let sink: Arc<dyn Sink> = Arc::clone(&screen) as Arc<dyn Sink>;
-    let ended = engine::execute_plan(plan, &folder, &options, sink, signals);
+    let ended = if args.exact.is_on {
+        let screen = exact::Screen::new(&screen, args.output.quiet);
+        exact::execute(&args.exact, plan, &folder, &screen, signals)
+    } else {
+        engine::execute_plan(plan, &folder, &options, sink, signals)
+    };
     screen.finish();
     match ended {
         Ok(finished) => Ok((finished, folder)),
         Err(failure) => {
+            exact::show_comparison(&folder, args.output.quiet);
             let judged = judging::read_verdict(&folder).filter(|document| !document.provisional);
             let document =
                 judged.unwrap_or_else(|| judging::error_document(&folder.name(), &failure));

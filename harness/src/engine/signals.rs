@@ -45,7 +45,7 @@ impl Signals {
     }
 
     /// Returns a count that stays zero. No handler is installed.
-    pub(super) fn none() -> Self {
+    pub(crate) fn none() -> Self {
         Self { count: watch::channel(0).1 }
     }
 

@@ -30,7 +30,8 @@ macro_rules! run_args {
             fn from(old: RunArgs) -> Self {
                 let mut request = Request::default();
                 $(request.$asked = old.$asked;)*
-                Self { request, capture: false, moments: None, jobs: 1, $($own: old.$own,)* }
+                let exact = Default::default();
+                Self { request, capture: false, moments: None, jobs: 1, exact, $($own: old.$own,)* }
             }
         }
 
@@ -99,7 +100,8 @@ macro_rules! verb {
                     cli::Command::Logs(_) => Self::Help(HelpArgs { topic: Some("logs".to_owned()) }),
                     #[cfg(feature = "reference")]
                     cli::Command::Backup(_) => Self::Help(HelpArgs { topic: Some("backup".to_owned()) }),
-                    cli::Command::Agent { .. } | cli::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
+                    cli::Command::Guest
+                    | cli::Command::Agent { .. } | cli::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
                     cli::Command::Supervisor(args) => Self::Guardian(args),
                     $($(#[$feature])? cli::Command::$name(args) => Self::$name(args.into()),)*
                     $(cli::Command::$last(args) => Self::$last(args),)*

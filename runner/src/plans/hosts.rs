@@ -31,9 +31,15 @@ pub(super) struct Machines {
     hosts: Vec<(String, HostFacts)>,
     /// The hosts that were named beyond the number of nodes.
     unused: Vec<String>,
+    is_emulated: bool,
 }
 
 impl Machines {
+    /// Returns the emulated machine of an exact run, which allows every fault.
+    pub(super) fn emulated() -> Self {
+        Self { is_emulated: true, ..Self::default() }
+    }
+
     /// Connects to the hosts of a request.
     pub(super) fn of(request: &Request, system: &dyn System, nodes: u16) -> Result<Self, Failure> {
         let Some(value) = &request.hosts else { return Ok(Self::default()) };
@@ -68,7 +74,7 @@ impl Machines {
         })?;
         system.check_side(Side::Clients)?;
         let hosts = setup.hosts.iter().cloned().zip(hosts::survey(setup)?).collect();
-        let machines = Self { hosts, unused: Vec::new() };
+        let machines = Self { hosts, ..Self::default() };
         machines.admit_distance().map(|()| machines)
     }
 
@@ -93,6 +99,9 @@ impl Machines {
         &self,
         system: &dyn System,
     ) -> Result<(Installation, Option<String>), Failure> {
+        if self.is_emulated {
+            return Ok((system.check_prerequisites()?, None));
+        }
         let Some((first, facts)) = self.hosts.first() else {
             return Ok((system.check_prerequisites()?, machine::check(system)?));
         };
@@ -160,6 +169,9 @@ impl Machines {
 
     /// Checks that the machines allow faults of this class. The error says why not.
     pub(super) fn allow(&self, fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+        if self.is_emulated && (!fault.needs_packets() || machine::can_use_packets(system)) {
+            return Ok(());
+        }
         for (host, facts) in &self.hosts {
             facts
                 .obstacles
@@ -202,6 +214,9 @@ impl Plan {
 
     /// Returns the machines of the nodes, and connects to them if this process has not done so yet.
     pub(super) fn machines(&self) -> Result<Machines, Failure> {
+        if self.subject.is_emulated {
+            return Ok(Machines::emulated());
+        }
         self.host_setup()
             .map_or(Ok(Machines::default()), |setup| Machines::survey(&setup, &**self.system()))
     }

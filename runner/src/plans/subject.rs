@@ -21,6 +21,8 @@ pub struct Subject {
     pub loaded: Option<(Selection, ClientKind, SharedSystem)>,
     /// The system as it behaves with the plan's shards. Set once the plan is resolved or checked.
     pub under_test: Option<SharedSystem>,
+    /// Whether the nodes run in an emulated machine, which has the rights that this one may lack.
+    pub is_emulated: bool,
 }
 
 impl Subject {

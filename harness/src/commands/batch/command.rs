@@ -1,11 +1,15 @@
 //! The command line of one `harness run`. Runs are described in this form, so that a user can repeat each by hand.
 
 use crate::commands::cli::{self, Cli, Command, RunArgs};
+use crate::commands::exact;
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory};
 use history::shell_word;
 use records::values::exit::Failure;
+use records::values::exit::Failure;
 use records::values::seed::Seed;
+use records::values::seed::Seed;
+use runner::plans::{Plan, Subject};
 use runner::plans::{Plan, Subject};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -99,7 +103,8 @@ impl RunCommand {
 
     /// Resolves the flags to a plan. Fails if this machine cannot execute the run. `known` keeps the system for the next call.
     pub(crate) fn resolve(&self, known: &mut Subject) -> Result<Plan, Failure> {
-        let args = self.parse()?;
+        let args = exact::complete(&self.parse()?)?;
+        known.is_emulated = args.exact.is_on;
         Plan::resolve_for(&args.request, args.request.seed.unwrap_or(Seed(1)), known.clone())
             .inspect(|plan| *known = plan.subject.clone())
     }

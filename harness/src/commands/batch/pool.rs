@@ -4,6 +4,7 @@
 //! supervisor of each run then removes its nodes.
 
 use super::command::RunCommand;
+use crate::commands::exact;
 use crate::engine::Signals;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
@@ -80,6 +81,7 @@ impl<T: Send + 'static> RunPool<T> {
         let command = command.with("results", self.results.display());
         let command = command.with_switch("json", true).with_switch("quiet", true);
         let grace = if command.value("hosts").is_some() { GRACE_WITH_HOSTS } else { GRACE };
+        let time = if command.flags.contains_key("exact") { exact::time_limit(time) } else { time };
         let is_stopping = self.is_stopping.subscribe();
         let run = async move {
             let ended = execute(&command, time + grace, is_stopping).await;

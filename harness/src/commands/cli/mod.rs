@@ -80,7 +80,7 @@ pub(crate) enum Command {
     Logs(reader::commands::logs::Args),
     /// List the runs of a folder in a browser
     Serve(ServeArgs),
-    /// Remove the containers, networks and volumes that dead runs have left
+    /// Remove the containers, networks and volumes of dead runs, and cached images
     Clean(super::clean::Args),
     /// Show a page of the manual, or the help of a command
     Help(HelpArgs),
@@ -105,6 +105,9 @@ pub(crate) enum Command {
     /// Own the processes of one run; started by `run` itself
     #[command(hide = true, name = "guardian")]
     Supervisor(runner::deployment::supervisor::Args),
+    /// Be the first process of an emulated machine; started by its kernel
+    #[command(hide = true)]
+    Guest,
     /// Be the disks under the nodes of one run; started by its supervisor
     #[command(hide = true)]
     Disk(runner::deployment::disk_server::Args),
@@ -139,7 +142,7 @@ pub(crate) struct RunArgs {
     /// What the run does.
     #[command(flatten)]
     pub(crate) request: Request,
-    /// Repeat the plan of an earlier run; timing will differ
+    /// Repeat an earlier run; timing will differ unless it was `--exact`
     #[arg(long, value_name = "RUN", conflicts_with_all = FIXED_BY_PLAN)]
     pub(crate) replay: Option<PathBuf>,
     /// Number of runs, each with the next seed; `--jobs N` at a time
@@ -171,6 +174,9 @@ pub(crate) struct RunArgs {
     /// The flags that control the output.
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    /// The flags for a run in an emulated machine.
+    #[command(flatten)]
+    pub(crate) exact: super::exact::Args,
 }
 
 impl RunArgs {

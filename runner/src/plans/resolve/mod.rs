@@ -78,7 +78,8 @@ impl Plan {
         let workload = requested_workload(request, system, &subject)?;
         let nodes = find_nodes(request, system, seed);
         check_sizes(request, system, nodes)?;
-        let machines = Machines::of(request, system, nodes)?;
+        let emulated = subject.is_emulated.then(Machines::emulated);
+        let machines = emulated.map_or_else(|| Machines::of(request, system, nodes), Ok)?;
         let (Installation { version, warning }, shared_network) = machines.check(system)?;
         let timing = find_timing(request, system, &machines)?;
         let attempt = request.attempt.unwrap_or(machines.attempt());

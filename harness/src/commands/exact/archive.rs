@@ -1,0 +1,127 @@
+//! The run folder on its way out of the machine, as a tar archive of files and folders.
+//!
+//! The system under test is root in the machine, so the host trusts nothing in the archive.
+
+use faults::disk::Confined;
+use records::RunFolder;
+use std::fs;
+use std::io::{self, Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Component, Path};
+use tar::{EntryType, Header};
+
+/// Appends a file, which only its owner may read if it `is_private`.
+pub(super) fn append(
+    archive: &mut tar::Builder<impl Write>,
+    name: &Path,
+    content: &[u8],
+    is_private: bool,
+) -> io::Result<()> {
+    let mut header = Header::new_gnu();
+    header.set_size(content.len() as u64);
+    header.set_mode(if is_private { 0o600 } else { 0o644 });
+    archive.append_data(&mut header, name, content)
+}
+
+/// Appends the file or folder `name` below `root`, without the folders that `is_skipped` accepts.
+pub(super) fn append_tree(
+    archive: &mut tar::Builder<impl Write>,
+    root: &Path,
+    name: &Path,
+    is_skipped: &dyn Fn(&Path) -> bool,
+) -> io::Result<()> {
+    let path = root.join(name);
+    let about = fs::symlink_metadata(&path)?;
+    if about.is_file() {
+        append(archive, name, &fs::read(&path)?, about.permissions().mode() & 0o044 == 0)?;
+    } else if about.is_dir() && !is_skipped(&path) {
+        let mut header = Header::new_gnu();
+        header.set_entry_type(EntryType::Directory);
+        header.set_size(0);
+        archive.append_data(&mut header, Path::new(".").join(name), io::empty())?;
+        for entry in fs::read_dir(&path)? {
+            append_tree(archive, root, &name.join(entry?.file_name()), is_skipped)?;
+        }
+    }
+    Ok(())
+}
+
+/// Unpacks files and folders into `folder`. Links, devices and the files that the host has written are left out.
+pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
+    let own = [folder.plan_json(), folder.exact_json(), folder.console()];
+    for entry in tar::Archive::new(archive).entries()? {
+        let mut entry = entry?;
+        let mut target = Confined::new(folder.root(), 0);
+        for part in entry.path()?.components() {
+            match part {
+                Component::Normal(name) => target = target.join(name),
+                Component::CurDir => {}
+                _ => return Err(io::Error::other("it has a path outside of the run folder")),
+            }
+        }
+        match entry.header().entry_type() {
+            _ if own.contains(&target.path()) => {}
+            EntryType::Directory => drop(target.create_folder()?),
+            EntryType::Regular => {
+                let mut file = target.create()?;
+                if entry.header().mode()? & 0o044 == 0 {
+                    file.set_permissions(fs::Permissions::from_mode(0o600))?;
+                }
+                io::copy(&mut entry, &mut file)?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(archive: &mut tar::Builder<Vec<u8>>, kind: EntryType, name: &str, target: &Path) {
+        let mut header = Header::new_gnu();
+        header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+        header.set_entry_type(kind);
+        header.set_link_name(target).unwrap();
+        header.set_size(0);
+        header.set_mode(0o644);
+        header.set_cksum();
+        archive.append(&header, io::empty()).unwrap();
+    }
+
+    #[test]
+    fn a_folder_arrives_without_the_files_of_the_host() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (inside, outside) = (RunFolder::at(from.path()), RunFolder::at(to.path()));
+        fs::create_dir_all(from.path().join("nodes/n1/data")).unwrap();
+        fs::write(inside.history(), "events").unwrap();
+        fs::write(inside.plan_json(), "of the machine").unwrap();
+        fs::write(outside.plan_json(), "of the host").unwrap();
+        let mut archive = tar::Builder::new(Vec::new());
+        append_tree(&mut archive, from.path(), Path::new(""), &|_| false).unwrap();
+        append(&mut archive, Path::new("nodes/n1/core"), b"memory", true).unwrap();
+        unpack(&archive.into_inner().unwrap()[..], &outside).unwrap();
+        assert_eq!(fs::read_to_string(outside.history()).unwrap(), "events");
+        assert_eq!(fs::read_to_string(outside.plan_json()).unwrap(), "of the host");
+        assert!(to.path().join("nodes/n1/data").is_dir());
+        let core = fs::metadata(to.path().join("nodes/n1/core")).unwrap();
+        assert_eq!(core.permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn nothing_lands_outside_of_the_run_folder() {
+        let top = tempfile::tempdir().unwrap();
+        let folder = RunFolder::at(&top.path().join("run"));
+        fs::create_dir(folder.root()).unwrap();
+        let absolute = top.path().join("escaped").display().to_string();
+        for name in ["../escaped", "link/escaped", &absolute] {
+            let mut archive = tar::Builder::new(Vec::new());
+            entry(&mut archive, EntryType::Symlink, "link", top.path());
+            entry(&mut archive, EntryType::Regular, name, Path::new("none"));
+            assert!(unpack(&archive.into_inner().unwrap()[..], &folder).is_err(), "{name}");
+            assert!(!top.path().join("escaped").exists(), "{name}");
+            assert!(!folder.root().join("link").is_symlink());
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! The flags of an exact run, and what a replay takes from the run that it repeats.
+
+use super::record::{Options, Original, Record};
+use crate::commands::cli::RunArgs;
+use reader::output::report::Inputs;
+use reader::verdicts::judging;
+use records::RunFolder;
+use records::values::duration;
+use records::values::exit::Failure;
+use runner::systems::compose::starts_containers;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long before a crash or an assertion a replay stops. The harness learns of these only afterwards.
+const OBSERVATION_DELAY: Duration = Duration::from_millis(50);
+
+/// The flags of `harness run` for exact replay.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[group(id = "exact_replay")]
+#[command(next_help_heading = "Exact replay")]
+pub(crate) struct Args {
+    /// Run in an emulated machine, so that `--replay` is exact; `harness help exact-replay`
+    #[arg(id = "exact", long = "exact")]
+    pub(crate) is_on: bool,
+    /// More files or folders for the machine, separated by commas
+    #[arg(long, hide_short_help = true, value_name = "PATHS", value_delimiter = ',')]
+    pub(super) exact_files: Vec<PathBuf>,
+    /// The Linux kernel of the machine [default: one in /boot]
+    #[arg(long, hide_short_help = true, value_name = "FILE")]
+    pub(super) kernel: Option<PathBuf>,
+    /// Stop an exact replay at a time, or before the `violation`, and keep data and core files
+    #[arg(long, hide_short_help = true, value_name = "TIME|violation", value_parser = stop_point)]
+    #[arg(requires = "replay", conflicts_with_all = ["count", "until_failure"])]
+    stop_at: Option<StopPoint>,
+    /// Draw a new timing for the plan of `--replay`; a series passes this to its child processes
+    #[arg(long, hide = true, requires = "replay")]
+    pub(crate) new_timing: bool,
+    /// The exact run that is repeated.
+    #[arg(skip)]
+    pub(super) original: Option<Arc<Original>>,
+    /// The time of the run at which the machine stops.
+    #[arg(skip)]
+    pub(super) stop: Option<Duration>,
+    #[arg(skip)]
+    pub(super) options: Options,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum StopPoint {
+    Time(Duration),
+    Violation,
+}
+
+fn stop_point(text: &str) -> Result<StopPoint, String> {
+    if text == "violation" {
+        return Ok(StopPoint::Violation);
+    }
+    let wrong = |_| format!("`{text}` is neither `violation` nor a time such as `5.3s`");
+    duration::parse(text).map(StopPoint::Time).map_err(wrong)
+}
+
+impl Args {
+    /// Returns whether the run repeats an exact run, with its timing and with its plan as it is.
+    pub(crate) fn is_repetition(&self) -> bool {
+        self.original.is_some()
+    }
+}
+
+/// Returns the arguments with everything that follows from the run that `--replay` names.
+pub(crate) fn complete(typed: &RunArgs) -> Result<RunArgs, Failure> {
+    let mut args = typed.clone();
+    let options = Options { fail_fast: args.fail_fast, prove: args.prove, capture: args.capture };
+    args.exact.options = options;
+    let is_series = args.count.is_some() || args.until_failure;
+    args.exact.new_timing |= args.exact.is_on && is_series && args.replay.is_some();
+    // The caller reports a folder that cannot be opened.
+    let Ok(folder) = args.replay.as_deref().map(RunFolder::open).transpose() else {
+        return Ok(args);
+    };
+    if let Some(original) = folder.map(find_original).transpose()?.flatten() {
+        inherit(&mut args, original)?;
+    }
+    let exact = &args.exact;
+    if exact.stop_at.is_some() && !exact.is_repetition() {
+        return Err(Failure::usage("`--stop-at` needs a run that was made with `--exact`").hint(
+            "`harness run --replay RUN --exact --until-failure` makes one from a failed run",
+        ));
+    }
+    if exact.is_on {
+        check_system(&args.request.system, args.request.hosts.is_some())?;
+    } else if exact.kernel.is_some() || !exact.exact_files.is_empty() {
+        let flag = if exact.kernel.is_some() { "--kernel" } else { "--exact-files" };
+        return Err(Failure::usage(format!("`{flag}` needs `--exact`")));
+    }
+    Ok(args)
+}
+
+/// Returns the exact run in `folder`. A replay that was stopped stands for its original, which goes on further.
+fn find_original(folder: RunFolder) -> Result<Option<Original>, Failure> {
+    let Some(record) = Record::read(&folder)? else { return Ok(None) };
+    let earlier = record.replay.as_ref().filter(|_| record.stop.is_some());
+    if let Some(folder) = earlier.and_then(|replay| RunFolder::open(&replay.of).ok())
+        && let Some(record) = Record::read(&folder)?
+    {
+        return Ok(Some(Original { folder, record }));
+    }
+    Ok(Some(Original { folder, record }))
+}
+
+fn inherit(args: &mut RunArgs, original: Original) -> Result<(), Failure> {
+    let (exact, setup) = (&mut args.exact, &original.record.setup);
+    exact.is_on = true;
+    args.replay = Some(original.folder.root().to_owned());
+    exact.kernel =
+        exact.kernel.take().or(Some(original.record.kernel.clone()).filter(|one| one.is_file()));
+    if exact.new_timing {
+        exact.exact_files.extend(original.record.named.iter().cloned());
+        return Ok(());
+    }
+    let (typed, recorded) = (exact.options, setup.options);
+    for (flag, is_new) in [
+        ("--fail-fast", typed.fail_fast && !recorded.fail_fast),
+        ("--prove", typed.prove && !recorded.prove),
+        ("--capture", typed.capture && !recorded.capture),
+    ] {
+        if is_new {
+            return Err(Failure::usage(format!("`{flag}` would change the run that is replayed"))
+                .hint("leave it out, or add `--exact --until-failure` to try new timings"));
+        }
+    }
+    exact.options = recorded;
+    exact.stop = exact.stop_at.map(|point| stop_time(point, &original.folder)).transpose()?;
+    exact.original = Some(Arc::new(original));
+    Ok(())
+}
+
+fn stop_time(point: StopPoint, folder: &RunFolder) -> Result<Duration, Failure> {
+    if let StopPoint::Time(time) = point {
+        return Ok(time);
+    }
+    let inputs = Inputs::load(folder);
+    let scene = inputs.scene().ok_or_else(|| {
+        Failure::usage(format!("the verdict of {} names no time of a violation", folder.name()))
+            .hint("give a time, as in `--stop-at 5.3s`")
+    })?;
+    let verdict = judging::read_verdict(folder);
+    let violations = verdict.iter().flat_map(|verdict| verdict.violations());
+    let mut operations = violations.flat_map(|violation| &violation.operations);
+    Ok(match operations.find(|one| one.completed.unwrap_or(one.invoked) == scene.to) {
+        Some(operation) => Duration::from_nanos(operation.invoked.0),
+        None => Duration::from_nanos(scene.to.0).saturating_sub(OBSERVATION_DELAY),
+    })
+}
+
+/// Refuses what cannot run in the machine.
+pub(crate) fn check_system(system: &str, has_hosts: bool) -> Result<(), Failure> {
+    let refuse =
+        |why: String, hint: &str| Err(Failure::usage(format!("`--exact` {why}")).hint(hint));
+    if std::env::consts::ARCH != "x86_64" {
+        let why = format!("needs x86-64, and this machine is {}", std::env::consts::ARCH);
+        refuse(why, "leave it out, or use an x86-64 machine")
+    } else if has_hosts {
+        refuse(
+            "cannot use `--hosts`".to_owned(),
+            "leave one out: an exact run has all nodes in one machine",
+        )
+    } else if starts_containers(system) {
+        let why = format!("cannot run the containers of {system}");
+        refuse(why, "describe the servers in a system file; `harness help system-file`")
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,149 @@
+//! Decides whether a replay has repeated its original: the history, the receipts, the observations and all logs.
+//!
+//! The digests in the record decide. The files of the original are read only to find the first different line, or if
+//! one of the two runs was cut short, in which case its files must be the beginning of the other's.
+
+use super::record::{Difference, Digests, Original, Record, digest};
+use records::RunFolder;
+use records::values::text::label;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const SHOWN_CHARACTERS: usize = 300;
+
+/// Returns the names of the compared files within the folder, the history first.
+fn names(folder: &RunFolder) -> Vec<String> {
+    let records = [folder.history(), folder.faults(), folder.cluster(), folder.assertions()];
+    let paths = records.into_iter().chain(folder.logs().into_iter().map(|log| log.path));
+    let name = |path: PathBuf| Some(path.strip_prefix(folder.root()).ok()?.to_str()?.to_owned());
+    paths.filter_map(name).collect()
+}
+
+fn read(folder: &RunFolder, name: impl AsRef<Path>) -> Option<Vec<u8>> {
+    fs::read(folder.root().join(name)).ok()
+}
+
+pub(super) fn digests(folder: &RunFolder) -> Digests {
+    let with_digest = |name: String| read(folder, &name).map(|bytes| (name, digest(bytes)));
+    names(folder).into_iter().filter_map(with_digest).collect()
+}
+
+/// Returns the first difference between a replay with these `outputs` and its original.
+pub(super) fn difference(
+    original: &Original,
+    replay: &RunFolder,
+    outputs: &Digests,
+    is_complete: bool,
+) -> Option<Difference> {
+    let Record { outputs: recorded, is_complete: was_complete, .. } = &original.record;
+    let unknown = |place: String, name: &str| {
+        let of = |digests: &Digests| {
+            digests.get(name).map_or("nothing".to_owned(), |one| format!("SHA-256 {one}"))
+        };
+        Some(Difference { place, recorded: of(recorded), replayed: of(outputs) })
+    };
+    let names = names(replay);
+    if recorded.is_empty() {
+        return unknown("the original has left nothing to compare".to_owned(), &names[0]);
+    }
+    let all = names.iter().chain(recorded.keys());
+    all.filter(|name| recorded.get(*name) != outputs.get(*name)).find_map(|name| {
+        let old = read(&original.folder, name).filter(|_| recorded.contains_key(name));
+        if old.as_ref().map(digest).as_ref() != recorded.get(name) {
+            return unknown(format!("{name}, which was changed or removed in the original"), name);
+        }
+        let (old, new) = (old.unwrap_or_default(), read(replay, name).unwrap_or_default());
+        let is_cut =
+            !is_complete && old.starts_with(&new) || !was_complete && new.starts_with(&old);
+        if is_cut { None } else { first_line(name, &old, &new) }
+    })
+}
+
+fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
+    let [mut old, mut new] = [old, new].map(|bytes| bytes.split_inclusive(|byte| *byte == b'\n'));
+    let pairs = (1..).map(|number: u64| (number, old.next(), new.next()));
+    let mut pairs = pairs.take_while(|(_, old, new)| old.or(*new).is_some());
+    let (number, old, new) = pairs.find(|(_, old, new)| old != new)?;
+    let show = |line: Option<&[u8]>| match line {
+        Some(line) => label(String::from_utf8_lossy(line).trim_end(), SHOWN_CHARACTERS),
+        None => "the end of the file".to_owned(),
+    };
+    Some(Difference {
+        place: format!("line {number} of {name}"),
+        recorded: show(old),
+        replayed: show(new),
+    })
+}
+
+/// Says what an exact replay has in common with its original.
+pub(super) fn agreement(record: &Record, folder: &RunFolder) -> String {
+    let history = record.outputs.get(&names(folder)[0]);
+    let of =
+        record.replay.as_ref().and_then(|replay| Record::read(&RunFolder::at(&replay.of)).ok()?);
+    match history.and_then(|digest| digest.get(..16)) {
+        _ if !record.is_complete => "history and logs are the same up to here".to_owned(),
+        _ if of.is_some_and(|original| !original.is_complete) => {
+            "history and logs are the same as far as the original goes".to_owned()
+        }
+        Some(digest) => format!("history and logs are the same, byte for byte (SHA-256 {digest}…)"),
+        None => "the logs are the same, byte for byte".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::NodeId;
+
+    /// Compares runs that have a history, a log, and perhaps their end. `edit` changes the original afterwards.
+    fn compare(
+        old: (&str, &str, bool),
+        new: (&str, &str, bool),
+        edit: Option<&str>,
+    ) -> Option<Difference> {
+        let top = tempfile::tempdir().unwrap();
+        let [folder, replay] = [("old", old), ("new", new)].map(|(name, (history, log, _))| {
+            let folder = RunFolder::at(&top.path().join(name));
+            folder.create_node(NodeId(1)).unwrap();
+            fs::write(folder.history(), history).unwrap();
+            fs::write(folder.node_log(NodeId(1)), log).unwrap();
+            folder
+        });
+        let record = Record { outputs: digests(&folder), is_complete: old.2, ..Record::example() };
+        edit.inspect(|text| fs::write(folder.history(), text).unwrap());
+        difference(&Original { folder, record }, &replay, &digests(&replay), new.2)
+    }
+
+    #[test]
+    fn a_replay_that_differs_shows_its_first_different_event() {
+        let old = ("a\nb\nc\n", "log\n", true);
+        assert_eq!(compare(old, old, None), None);
+        let found = compare(old, ("a\nx\ny\n", "other\n", true), None).unwrap();
+        assert_eq!(
+            [found.place, found.recorded, found.replayed],
+            ["line 2 of history.jsonl", "b", "x"]
+        );
+        assert_eq!(
+            compare(old, (old.0, "other\n", true), None).unwrap().place,
+            "line 1 of nodes/n1/log"
+        );
+    }
+
+    #[test]
+    fn only_a_run_that_was_cut_short_may_be_shorter() {
+        let whole = ("a\nb\n", "log\n", true);
+        assert_eq!(compare(whole, ("a\n", "", false), None), None);
+        assert_eq!(compare(("a\n", "", false), whole, None), None);
+        assert_eq!(
+            compare(whole, ("a\n", "log\n", true), None).unwrap().replayed,
+            "the end of the file"
+        );
+        assert!(compare(whole, ("x\n", "", false), None).is_some());
+    }
+
+    #[test]
+    fn an_edited_original_does_not_make_a_replay_exact() {
+        let found = compare(("a\n", "", true), ("b\n", "", true), Some("b\n")).unwrap();
+        assert!(found.place.contains("changed or removed"), "{found:?}");
+    }
+}

@@ -1,0 +1,254 @@
+//! The files of the machine, as an archive that its kernel unpacks into memory.
+//!
+//! Files keep their paths from the host, with every link on the way. Owners, times and most permissions are fixed, so
+//! the image depends only on names and contents. `needs` and `python` choose the files, and `cache` keeps the archives.
+
+pub(super) mod cache;
+pub(super) mod needs;
+mod python;
+
+use super::channel::{INIT, MODULES};
+use super::kernel::Kernel;
+use super::record::{Digests, digest};
+use records::RunFolder;
+use records::values::exit::Failure;
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+/// The time of every file, in seconds since 1970.
+const FILE_TIME: u32 = 1_000_000_000;
+/// The machine holds the archive and its files in memory at the same time.
+const MAX_BYTES: u64 = 1 << 30;
+const MAX_LINKS: usize = 40;
+/// The folders that the machine's own kernel fills.
+const KERNEL_FOLDERS: [&str; 3] = ["/proc", "/sys", "/dev"];
+const FOLDERS: [&str; 9] =
+    ["/proc", "/sys", "/dev", "/etc", "/run", "/var", "/root", "/.harness", MODULES];
+const TEMPORARY_FOLDERS: [&str; 2] = ["/tmp", "/var/tmp"];
+const SETTINGS: [(&str, &str); 5] = [
+    ("/etc/passwd", "root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/sh\n"),
+    ("/etc/group", "root:x:0:\nnogroup:x:65534:\n"),
+    ("/etc/hosts", "127.0.0.1 localhost exact\n"),
+    ("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n"),
+    ("/etc/resolv.conf", ""),
+];
+
+/// A file, a folder or a link.
+#[derive(Clone)]
+struct Entry {
+    /// The type and the permissions, as in `stat`.
+    mode: u32,
+    /// The bytes of a file, or the target of a link.
+    content: Arc<Vec<u8>>,
+    /// What the record says about the entry.
+    summary: String,
+}
+
+impl Entry {
+    fn folder(permissions: u32) -> Self {
+        Self {
+            mode: libc::S_IFDIR | permissions,
+            content: Arc::default(),
+            summary: "folder".to_owned(),
+        }
+    }
+
+    fn file(permissions: u32, content: Vec<u8>) -> Self {
+        let summary = format!("{permissions:o} {}", digest(&content));
+        Self { mode: libc::S_IFREG | permissions, content: Arc::new(content), summary }
+    }
+
+    /// Reads an entry of the host without following it.
+    fn read(path: &Path) -> io::Result<Self> {
+        let about = fs::symlink_metadata(path)?;
+        if about.is_symlink() {
+            let target = fs::read_link(path)?;
+            let (summary, content) =
+                (format!("link to {}", target.display()), target.as_os_str().as_bytes());
+            Ok(Self { mode: libc::S_IFLNK | 0o777, content: Arc::new(content.to_vec()), summary })
+        } else if about.is_dir() {
+            Ok(Self::folder(0o755))
+        } else if about.is_file() && about.len() <= MAX_BYTES {
+            let mode = about.permissions().mode();
+            let permissions = if mode & 0o111 == 0 { 0o644 } else { 0o755 };
+            // Some servers refuse a key that others can read.
+            let mask = if mode & 0o044 == 0 { 0o700 } else { 0o777 };
+            Ok(Self::file(permissions & mask, python::with_fixed_time(path, fs::read(path)?)))
+        } else {
+            Err(io::Error::other("it is too large, or not a plain file"))
+        }
+    }
+}
+
+/// The entries by path. That order puts each folder before its content.
+#[derive(Clone, Default)]
+pub(super) struct Image {
+    entries: BTreeMap<PathBuf, Entry>,
+    /// The files that were added and not yet searched for what they need.
+    unsearched: Vec<PathBuf>,
+    bytes: u64,
+}
+
+impl Image {
+    /// Returns what every machine has, and no folder of the host provides.
+    pub(super) fn base(kernel: &Kernel) -> Result<Self, Failure> {
+        let harness = fs::read("/proc/self/exe").map_err(|error| {
+            Failure::environment(format!("cannot read the harness itself: {error}"))
+        })?;
+        let mut entries = BTreeMap::from([(INIT.into(), Entry::file(0o755, harness))]);
+        entries.extend(FOLDERS.map(|path| (path.into(), Entry::folder(0o755))));
+        entries.extend(TEMPORARY_FOLDERS.map(|path| (path.into(), Entry::folder(0o1777))));
+        entries.extend(SETTINGS.map(|(path, text)| (path.into(), Entry::file(0o644, text.into()))));
+        for (name, content) in kernel.modules()? {
+            entries.insert(Path::new(MODULES).join(name), Entry::file(0o644, content));
+        }
+        Ok(Self { entries, ..Self::default() })
+    }
+
+    /// Returns `base` with the entries of this image. The folders of `base` keep their permissions.
+    pub(super) fn over(self, mut base: Self) -> Self {
+        for (path, entry) in self.entries {
+            if entry.mode & libc::S_IFMT != libc::S_IFDIR || !base.entries.contains_key(&path) {
+                base.entries.insert(path, entry);
+            }
+        }
+        base
+    }
+
+    /// Adds the recorded entries as the host has them now. A folder needs no counterpart on the host.
+    pub(super) fn with_recorded(mut self, recorded: &Digests) -> Self {
+        for (path, summary) in recorded {
+            let (path, folder) = (Path::new(path), Entry::folder(0o755));
+            if self.entries.get(path).is_none_or(|entry| entry.summary != *summary) {
+                let entry = if *summary == folder.summary { Ok(folder) } else { Entry::read(path) };
+                self.entries.extend(entry.map(|entry| (path.to_owned(), entry)));
+            }
+        }
+        self
+    }
+
+    pub(super) fn digests(&self) -> Digests {
+        let line = |(path, entry): (&PathBuf, &Entry)| {
+            (path.to_string_lossy().into_owned(), entry.summary.clone())
+        };
+        self.entries.iter().map(line).collect()
+    }
+
+    /// Adds an absolute path with the folders and links that lead to it, and returns the real path.
+    fn add(&mut self, path: &Path) -> io::Result<PathBuf> {
+        let (mut real, mut rest, mut links) = (PathBuf::from("/"), path.to_owned(), 0);
+        loop {
+            let mut parts = rest.components();
+            let Some(part) = parts.next() else { return Ok(real) };
+            let mut next = parts.as_path().to_owned();
+            match part {
+                Component::RootDir => real = "/".into(),
+                Component::ParentDir => drop(real.pop()),
+                Component::Normal(name) => {
+                    real.push(name);
+                    if let Some(target) = self.insert(&real)? {
+                        links += 1;
+                        if links > MAX_LINKS {
+                            return Err(io::Error::other("it has too many links"));
+                        }
+                        next = target.join(next);
+                        real.pop();
+                    }
+                }
+                _ => {}
+            }
+            rest = next;
+        }
+    }
+
+    /// Adds one entry. Returns its target if it is a link.
+    fn insert(&mut self, path: &Path) -> io::Result<Option<PathBuf>> {
+        if KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder)) {
+            return Err(io::Error::other("the machine has its own /proc, /sys and /dev"));
+        }
+        if !self.entries.contains_key(path) {
+            if self.is_full() {
+                return Err(io::Error::other("the image is full"));
+            }
+            let entry = Entry::read(path)?;
+            self.bytes += entry.content.len() as u64;
+            self.unsearched
+                .extend((entry.mode & libc::S_IFMT == libc::S_IFREG).then(|| path.to_owned()));
+            self.entries.insert(path.to_owned(), entry);
+        }
+        let Entry { mode, content, .. } = &self.entries[path];
+        Ok((mode & libc::S_IFMT == libc::S_IFLNK)
+            .then(|| std::ffi::OsStr::from_bytes(content).into()))
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes > MAX_BYTES
+    }
+
+    /// Adds a path and everything below it that `is_wanted` accepts, except hidden entries, run folders and what cannot
+    /// be read. A link to a folder is added without that folder's content.
+    fn add_tree(&mut self, path: &Path, is_wanted: &dyn Fn(&Path) -> bool) -> io::Result<()> {
+        let real = self.add(path)?;
+        for entry in fs::read_dir(&real).into_iter().flatten().flatten() {
+            let (path, is_hidden) = (entry.path(), entry.file_name().as_bytes().starts_with(b"."));
+            if is_hidden || !is_wanted(&path) || path.is_dir() && RunFolder::is_run(&path) {
+                continue;
+            }
+            let _ = if path.is_symlink() {
+                self.add(&path).map(drop)
+            } else {
+                self.add_tree(&path, is_wanted)
+            };
+        }
+        Ok(())
+    }
+
+    /// Writes the archive in the format `newc` of cpio. `progress` gets the written and the total number of bytes.
+    fn write(&self, out: &mut impl Write, progress: impl Fn(u64, u64)) -> io::Result<()> {
+        let total = self.entries.values().map(|entry| entry.content.len() as u64).sum();
+        let (end, mut done) = (Entry::folder(0), 0);
+        let names =
+            self.entries.iter().map(|(path, entry)| (&path.as_os_str().as_bytes()[1..], entry));
+        for (inode, (name, entry)) in (1..).zip(names.chain([(&b"TRAILER!!!"[..], &end)])) {
+            let (size, name_size) = (entry.content.len(), name.len() + 1);
+            let fields = [
+                inode,
+                entry.mode,
+                0,
+                0,
+                1,
+                FILE_TIME,
+                size as u32,
+                0,
+                0,
+                0,
+                0,
+                name_size as u32,
+                0,
+            ];
+            let header = format!("070701{}", fields.map(|field| format!("{field:08x}")).concat());
+            let padding = |length: usize| &[0; 3][..length.next_multiple_of(4) - length];
+            for part in [
+                header.as_bytes(),
+                name,
+                b"\0",
+                padding(header.len() + name_size),
+                &entry.content,
+                padding(size),
+            ] {
+                out.write_all(part)?;
+            }
+            done += size as u64;
+            progress(done, total);
+        }
+        out.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests;

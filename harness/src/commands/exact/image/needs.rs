@@ -1,0 +1,315 @@
+//! Chooses the files that a run needs in the machine, without starting the system.
+//!
+//! The search begins with the programs and paths in the plan and in the system file. It then follows what each file
+//! needs: the libraries of a program, the interpreter and the commands of a script, and the imports of Python. It cannot
+//! know a path that a program computes; the user names such paths.
+
+use super::Image;
+use super::python::Python;
+use records::values::exit::Failure;
+use records::values::settings_file::read_settings;
+use runner::plans::Plan;
+use runner::systems::{call, is_file};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+use std::{env, fs};
+
+/// The variables that say where programs and libraries are.
+const SEARCH_PATHS: [&str; 7] =
+    ["PATH", "HOME", "LD_LIBRARY_PATH", "PYTHONPATH", "CLASSPATH", "JAVA_HOME", "NODE_PATH"];
+/// A script with one of these endings may load the scripts beside it.
+const SCRIPT_ENDINGS: [&str; 7] = ["js", "mjs", "cjs", "rb", "pl", "lua", "sh"];
+/// The parts of an installation that no server reads.
+const UNUSED: [&str; 7] = ["bitcode", "jmods", "src.zip", "man", "doc", "include", "legal"];
+const SHARED_PREFIXES: [&str; 3] = ["/", "/usr", "/usr/local"];
+pub(super) const CALL_LIMIT: Duration = Duration::from_secs(60);
+
+/// Splits a text into the words that may be paths or programs. A placeholder such as `{data}` stays part of its word.
+pub(in super::super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric() && !"/._-+@{}".contains(c))
+        .filter(|word| !word.is_empty())
+}
+
+pub(crate) fn on_path(name: &str) -> Option<PathBuf> {
+    let may_run = |path: &PathBuf| {
+        path.metadata()
+            .is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
+    };
+    env::split_paths(&env::var_os("PATH")?).map(|folder| folder.join(name)).find(may_run)
+}
+
+/// What a run needs from the host.
+#[derive(Default)]
+pub(in super::super) struct Needs {
+    pub(in super::super) image: Image,
+    pub(in super::super) directory: PathBuf,
+    pub(in super::super) environment: BTreeMap<String, String>,
+    /// The names of the other variables that the system file mentions.
+    pub(in super::super) inherited: BTreeSet<String>,
+    /// The folder of the system file.
+    here: PathBuf,
+    programs: BTreeSet<PathBuf>,
+    pythons: Vec<Python>,
+}
+
+impl Needs {
+    pub(in super::super) fn of(plan: &Plan, named: &BTreeSet<PathBuf>) -> Result<Self, Failure> {
+        let mut needs = Self::new(plan.directory().unwrap_or_else(|| "/".into()));
+        for path in named {
+            needs.image.add_tree(path, &|_| true).map_err(|error| {
+                Failure::usage(format!("`--exact-files`: cannot use {}: {error}", path.display()))
+            })?;
+        }
+        needs.add_libraries(&Vec::from_iter(env::current_exe()))?;
+        needs.add_plan(plan)?;
+        needs.search()?;
+        if needs.image.is_full() {
+            return Err(Failure::usage("the files for the machine have more than 1 GiB")
+                .hint("name smaller folders in `--exact-files` and in the system file"));
+        }
+        Ok(needs)
+    }
+
+    pub(super) fn new(directory: PathBuf) -> Self {
+        let value = |name: &str| Some((name.to_owned(), env::var(name).ok()?));
+        let environment = SEARCH_PATHS.into_iter().filter_map(value).collect();
+        let mut needs = Self { here: directory.clone(), directory, environment, ..Self::default() };
+        let _ = needs.image.add(&needs.directory);
+        needs.add_program("/bin/sh");
+        needs
+    }
+
+    fn add_plan(&mut self, plan: &Plan) -> Result<(), Failure> {
+        let selection = plan.selection();
+        if is_file(&selection.name) {
+            self.add_system_file(&self.directory.join(&selection.name))?;
+        }
+        match (&selection.program, selection.name.as_str()) {
+            (Some(program), _) => {
+                self.add_program(&program.to_string_lossy());
+                self.add_program(&self.directory.join(program).to_string_lossy());
+            }
+            (None, "etcd") => self.add_program("etcd"),
+            (None, "postgres" | "postgres-failover") => {
+                self.add_program("postgres");
+                for version in fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten() {
+                    self.add_program(&version.path().join("bin/postgres").to_string_lossy());
+                }
+            }
+            (None, _) => {}
+        }
+        let programs = plan.anchored_programs();
+        for path in [programs.workload, programs.check, programs.model].into_iter().flatten() {
+            let _ = self.image.add_tree(&path, &|_| true);
+        }
+        plan.arguments.iter().for_each(|argument| self.add_text(argument, false));
+        let upgrade = serde_json::to_value(&plan.upgrade).unwrap_or_default();
+        upgrade["program"].as_str().inspect(|program| self.add_program(program));
+        self.add_value(&upgrade["variables"]);
+        Ok(())
+    }
+
+    pub(super) fn add_system_file(&mut self, path: &Path) -> Result<(), Failure> {
+        let refuse = |why: String| Failure::usage(format!("cannot read {}: {why}", path.display()));
+        let real = self.image.add(path).map_err(|error| refuse(error.to_string()))?;
+        self.here = real.parent().unwrap_or(&real).to_owned();
+        let text = read_settings(path).map_err(refuse)?;
+        let mut file: Value = toml::from_str(&text).map_err(|error| refuse(error.to_string()))?;
+        for program in file["needs"].as_object().into_iter().flat_map(|needs| needs.keys()) {
+            self.add_program(program);
+        }
+        if file.get("user").is_some() {
+            self.add_text("/etc/passwd /etc/group", false);
+        }
+        file.as_object_mut().into_iter().for_each(|keys| {
+            keys.retain(|key, _| !["name", "about", "needs"].contains(&key.as_str()))
+        });
+        self.add_value(&file);
+        Ok(())
+    }
+
+    /// Adds what the strings in a value name. A list may be a command, and a string with spaces may be a script.
+    fn add_value(&mut self, value: &Value) {
+        match value {
+            Value::String(text) => {
+                self.add_text(text, text.contains(' '));
+                let names = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+                let is_set = |name: &&str| name.len() > 1 && env::var_os(name).is_some();
+                self.inherited.extend(names.filter(is_set).map(str::to_owned));
+            }
+            Value::Array(items) => {
+                items.first().and_then(Value::as_str).inspect(|program| self.add_program(program));
+                items.iter().for_each(|item| self.add_value(item));
+            }
+            Value::Object(table) => table.values().for_each(|item| self.add_value(item)),
+            _ => {}
+        }
+    }
+
+    fn add_text(&mut self, text: &str, is_script: bool) {
+        for word in words(text).chain([text]) {
+            if word.contains(['/', '.']) {
+                self.add_path(word);
+            } else if is_script && word != text {
+                self.add_program(word);
+            }
+        }
+    }
+
+    fn resolve(&self, word: &str) -> PathBuf {
+        word.strip_prefix("{here}/")
+            .map_or_else(|| self.directory.join(word), |rest| self.here.join(rest))
+    }
+
+    /// Adds the file that a word names, or the folder if it is one of the system or of an installation.
+    fn add_path(&mut self, word: &str) {
+        let path = self.resolve(word);
+        let Ok(real) = path.canonicalize() else { return };
+        let is_own =
+            real.starts_with(&self.here) && real != self.here && self.here.parent().is_some();
+        let is_installed = ["/usr/lib", "/usr/share", "/opt"]
+            .iter()
+            .any(|top| real.parent().is_some_and(|up| up.starts_with(top)));
+        if real.is_file() {
+            self.add_program(&path.to_string_lossy());
+        } else if is_own || is_installed && !real.ends_with("x86_64-linux-gnu") {
+            let _ = self.image.add_tree(&path, &|_| true);
+        }
+    }
+
+    /// Adds a file or a program on the PATH, with the installation that it belongs to.
+    fn add_program(&mut self, name: &str) {
+        let path = if name.contains('/') { Some(self.resolve(name)) } else { on_path(name) };
+        let Some(path) = path.map(|path| self.directory.join(path)).filter(|path| path.is_file())
+        else {
+            return;
+        };
+        if !self.programs.insert(path.clone()) {
+            return;
+        }
+        if let Some(python) = Python::ask(&path) {
+            // A version manager puts a script in the place of the interpreter.
+            if let Some(folder) = python.executable.parent().filter(|_| python.executable != path) {
+                self.extend_variable("PATH", folder);
+                let _ = self.image.add(&folder.join(path.file_name().unwrap_or_default()));
+            }
+            python.add_to(&mut self.image);
+            return self.pythons.push(python);
+        }
+        let Ok(real) = self.image.add(&path) else { return };
+        let prefix = real.ancestors().nth(2).unwrap_or(&real);
+        let folders = match real.file_name().and_then(|name| name.to_str()) {
+            Some("java") => vec![prefix.to_owned()],
+            Some("postgres")
+                if SHARED_PREFIXES.iter().any(|shared| prefix == Path::new(shared)) =>
+            {
+                ["bin/initdb", "bin/pg_basebackup", "lib/postgresql", "share/postgresql"]
+                    .map(|part| prefix.join(part))
+                    .into()
+            }
+            Some("postgres") => {
+                let shared =
+                    Path::new("/usr/share/postgresql").join(prefix.file_name().unwrap_or_default());
+                vec![prefix.to_owned(), shared, "/usr/share/zoneinfo/UTC".into()]
+            }
+            _ => Vec::new(),
+        };
+        for folder in folders {
+            let _ = self
+                .image
+                .add_tree(&folder, &|path| !UNUSED.iter().any(|name| path.ends_with(name)));
+        }
+    }
+
+    fn extend_variable(&mut self, name: &str, folder: &Path) {
+        let value = self.environment.entry(name.to_owned()).or_default();
+        if !env::split_paths(value).any(|known| known == folder) {
+            *value += &format!("{}{}", if value.is_empty() { "" } else { ":" }, folder.display());
+        }
+    }
+
+    /// Adds what the added files need, until nothing is new.
+    pub(super) fn search(&mut self) -> Result<(), Failure> {
+        let mut python_scripts = Vec::new();
+        while !self.image.unsearched.is_empty() {
+            let mut programs = Vec::new();
+            for path in std::mem::take(&mut self.image.unsearched) {
+                let entry = self.image.entries[&path].clone();
+                if entry.content.starts_with(b"\x7fELF") {
+                    programs.push(path);
+                } else if self.pythons.iter().all(|python| !python.is_standard(&path)) {
+                    let is_python = self.add_script_needs(&path, &entry.content);
+                    python_scripts.extend(is_python.then_some((path, entry.content)));
+                }
+            }
+            self.add_libraries(&programs)?;
+            // A script can come before its interpreter.
+            if !self.pythons.is_empty() {
+                for (path, source) in python_scripts.drain(..) {
+                    self.pythons
+                        .iter()
+                        .for_each(|python| python.add_imports(&path, &source, &mut self.image));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the interpreter of a script, the commands of a shell script, and the scripts beside it. Returns whether the
+    /// script is in Python.
+    fn add_script_needs(&mut self, path: &Path, content: &[u8]) -> bool {
+        let text = std::str::from_utf8(content).unwrap_or_default();
+        let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
+        let first_line =
+            text.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
+        if ending != "py" || self.pythons.is_empty() {
+            words(first_line).for_each(|word| self.add_program(word));
+        }
+        if ending == "sh" || words(first_line).any(|word| word.ends_with("sh")) {
+            let commands = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+            commands.for_each(|line| self.add_text(&format!("{line} "), true));
+        }
+        if SCRIPT_ENDINGS.contains(&ending) && path.starts_with(&self.here) {
+            let beside =
+                fs::read_dir(path.parent().unwrap_or(path)).into_iter().flatten().flatten();
+            for other in beside
+                .map(|entry| entry.path())
+                .filter(|other| other.extension() == path.extension())
+            {
+                let stem = other.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+                let _ = text.contains(&stem).then(|| self.image.add(&other));
+            }
+        }
+        ending == "py" || first_line.contains("python")
+    }
+
+    fn add_libraries(&mut self, programs: &[PathBuf]) -> Result<(), Failure> {
+        if programs.is_empty() {
+            return Ok(());
+        }
+        let listed =
+            call::capture(Command::new("ldd").args(programs), CALL_LIMIT).map_err(|error| {
+                Failure::environment(format!(
+                    "`ldd` cannot list the libraries for the machine: {error}"
+                ))
+                .hint("on Debian and Ubuntu: `apt-get install libc-bin`")
+            })?;
+        for line in listed.stdout.lines().filter_map(|line| line.rsplit_once(" (0x")) {
+            let library = Path::new(line.0.rsplit("=> ").next().unwrap_or_default().trim());
+            // The machine has no `ld.so.cache`, which changes with every package of the host.
+            if let Some(folder) = library.parent().filter(|folder| folder.starts_with("/usr/local"))
+            {
+                self.extend_variable("LD_LIBRARY_PATH", folder);
+            }
+            // The list has the indirect libraries too.
+            let searched = self.image.unsearched.len();
+            let _ = library.is_absolute().then(|| self.image.add(library));
+            self.image.unsearched.truncate(searched);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds the files that a failed run has missed in the machine, by the errors in its logs.
+
+use super::image::needs::{on_path, words};
+use super::record::Record;
+use records::RunFolder;
+use records::values::text::shell_path;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// What programs say if a file is missing, in lower case.
+const SIGNS: [&str; 7] = [
+    "no such file",
+    "not found",
+    "cannot open",
+    "can't open",
+    "cannot find",
+    "cannot start",
+    "nosuchfile",
+];
+/// What programs say if a library is missing whose file they do not name.
+const LIBRARY_SIGNS: [&str; 4] =
+    ["no module named", "noclassdeffounderror", "cannot find module", "cannot open shared object"];
+const MAX_HINTS: usize = 5;
+
+/// Returns a hint for each file that the logs or `texts` miss, and that the host has.
+pub(super) fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<String> {
+    let logs = folder.logs().into_iter().filter_map(|log| fs::read(log.path).ok());
+    let logs: Vec<String> =
+        logs.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).collect();
+    let mut hints = BTreeSet::new();
+    for line in texts.iter().copied().chain(logs.iter().map(String::as_str)).flat_map(str::lines) {
+        let lower = line.to_lowercase();
+        if LIBRARY_SIGNS.iter().any(|sign| lower.contains(sign)) {
+            let line = records::values::text::label(line.trim(), 200);
+            hints.insert(format!(
+                "the machine may lack a library ({line}); name its folder with `--exact-files`"
+            ));
+        } else if SIGNS.iter().any(|sign| lower.contains(sign)) {
+            hints.extend(words(line).filter_map(|word| lacking(word, line, record)).map(|path| {
+                let path = shell_path(&path.to_string_lossy());
+                format!("the machine lacks {path}; add `--exact-files {path}`")
+            }));
+        }
+    }
+    hints.into_iter().take(MAX_HINTS).collect()
+}
+
+/// Returns the file of the host that a word of an error means, unless the machine has it.
+fn lacking(word: &str, line: &str, record: &Record) -> Option<PathBuf> {
+    let is_command = [": not found", ": command not found"]
+        .iter()
+        .any(|end| line.ends_with(&format!(" {word}{end}")));
+    let path = if is_command { on_path(word)? } else { record.setup.directory.join(word) };
+    let real = path.canonicalize().ok()?;
+    let is_kernels = ["/proc", "/sys", "/dev"].iter().any(|top| real.starts_with(top));
+    let has = |path: &Path| record.files.contains_key(&*path.to_string_lossy());
+    let is_path = is_command || word.contains(['/', '.']);
+    (is_path && !is_kernels && real.parent().is_some() && !has(&real)).then_some(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_only_the_host_has_is_named() {
+        let top = tempfile::tempdir().unwrap();
+        let root = top.path().canonicalize().unwrap();
+        let mut record = Record::example();
+        record.setup.directory.clone_from(&root);
+        record.files.insert(root.join("packed.conf").display().to_string(), String::new());
+        let errors = ["packed.conf", "left.conf", "nowhere.conf"].map(|name| {
+            let _ = (name != "nowhere.conf").then(|| fs::write(root.join(name), ""));
+            format!("[Errno 2] No such file or directory: '{name}'")
+        });
+        let found =
+            hints(&RunFolder::at(&root), &record, &[&errors.join("\n"), "sh: 1: env: not found"]);
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found.iter().any(|hint| hint.ends_with("/left.conf`")), "{found:?}");
+        assert!(found.iter().any(|hint| hint.ends_with("/env`")), "{found:?}");
+    }
+}

@@ -1,0 +1,109 @@
+//! Collects the inputs of a machine. A replay takes the same files as its original, and says which have changed.
+
+use super::args::Args;
+use super::channel::INIT;
+use super::emulator::Emulator;
+use super::image::Image;
+use super::image::needs::Needs;
+use super::kernel::Kernel;
+use super::record::{self, Digests, Record, Replay, Setup, digest};
+use super::screen::Screen;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use records::values::text::and_more;
+use runner::plans::Plan;
+use std::collections::BTreeSet;
+
+/// How many changed inputs are named on the screen. The record has all.
+const SHOWN_CHANGES: usize = 5;
+
+/// Returns the record of a run that has not started yet, with its kernel and its image.
+pub(super) fn prepare(
+    args: &Args,
+    plan: &Plan,
+    emulator: &Emulator,
+    screen: &Screen<'_>,
+) -> Result<(Record, Kernel, Image), Failure> {
+    let kernel = Kernel::find(args.kernel.as_deref())?;
+    let original = args.original.as_ref().map(|original| &original.record);
+    let absolute =
+        args.exact_files.iter().map(|path| std::path::absolute(path).unwrap_or(path.clone()));
+    let named: BTreeSet<_> =
+        absolute.chain(original.into_iter().flat_map(|one| one.named.clone())).collect();
+    let base = Image::base(&kernel)?;
+    // Files that have appeared beside the recorded ones since then must not enter the machine.
+    let unchanged = original.filter(|original| original.named == named).and_then(|original| {
+        let image = base.clone().with_recorded(&original.files);
+        (image.digests() == original.files).then(|| (original.setup.clone(), image))
+    });
+    let (setup, image) = match unchanged {
+        Some(found) => found,
+        None => {
+            let timing = original.map_or_else(|| timing(args, plan), |one| Ok(one.setup.timing))?;
+            let Needs { image, directory, environment, inherited, .. } = Needs::of(plan, &named)?;
+            let setup = Setup { timing, options: args.options, directory, environment, inherited };
+            (setup, image.over(base))
+        }
+    };
+    let mut inputs = emulator.digests()?;
+    inputs.insert("the kernel".to_owned(), kernel.digest.clone());
+    inputs.insert("the plan".to_owned(), digest(json(plan)));
+    inputs.insert(
+        "the working folder or PATH".to_owned(),
+        digest(json(&(&setup.directory, &setup.environment))),
+    );
+    let set = setup.inherited.iter().filter(|name| std::env::var_os(name).is_some());
+    inputs.extend(set.map(|name| (format!("the variable {name}"), "set".to_owned())));
+    let files = image.digests();
+    let replay = args.original.as_ref().map(|original| Replay {
+        of: original.folder.root().to_owned(),
+        changed: show_changes(&original.record, &inputs, &files, screen),
+        is_exact: false,
+        difference: None,
+    });
+    let about = format!("{}, Linux {}, timing {}", emulator.version, kernel.version, setup.timing);
+    screen.say("Emulating", &about);
+    let record = Record {
+        exact: record::FORMAT,
+        setup,
+        is_complete: false,
+        replay,
+        stop: None,
+        outputs: Digests::new(),
+        kernel: kernel.path.clone(),
+        named,
+        inputs,
+        files,
+    };
+    Ok((record, kernel, image))
+}
+
+/// A new run is a function of its seed. Only a search for a failure of one plan draws its timings.
+fn timing(args: &Args, plan: &Plan) -> Result<Seed, Failure> {
+    if !args.new_timing {
+        return Ok(plan.seed);
+    }
+    Seed::draw().map_err(|error| Failure::environment(format!("cannot draw a timing: {error}")))
+}
+
+fn json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default()
+}
+
+fn show_changes(
+    original: &Record,
+    inputs: &Digests,
+    files: &Digests,
+    screen: &Screen<'_>,
+) -> Vec<String> {
+    let all = record::changes(&original.inputs, inputs)
+        .into_iter()
+        .chain(record::changes(&original.files, files));
+    let changed: Vec<String> = all.map(|change| change.replace(INIT, "the harness")).collect();
+    if !changed.is_empty() {
+        let shown = changed[..changed.len().min(SHOWN_CHANGES)].join(", ");
+        let shown = and_more(&shown, changed.len().saturating_sub(SHOWN_CHANGES));
+        screen.warn(&format!("the replay will probably differ: {shown}"));
+    }
+    changed
+}
