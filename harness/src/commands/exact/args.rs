@@ -172,3 +172,81 @@ pub(crate) fn check_system(system: &str, has_hosts: bool) -> Result<(), Failure>
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::cli::{self, Command};
+    use crate::commands::exact::record::{Replay, Stop};
+    use std::path::Path;
+
+    fn completed(line: &str) -> Result<RunArgs, Failure> {
+        let words = format!("harness run {line}");
+        match cli::parse(words.split(' ').map(Into::into))?.unwrap().command {
+            Command::Run(args) => complete(&args),
+            _ => unreachable!(),
+        }
+    }
+
+    fn run_in(top: &Path, name: &str, record: Option<Record>) -> String {
+        let folder = RunFolder::at(&top.canonicalize().unwrap().join(name));
+        std::fs::create_dir(folder.root()).unwrap();
+        std::fs::write(folder.plan_json(), "").unwrap();
+        if let Some(record) = record {
+            record.write(&folder).unwrap();
+        }
+        folder.root().display().to_string()
+    }
+
+    #[test]
+    #[cfg(target_arch = "x86_64")]
+    fn a_replay_keeps_the_timing_unless_it_searches_for_a_failure() {
+        let top = tempfile::tempdir().unwrap();
+        let mut record = Record::example();
+        record.setup.options.fail_fast = true;
+        let exact = run_in(top.path(), "exact", Some(record));
+        for (flags, is_repetition) in [
+            ("--quiet", true),
+            ("--exact", true),
+            ("--count 3", true),
+            ("--exact --until-failure", false),
+            ("--exact --new-timing", false),
+        ] {
+            let args = completed(&format!("--replay {exact} {flags}")).unwrap().exact;
+            assert!(args.is_on, "{flags}");
+            assert_eq!(
+                [args.is_repetition(), args.options.fail_fast],
+                [is_repetition; 2],
+                "{flags}"
+            );
+        }
+        let (changed, is_exact, difference) = Default::default();
+        let replay = Some(Replay { of: exact.clone().into(), changed, is_exact, difference });
+        let record = Record { replay, stop: Some(Stop::default()), ..Record::example() };
+        let stopped = run_in(top.path(), "stopped", Some(record));
+        let args = completed(&format!("--replay {stopped} --stop-at 2s")).unwrap();
+        assert_eq!(
+            (args.replay, args.exact.stop),
+            (Some(exact.into()), Some(Duration::from_secs(2)))
+        );
+    }
+
+    #[test]
+    #[cfg(target_arch = "x86_64")]
+    fn what_cannot_be_exact_is_refused_by_name() {
+        let top = tempfile::tempdir().unwrap();
+        let native = run_in(top.path(), "native", None);
+        let exact = run_in(top.path(), "exact", Some(Record::example()));
+        for (line, named) in [
+            ("--exact --hosts a,b".to_owned(), "cannot use `--hosts`"),
+            ("--exact --system compose.yaml".to_owned(), "the containers of compose.yaml"),
+            ("--kernel k".to_owned(), "`--kernel` needs `--exact`"),
+            (format!("--replay {native} --exact --stop-at 1s"), "made with `--exact`"),
+            (format!("--replay {exact} --stop-at violation"), "no time of a violation"),
+            (format!("--replay {exact} --capture"), "`--capture` would change"),
+        ] {
+            let message = completed(&line).unwrap_err().message;
+            assert!(message.contains(named), "{line}: {message}");
+        }
+    }
+}

@@ -134,6 +134,8 @@ impl Emulator {
         command.args(["-device", &format!("ivshmem-plain,memdev=channel,addr={slot}")]);
         // A file takes every byte at once. A full pipe would let the host's timing into the machine.
         command.args(["-serial", &format!("file:{serial}")]);
+        // Huge pages make the look-up of translated code faster.
+        command.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone()?);
         let parent = getpid();
         let prepare = move || {

@@ -11,7 +11,8 @@ use std::process::Command;
 use std::time::Duration;
 
 /// The modules for disks, for the packet network, and for the nodes' own folders. None depends on another.
-const MODULES: [&str; 3] = ["fs/fuse/fuse.ko", "drivers/net/tun.ko", "fs/overlayfs/overlay.ko"];
+const MODULES: [&str; 4] =
+    ["fs/fuse/fuse.ko", "drivers/net/tun.ko", "drivers/net/veth.ko", "fs/overlayfs/overlay.ko"];
 /// The endings of compressed modules, each with the program that reads it.
 const COMPRESSIONS: [(&str, &str); 3] = [("xz", "xz"), ("zst", "zstd"), ("gz", "gzip")];
 const UNPACK_LIMIT: Duration = Duration::from_secs(30);
@@ -145,7 +146,10 @@ mod tests {
         let image = [&[0; 0x202][..], b"HdrS\0\0\0\0\0\0\0\0\x10\09.9-test (builder)\0"].concat();
         let kernel = Kernel::find(Some(&write("boot/vmlinuz", &image))).unwrap();
         assert_eq!(kernel.version, "9.9-test");
-        write("lib/modules/9.9-test/modules.builtin", b"kernel/fs/fuse/fuse.ko\n");
+        write(
+            "lib/modules/9.9-test/modules.builtin",
+            b"kernel/fs/fuse/fuse.ko\nkernel/drivers/net/veth.ko\n",
+        );
         write("lib/modules/9.9-test/kernel/drivers/net/tun.ko", b"plain");
         assert!(kernel.modules().unwrap_err().message.contains("overlay.ko"));
         let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());

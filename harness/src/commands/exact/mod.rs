@@ -35,6 +35,7 @@ use emulator::Emulator;
 use reader::output::report;
 use reader::output::terminal;
 use reader::output::terminal::style::Style;
+use reader::verdicts::{Verdict, VerdictDocument, judging};
 use reader::verdicts::{VerdictDocument, judging};
 use record::{Record, Replay};
 use records::values::exit::{Exit, Failure};
@@ -55,10 +56,21 @@ pub(crate) fn execute(
 ) -> Result<RunResult, Failure> {
     write_json(&folder.plan_json(), plan)?;
     write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
-    emulate(args, plan, folder, screen, signals).inspect_err(|failure| {
+    let ended = emulate(args, plan, folder, screen, signals);
+    let is_error = |document: VerdictDocument| document.verdict == Verdict::Error;
+    if let Err(failure) = &ended
+        && !judging::read_verdict(folder).is_some_and(is_error)
+    {
         // The failure is reported anyway.
         let _ = write_json(&folder.verdict(), &judging::error_document(&folder.name(), failure));
-    })
+    }
+    // The report from the machine has the name that the folder had there.
+    if folder.history().exists()
+        && let Err(error) = report::write(folder)
+    {
+        screen.warn(&format!("the report was not written: {error}"));
+    }
+    ended
 }
 
 fn emulate(
@@ -99,14 +111,14 @@ fn emulate(
     if let (Some(original), Some(replay)) = (&args.original, &mut record.replay) {
         replay.difference =
             comparison::difference(original, folder, &record.outputs, record.is_complete);
-        replay.is_exact = replay.difference.is_none() && !record.outputs.is_empty();
+        let has_arrived = record.is_complete || record.stop.is_some();
+        replay.is_exact = replay.difference.is_none() && has_arrived && !record.outputs.is_empty();
     }
     record.write(folder)?;
-    let verdict = adopt_verdict(folder)?;
-    if let Err(error) = report::write(folder) {
-        screen.warn(&format!("the report was not written: {error}"));
+    if args.stop.is_some() && record.is_complete {
+        screen.warn("the run has ended before the time of `--stop-at`");
     }
-    conclude(outcome, verdict, &record, folder, screen)
+    conclude(outcome, adopt_verdict(folder)?, &record, folder, screen)
 }
 
 /// Gives the verdict from the machine the name and the path of its folder on the host.

@@ -16,8 +16,18 @@ use toml::{Table, Value};
 const MAX_COMBINATIONS: usize = 2_000;
 const MAX_RUNS: u64 = 100_000;
 /// The flags of `harness run` that a night sets by itself or cannot use.
-const RESERVED: [&str; 8] =
-    ["seed", "count", "until-failure", "jobs", "replay", "results", "json", "quiet"];
+const RESERVED: [&str; 10] = [
+    "seed",
+    "count",
+    "until-failure",
+    "jobs",
+    "replay",
+    "stop-at",
+    "new-timing",
+    "results",
+    "json",
+    "quiet",
+];
 
 pub(super) fn read(path: &Path) -> Result<NightPlan, Failure> {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();

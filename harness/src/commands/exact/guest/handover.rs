@@ -57,7 +57,9 @@ fn append_nodes(
     let is_disk = |pid: &i32| read(*pid, "cmdline").split('\0').nth(1) == Some("disk");
     let disks = processes.iter().copied().find(is_disk);
     // A thread that waits for its disk stops only after the answer.
-    disks.inspect(|pid| drop(kill(Pid::from_raw(*pid), Signal::SIGCONT)));
+    if let Some(pid) = disks {
+        kill(Pid::from_raw(pid), Signal::SIGCONT)?;
+    }
     for (pid, node) in owners(&processes, folder, nodes) {
         // A process that has ended has no program.
         let Ok(program) = fs::read_link(format!("/proc/{pid}/exe")) else { continue };

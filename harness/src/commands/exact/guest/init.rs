@@ -9,6 +9,7 @@ use crate::commands::exact::channel::{self, Channel, Job, Outcome, Word};
 use crate::commands::exact::record::Stop;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
+use nix::sys::prctl;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
@@ -24,9 +25,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// The time between two ticks. A stop is early by at most this much.
-const TICK_NANOS: Range<u64> = 1_000_000..5_000_000;
+const TICK_NANOS: Range<u64> = 2_000_000..10_000_000;
 /// More than the time that this process needs to wake up.
 const WAKE_NANOS: u64 = 200_000;
+/// How late the timers of the run may fire. Timers that fire together save switches, which are slow to emulate.
+const TIMER_SLACK_NANOS: u64 = 1_000_000;
 /// The nice values that threads get. The most favoured thread gets about six times the share of the least.
 const NICE_VALUES: Range<u64> = 0..9;
 /// How often the newest process id is read, in ticks.
@@ -38,8 +41,11 @@ pub(super) fn execute() -> io::Result<()> {
     let job: Job = channel.receive()?;
     let mut command = Command::new(channel::INIT);
     command.arg("guest").env_clear().envs(&job.variables).current_dir(&job.setup.directory);
+    prctl::set_timerslack(TIMER_SLACK_NANOS)?;
     let run = Pid::from_raw(command.stdin(Stdio::null()).spawn()?.id().cast_signed());
-    let priority = libc::sched_param { sched_priority: 1 };
+    prctl::set_timerslack(1)?;
+    // The kernel's `sched_param` is only this number.
+    let priority: libc::c_int = 1;
     // SAFETY: the call only reads the parameter. It is made directly, because musl does not implement it.
     Errno::result(unsafe {
         libc::syscall(libc::SYS_sched_setscheduler, 0, libc::SCHED_FIFO, &raw const priority)

@@ -108,7 +108,9 @@ impl Needs {
         }
         plan.arguments.iter().for_each(|argument| self.add_text(argument, false));
         let upgrade = serde_json::to_value(&plan.upgrade).unwrap_or_default();
-        upgrade["program"].as_str().inspect(|program| self.add_program(program));
+        if let Some(program) = upgrade["program"].as_str() {
+            self.add_program(program);
+        }
         self.add_value(&upgrade["variables"]);
         Ok(())
     }
@@ -118,17 +120,19 @@ impl Needs {
         let real = self.image.add(path).map_err(|error| refuse(error.to_string()))?;
         self.here = real.parent().unwrap_or(&real).to_owned();
         let text = read_settings(path).map_err(refuse)?;
-        let mut file: Value = toml::from_str(&text).map_err(|error| refuse(error.to_string()))?;
+        let file: Value = toml::from_str(&text).map_err(|error| refuse(error.to_string()))?;
         for program in file["needs"].as_object().into_iter().flat_map(|needs| needs.keys()) {
             self.add_program(program);
         }
         if file.get("user").is_some() {
             self.add_text("/etc/passwd /etc/group", false);
         }
-        file.as_object_mut().into_iter().for_each(|keys| {
-            keys.retain(|key, _| !["name", "about", "needs"].contains(&key.as_str()))
-        });
-        self.add_value(&file);
+        let values = file.as_object().into_iter().flatten();
+        for (_, value) in
+            values.filter(|(key, _)| !["name", "about", "needs"].contains(&key.as_str()))
+        {
+            self.add_value(value);
+        }
         Ok(())
     }
 
@@ -142,7 +146,9 @@ impl Needs {
                 self.inherited.extend(names.filter(is_set).map(str::to_owned));
             }
             Value::Array(items) => {
-                items.first().and_then(Value::as_str).inspect(|program| self.add_program(program));
+                if let Some(Value::String(program)) = items.first() {
+                    self.add_program(program);
+                }
                 items.iter().for_each(|item| self.add_value(item));
             }
             Value::Object(table) => table.values().for_each(|item| self.add_value(item)),
@@ -281,7 +287,9 @@ impl Needs {
                 .filter(|other| other.extension() == path.extension())
             {
                 let stem = other.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-                let _ = text.contains(&stem).then(|| self.image.add(&other));
+                if text.contains(&stem) {
+                    let _ = self.image.add(&other);
+                }
             }
         }
         ending == "py" || first_line.contains("python")
@@ -307,7 +315,9 @@ impl Needs {
             }
             // The list has the indirect libraries too.
             let searched = self.image.unsearched.len();
-            let _ = library.is_absolute().then(|| self.image.add(library));
+            if library.is_absolute() {
+                let _ = self.image.add(library);
+            }
             self.image.unsearched.truncate(searched);
         }
         Ok(())
