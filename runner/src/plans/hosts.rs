@@ -245,7 +245,7 @@ mod tests {
             let facts = |round_trip| HostFacts { round_trip, ..HostFacts::default() };
             let hosts = [("far", Duration::from_millis(millis)), ("near", Duration::ZERO)];
             let hosts = hosts.map(|(name, round_trip)| (name.to_owned(), facts(round_trip)));
-            Machines { hosts: hosts.into(), unused: Vec::new() }.admit_distance()
+            Machines { hosts: hosts.into(), ..Machines::default() }.admit_distance()
         };
         assert!(admit(400).is_ok());
         let refusal = admit(401).unwrap_err().to_string();
