@@ -13,4 +13,3 @@ pub mod output;
 mod released;
 pub mod verdicts;
 
-use ::records::{self, values};

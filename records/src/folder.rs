@@ -141,17 +141,20 @@ impl RunFolder {
     }
 
     /// Returns the path of the inputs and digests of a run in an emulated machine.
-    pub(crate) fn exact_json(&self) -> PathBuf {
+    #[doc(hidden)]
+    pub fn exact_json(&self) -> PathBuf {
         self.root.join("exact.json")
     }
 
     /// Returns the path of the console of an emulated machine.
-    pub(crate) fn console(&self) -> PathBuf {
+    #[doc(hidden)]
+    pub fn console(&self) -> PathBuf {
         self.root.join("console.log")
     }
 
     /// Returns the path of the core file of a node's process. The file exists only after `--stop-at`.
-    pub(crate) fn node_core(&self, node: NodeId, pid: i32) -> PathBuf {
+    #[doc(hidden)]
+    pub fn node_core(&self, node: NodeId, pid: i32) -> PathBuf {
         self.node(node).join(format!("core.{pid}"))
     }
 

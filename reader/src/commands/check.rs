@@ -11,8 +11,8 @@ use crate::output::terminal::files::{self, FileResult};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::style::Style;
 use crate::output::terminal::{self, status, summary};
-use crate::records::RunFolder;
-use crate::values::exit::{Exit, Failure};
+use records::RunFolder;
+use records::values::exit::{Exit, Failure};
 use crate::verdicts::judging::{
     self, CheckInput, CheckOptions, CheckOutput, ReadLimits, certificate, error_document,
     is_finished, save,
@@ -164,7 +164,7 @@ fn report_arguments(path: &Path, args: &CheckArgs) -> String {
         args.cas_fail_observes.then(|| "--cas-fail-observes".to_owned()),
     ];
     let flags = words.iter().flatten().map(|word| format!(" {}", history::shell_word(word)));
-    crate::values::text::shell_path(&path.to_string_lossy()) + &flags.collect::<String>()
+    records::values::text::shell_path(&path.to_string_lossy()) + &flags.collect::<String>()
 }
 
 /// Shows how many operations are being checked.

@@ -2,7 +2,7 @@
 
 use crate::commands::cli::HelpArgs;
 use crate::output::terminal;
-use crate::values::exit::{Exit, Failure};
+use records::values::exit::{Exit, Failure};
 use clap::Command;
 
 /// One folder of the manual.

@@ -9,7 +9,7 @@ pub mod logs;
 pub mod report;
 
 use crate::output::terminal;
-use crate::values::exit::{Exit, Failure};
+use records::values::exit::{Exit, Failure};
 use clap::{CommandFactory, Parser, Subcommand};
 use cli::{CheckArgs, HelpArgs, ReportArgs, WithModel};
 use records::plan::model;

@@ -3,7 +3,7 @@
 //! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
 //! linear, except for long gaps in which no operation is in flight.
 
-use crate::values::text::{duration, label};
+use records::values::text::{duration, label};
 use crate::verdicts::explanation::{Origin, fault_captions, needed_rows};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
 use serde::Serialize;

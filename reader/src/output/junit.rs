@@ -4,7 +4,7 @@
 //! failure, but not its `message`. So the class names the suite, equal names are numbered, and the body starts with
 //! the message. An unknown verdict is an error, never a pass or a skipped test.
 
-use crate::values::text::{escape, escape_whole};
+use records::values::text::{escape, escape_whole};
 use crate::verdicts::Verdict;
 use std::collections::BTreeSet;
 

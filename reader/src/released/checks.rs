@@ -1,7 +1,7 @@
 //! The checks as `harness::verdicts` exports them. Their `Injection` has its nodes and its cause only as text.
 
-use crate::records::event::Phase;
-use crate::records::{Observation, Revision};
+use records::event::Phase;
+use records::{Observation, Revision};
 use crate::verdicts::{self, Check, Coverage, OutcomeCounts, Overlap, facts};
 use faults::{Cause, Receipt};
 use history::{Event, History, Nanos, NodeId};

@@ -2,7 +2,7 @@
 
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
-use crate::records::Observed;
+use records::Observed;
 
 /// The maximum length of a check's message that fits on a terminal line, in characters.
 const MESSAGE_LIMIT: usize = 80;
@@ -42,7 +42,7 @@ pub(crate) fn clients(facts: &Facts<'_>) -> Check {
 /// Shortens a finding to `room` characters. It omits the request that the client got, and quotes
 /// only the beginning of the client's output. The facts of the check contain the full text.
 fn shorten(finding: &str, room: usize) -> String {
-    let complaint = finding.split(crate::records::WHEN_ASKED).next().unwrap_or(finding);
+    let complaint = finding.split(records::WHEN_ASKED).next().unwrap_or(finding);
     let pieces = complaint.split('`').enumerate().map(|(number, piece)| {
         // Every second piece is a quotation.
         if number % 2 == 1 { truncate(piece, QUOTE_LIMIT) } else { piece.to_owned() }
@@ -60,7 +60,7 @@ fn truncate(text: &str, room: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::Observation;
+    use records::Observation;
     use history::{Header, History, Nanos, NodeId, Order};
 
     #[test]

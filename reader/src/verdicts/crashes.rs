@@ -2,10 +2,10 @@
 
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
-use crate::records::fatal_error;
-use crate::records::recovery::Wait;
-use crate::records::{ExitCause, Observed};
-use crate::values::text::first_of;
+use records::fatal_error;
+use records::recovery::Wait;
+use records::{ExitCause, Observed};
+use records::values::text::first_of;
 use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
 use std::time::Duration;
@@ -162,7 +162,7 @@ fn is_excused(facts: &Facts<'_>, time: Nanos) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::Observation;
+    use records::Observation;
     use crate::verdicts::injection::injections;
     use history::{Header, History, Order};
     use serde_json::json;

@@ -1,6 +1,6 @@
 //! The verdict document: the contents of `verdict.json` and the output of `--json`.
 
-use crate::values::verdict::Verdict;
+use records::values::verdict::Verdict;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};

@@ -1,9 +1,9 @@
 //! The recorded facts that the checks read.
 
 use super::document::Overlap;
-use crate::records::event::Phase;
-use crate::records::recovery::{LostTime, WaitRecord};
-use crate::records::{Observation, Observed, Role};
+use records::event::Phase;
+use records::recovery::{LostTime, WaitRecord};
+use records::{Observation, Observed, Role};
 use faults::{Cause, Fault, Link, OwnClass, PartitionShape, registry};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use std::collections::BTreeSet;

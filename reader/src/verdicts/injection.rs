@@ -2,7 +2,7 @@
 //! one, from the history.
 
 use super::facts::Injection;
-use crate::values::text::label;
+use records::values::text::label;
 use faults::{Cause, Link, PartitionShape, Receipt};
 use history::{Event, NodeId};
 use serde::Deserialize;

@@ -34,7 +34,7 @@ mod tests;
 
 // These take the released `Facts` and `Injection`. The crate uses their successors in `facts`.
 pub use crate::released::checks::*;
-pub use crate::values::verdict::Verdict;
+pub use records::values::verdict::Verdict;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,

@@ -12,8 +12,8 @@
 
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
-use crate::records::Observed;
-use crate::records::lost_output::LostOutput;
+use records::Observed;
+use records::lost_output::LostOutput;
 use history::NodeId;
 use std::collections::BTreeSet;
 
@@ -88,7 +88,7 @@ fn details(lost: &LostOutput, is_complete: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::Observation;
+    use records::Observation;
     use history::{Header, History, Nanos, Order};
 
     fn judge(nodes: &[(u64, bool, &[&str])]) -> (Verdict, String) {

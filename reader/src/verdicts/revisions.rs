@@ -8,8 +8,8 @@
 
 use super::facts::Injection;
 use super::{Check, CheckName, Reason, Verdict};
-use crate::records::Revision;
-use crate::values::text::and_more;
+use records::Revision;
+use records::values::text::and_more;
 use faults::Capability;
 use std::collections::BTreeMap;
 use workloads::{Properties, Rule};

@@ -6,8 +6,8 @@
 
 use super::facts::{completed, ok_operations};
 use super::{Check, CheckName, Verdict};
-use crate::records::RunFolder;
-use crate::values::text::duration;
+use records::RunFolder;
+use records::values::text::duration;
 use history::{History, NodeId, Operation, Outcome};
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};

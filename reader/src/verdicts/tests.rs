@@ -2,8 +2,8 @@
 
 use super::facts::{Facts, Injection};
 use super::{Verdict, coverage::coverage, crashes::crashes, power::power, recovery::recovery};
-use crate::records::event::Phase;
-use crate::records::{ExitCause, Observation, Observed};
+use records::event::Phase;
+use records::{ExitCause, Observation, Observed};
 use faults::Cause;
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Outcome, Process};
 use serde_json::json;

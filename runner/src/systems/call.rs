@@ -17,19 +17,19 @@ const OUTPUT_LIMIT: Duration = Duration::from_secs(5);
 const OUTPUT_LIMIT_BYTES: u64 = 64 << 20;
 
 /// How a program ended, and what it printed.
-pub(crate) struct CallOutput {
-    pub(crate) status: ExitStatus,
-    pub(crate) stdout: String,
+pub struct CallOutput {
+    pub status: ExitStatus,
+    pub stdout: String,
     pub(crate) stderr: String,
 }
 
 /// Runs a command without input, and collects its output. After `limit`, the error is [`io::ErrorKind::TimedOut`].
-pub(crate) fn capture(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
+pub fn capture(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
     run(command.stdout(Stdio::piped()).stderr(Stdio::piped()), limit)
 }
 
 /// Like [`capture`], but collects only the streams that the caller has set to pipes.
-pub(crate) fn run(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
+pub fn run(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
     run_with_input(command, None, limit)
 }
 

@@ -25,7 +25,8 @@
 mod administrator;
 mod backups;
 mod bugs;
-pub(crate) mod call;
+#[doc(hidden)]
+pub mod call;
 mod claims;
 mod client_notes;
 mod clients;

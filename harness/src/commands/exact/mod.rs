@@ -36,7 +36,6 @@ use reader::output::report;
 use reader::output::terminal;
 use reader::output::terminal::style::Style;
 use reader::verdicts::{Verdict, VerdictDocument, judging};
-use reader::verdicts::{VerdictDocument, judging};
 use record::{Record, Replay};
 use records::values::exit::{Exit, Failure};
 use records::values::text::{self, shell_path};

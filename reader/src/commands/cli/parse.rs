@@ -1,6 +1,6 @@
 //! Turns clap's errors into one sentence and a hint.
 
-use crate::values::exit::{Failure, nearest};
+use records::values::exit::{Failure, nearest};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, FromArgMatches};
 use std::error::Error as _;

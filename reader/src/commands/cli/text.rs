@@ -1,6 +1,6 @@
 //! The help texts that several commands share.
 
-use crate::values::exit::Exit;
+use records::values::exit::Exit;
 
 /// The help template, which shows the examples first.
 pub const TEMPLATE: &str = "\

@@ -1,6 +1,6 @@
 //! The flags and values that several commands share.
 
-use crate::values::duration;
+use records::values::duration;
 use clap::Args;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use crate::output::junit::{self, TestCase};
 use crate::output::report::page::Page;
-use crate::values::text::printable;
+use records::values::text::printable;
 use crate::verdicts::explanation::{Origin, ShownChecks};
 use crate::verdicts::{Check, Verdict};
 

@@ -135,5 +135,5 @@ fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
 }
 
 fn file(path: &str) -> FileRow {
-    FileRow { path: path.to_owned(), about: crate::records::about(path).to_owned() }
+    FileRow { path: path.to_owned(), about: records::about(path).to_owned() }
 }

@@ -5,7 +5,7 @@ use super::markup::{badge, paragraphs, position, prose, table};
 use super::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::drawing::Unit;
 use crate::output::terminal::status::{count, thousands};
-use crate::values::text::printable;
+use records::values::text::printable;
 use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
 use crate::verdicts::{Check, Explanation};
 use maud::{Markup, html};

@@ -9,7 +9,7 @@ use super::markdown::markdown;
 use super::markup::{document, paragraphs};
 use super::page::Page;
 use super::{details, failure, messages, timeline};
-use crate::values::text::printable;
+use records::values::text::printable;
 use maud::{Markup, PreEscaped, html};
 use serde_json::{Value, json};
 

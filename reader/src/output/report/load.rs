@@ -4,8 +4,8 @@
 //! says so and shows the rest.
 
 use super::clock::Clock;
-use crate::records::{Observation, ObservationHeader, RunFolder, read_lines};
-use crate::values::exit::Failure;
+use records::{Observation, ObservationHeader, RunFolder, read_lines};
+use records::values::exit::Failure;
 use crate::verdicts::explanation::{Recording, Scene, explain, scene};
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
 use crate::verdicts::{self, Check, CheckName, Verdict, VerdictDocument};
@@ -21,7 +21,7 @@ use workloads::ExternalModel;
 
 /// The contents of a run folder.
 #[derive(Debug, Default)]
-pub(crate) struct Inputs {
+pub struct Inputs {
     pub(crate) run: String,
     /// `None` for a history from a file.
     pub(super) folder: Option<RunFolder>,
@@ -43,7 +43,7 @@ pub(crate) struct Inputs {
 
 impl Inputs {
     /// Loads all files that exist.
-    pub(crate) fn load(folder: &RunFolder) -> Self {
+    pub fn load(folder: &RunFolder) -> Self {
         let mut inputs = Self::without_history(folder);
         let notes = &mut inputs.notes;
         inputs.history = open(&folder.history(), notes).and_then(|file| {
@@ -140,7 +140,7 @@ impl Inputs {
     }
 
     /// Returns the time and the nodes of the failure, if the run has failed.
-    pub(crate) fn scene(&self) -> Option<Scene> {
+    pub fn scene(&self) -> Option<Scene> {
         let nemesis = self.history.as_ref().map_or(&[][..], |history| &history.nemesis);
         let injections = verdicts::injection::injections(&self.receipts, nemesis);
         let kind = self.plan.as_ref().and_then(|plan| plan.main_kind());

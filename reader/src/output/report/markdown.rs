@@ -3,7 +3,7 @@
 use super::page::{Page, ViolationPanel};
 use crate::output::terminal::style::Style;
 use crate::output::terminal::timeline;
-use crate::values::text::printable;
+use records::values::text::printable;
 use crate::verdicts::explanation::{Origin, ShownChecks};
 
 pub(crate) fn markdown(page: &Page) -> String {

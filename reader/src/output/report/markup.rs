@@ -5,7 +5,7 @@
 
 use super::page::Fact;
 use crate::output::drawing::Unit;
-use crate::values::text::printable;
+use records::values::text::printable;
 use crate::verdicts::Verdict;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::Value;

@@ -37,11 +37,12 @@ mod tests;
 pub(crate) use build::page as build;
 pub(crate) use clock::Clock;
 pub(crate) use html::html;
-pub(crate) use load::Inputs;
+#[doc(hidden)]
+pub use load::Inputs;
 pub(crate) use markdown::markdown;
 pub(crate) use operations::describe;
 
-use crate::records::RunFolder;
+use records::RunFolder;
 use faults::disk::Confined;
 use std::io;
 use std::path::PathBuf;

@@ -5,7 +5,7 @@ use super::clock::Clock;
 use super::page::{Lane, Operations, Row};
 use super::sample::choose;
 use crate::output::terminal::status::thousands;
-use crate::values::text::label;
+use records::values::text::label;
 use history::{History, Operation, Outcome, Process};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,7 +6,7 @@
 //! missed.
 
 use crate::output::drawing::{Drawing, Unit};
-use crate::records::Role;
+use records::Role;
 use crate::verdicts::{Check, Explanation, FaultCoverage, OutcomeCounts, Verdict};
 use history::NodeId;
 use serde::Serialize;

@@ -2,7 +2,7 @@
 
 use super::{render, write};
 use crate::output::assert_snapshot;
-use crate::records::RunFolder;
+use records::RunFolder;
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -2,9 +2,9 @@
 
 use super::clock::{Clock, micros};
 use super::page::{FaultBand, NodeLane, PhaseBand, RoleInterval};
-use crate::records::{Observation, Observed, SURVIVED_PANIC};
-use crate::values::duration::short;
-use crate::values::text::label;
+use records::{Observation, Observed, SURVIVED_PANIC};
+use records::values::duration::short;
+use records::values::text::label;
 use crate::verdicts::judging::upgrades;
 use faults::{Link, Receipt, Trigger};
 use history::{Event, Nanos, NodeId};

@@ -3,7 +3,7 @@
 use super::clock::{Clock, micros};
 use super::page::{Arrow, FaultBand, ProofOperation, ViolationPanel};
 use crate::output::drawing::{Drawing, drawn_rows};
-use crate::values::text::label;
+use records::values::text::label;
 use crate::verdicts::explanation::has_shorter_proof;
 use crate::verdicts::{Check, OperationRow, OutcomeKind, VerdictDocument, Violation};
 use history::Operation;

@@ -4,7 +4,7 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{summary, timeline};
 use crate::output::drawing::{Drawing, Unit};
-use crate::values::text::{label, printable};
+use records::values::text::{label, printable};
 use crate::verdicts::explanation::{self, Origin};
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use std::collections::BTreeSet;

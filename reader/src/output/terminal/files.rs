@@ -4,8 +4,8 @@
 use super::status::count;
 use super::style::Style;
 use super::summary::INDENT;
-use crate::values::exit::Failure;
-use crate::values::text::printable;
+use records::values::exit::Failure;
+use records::values::text::printable;
 use crate::verdicts::{Verdict, VerdictDocument, explanation};
 
 /// The result for one of several files.

@@ -1,7 +1,7 @@
 //! The table of isolation levels or consistency models, for a history that does not keep its promise.
 
 use super::style::Style;
-use crate::values::text::printable;
+use records::values::text::printable;
 use crate::verdicts::Check;
 use crate::verdicts::explanation::LevelTable;
 

@@ -23,9 +23,9 @@ mod wrap;
 #[cfg(test)]
 mod tests;
 
-use crate::records::event::{Event, Sink};
-use crate::values::characters::Lookalike;
-use crate::values::exit::{Exit, Failure};
+use records::event::{Event, Sink};
+use records::values::characters::Lookalike;
+use records::values::exit::{Exit, Failure};
 use parking_lot::Mutex;
 use std::backtrace::Backtrace;
 use std::collections::BTreeMap;
@@ -153,7 +153,7 @@ pub fn print(text: &str, exit: Exit) -> Exit {
 #[doc(hidden)]
 pub fn announce(quiet: bool, word: &str, text: &str) {
     if !quiet {
-        let line = format!("{word:>12} {}", crate::values::text::printable(text));
+        let line = format!("{word:>12} {}", records::values::text::printable(text));
         to_stderr(&(Style::stderr().unbroken_in_pipes().status(&line) + "\n"));
     }
 }

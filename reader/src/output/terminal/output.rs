@@ -7,8 +7,8 @@
 //! A node's log may use the same colours as the harness. The harness's own colour codes therefore carry a random
 //! key until they are described, and only codes with that key stay colours.
 
-use crate::values::exit::Failure;
-use crate::values::text::Controls;
+use records::values::exit::Failure;
+use records::values::text::Controls;
 use std::fmt::Write as _;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{ErrorKind, IsTerminal, Write};

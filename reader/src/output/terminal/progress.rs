@@ -4,7 +4,7 @@
 //! dropped, the thread ends and the line is removed. The terminal decides how often the line is really redrawn.
 
 use super::Terminal;
-use crate::records::event::{Event, Sink};
+use records::event::{Event, Sink};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! Formats each event as one line: a status word, right-aligned in twelve columns, then the facts
 //! and the time since the start of the run.
 
-use crate::records::event::{Event, Phase, WorkProgress};
-use crate::values::duration::short;
+use records::event::{Event, Phase, WorkProgress};
+use records::values::duration::short;
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;

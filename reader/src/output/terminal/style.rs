@@ -3,7 +3,7 @@
 
 use super::output::{colour_code, split_colour};
 use super::wrap;
-use crate::values::text::Controls;
+use records::values::text::Controls;
 use crate::verdicts::Verdict;
 use std::io::IsTerminal;
 use std::os::fd::AsRawFd;

@@ -3,8 +3,8 @@
 use super::style::Style;
 use super::{ScreenState, Terminal, files, render_failure, status, summary, wrap};
 use crate::output::assert_snapshot;
-use crate::records::event::{Event, Phase, WorkProgress};
-use crate::values::exit::Failure;
+use records::event::{Event, Phase, WorkProgress};
+use records::values::exit::Failure;
 use crate::verdicts::{
     Blocked, Check, EventPositions, Explanation, NodeRole, OperationRow, OutcomeCounts,
     OutcomeKind, Overlap, Seconds, UnknownKey, Verdict, VerdictDocument, Violation,

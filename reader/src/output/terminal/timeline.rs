@@ -3,7 +3,7 @@
 use super::style::Style;
 use super::wrap::{lines, padded, width};
 use crate::output::drawing::{Bar, Drawing, Unit};
-use crate::values::text::duration;
+use records::values::text::duration;
 use crate::verdicts::{Explanation, OutcomeKind};
 
 /// The width of a compressed gap, in columns.

@@ -1,7 +1,7 @@
 //! Advice for a run whose faults tested too little.
 
-use crate::records::event::Phase;
-use crate::records::{NO_PEER_TRAFFIC, Observation, Observed};
+use records::event::Phase;
+use records::{NO_PEER_TRAFFIC, Observation, Observed};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::power::TOO_SHORT;
 use crate::verdicts::{Check, CheckName, Coverage};

@@ -1,6 +1,6 @@
 //! The most frequent errors of clients.
 
-use crate::values::text::label;
+use records::values::text::label;
 use history::{Operation, Outcome};
 use serde_json::{Value, json};
 use std::cmp::Reverse;

@@ -1,9 +1,9 @@
 //! Withdraws the accusations that a limit of the harness may have caused. Such a check becomes unknown.
 
-use crate::records::disks::DiskNote;
-use crate::records::logs::cross_device;
-use crate::records::{ExitCause, Observed, fatal_error};
-use crate::values::exit_status::ExitStatus;
+use records::disks::DiskNote;
+use records::logs::cross_device;
+use records::{ExitCause, Observed, fatal_error};
+use records::values::exit_status::ExitStatus;
 use crate::verdicts::coverage::outages::never_synced;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict};
@@ -150,7 +150,7 @@ fn refusal(log: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::Observation;
+    use records::Observation;
     use crate::verdicts::facts::Injection;
     use history::{Header, History, Order};
 

@@ -1,8 +1,8 @@
 //! Tests how the checks treat redirects, busy machines, and runs in which little succeeded.
 
 use super::advice;
-use crate::records::event::Phase;
-use crate::records::{Observation, Observed};
+use records::event::Phase;
+use records::{Observation, Observed};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict, coverage::coverage, power::power, recovery::recovery};
 use history::{Event, Header, History, Nanos, Order};
@@ -193,7 +193,7 @@ fn an_idle_link_is_excused_only_if_the_nodes_never_talked() {
     let is_moot =
         |run: &Run, class| advice::cannot_matter(class, &run.injections, &run.observations);
     assert!(!is_moot(&run, "partition"));
-    let text = crate::records::NO_PEER_TRAFFIC.to_owned();
+    let text = records::NO_PEER_TRAFFIC.to_owned();
     run.observations.push(seen(70, Observed::Note { text }));
     assert!(is_moot(&run, "partition") && !is_moot(&run, "flap"));
     run.injections[0].cause = None;

@@ -2,8 +2,8 @@
 
 use super::conditions::{Condition, needs_surviving_writes};
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
-use crate::records::event::Phase;
-use crate::records::{Observation, Observed};
+use records::event::Phase;
+use records::{Observation, Observed};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::injection::injections;
 use crate::verdicts::judging::failover::required_classes;

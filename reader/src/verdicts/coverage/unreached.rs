@@ -2,7 +2,7 @@
 //!
 //! Most bugs of mature systems hide in such states, so a pass without them says less than it seems to.
 
-use crate::records::{RunFolder, moments};
+use records::{RunFolder, moments};
 use crate::verdicts::{Check, CheckName, Coverage, Verdict, VerdictDocument};
 use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round, Snapshot, registry};
 use records::plan::PlanRecord;

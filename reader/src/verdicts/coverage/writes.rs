@@ -3,7 +3,7 @@
 //! A write is *exposed* from its acknowledgement to the invocation of the last read that shows it. Only writes of the
 //! work count, because the harness makes the earlier ones durable itself.
 
-use crate::records::event::Phase;
+use records::event::Phase;
 use crate::verdicts::facts::Facts;
 use history::{Nanos, Operation, Outcome};
 use serde_json::Value;

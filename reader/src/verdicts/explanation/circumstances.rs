@@ -3,7 +3,7 @@
 //! Roles are polled, so a change between two polls is reported as a change and not as either role. No role is
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
-use crate::records::{Observation, Observed, Role, SURVIVED_PANIC};
+use records::{Observation, Observed, Role, SURVIVED_PANIC};
 use crate::verdicts::document::{NodeRole, OperationRow, Overlap, Violation};
 use crate::verdicts::facts::Injection;
 use history::{Nanos, NodeId};

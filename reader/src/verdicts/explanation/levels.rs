@@ -1,6 +1,6 @@
 //! The table of isolation levels or consistency models, as the terminal and the report show it.
 
-use crate::values::text::duration;
+use records::values::text::duration;
 use crate::verdicts::{Check, CheckName, Verdict};
 use serde::Deserialize;
 use workloads::{ModelViolation, Staleness};

@@ -37,8 +37,8 @@ use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
 use super::facts::Injection;
-use crate::records::Observation;
-use crate::values::text::{capitalized, label, printable};
+use records::Observation;
+use records::values::text::{capitalized, label, printable};
 use circumstances::leaders_between;
 use history::Operation;
 use proof::{Diagnosis, Proof};

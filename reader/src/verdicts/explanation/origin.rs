@@ -4,8 +4,8 @@
 //! together with its leader, and neither is said to have served the request.
 
 use super::circumstances::{followed, leaders_between};
-use crate::records::Observation;
-use crate::values::text::{and_more, duration, label};
+use records::Observation;
+use records::values::text::{and_more, duration, label};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, CheckName, Verdict, Violation};
 use faults::{Fault, NodeKind, Receipt, registry};

@@ -1,7 +1,7 @@
 //! Recognises an answer with a value that was only ever stored in another key.
 
 use super::proof::{Diagnosis, Proof, answer, shown};
-use crate::values::text::label;
+use records::values::text::label;
 use history::Operation;
 use serde_json::Value;
 use std::collections::HashMap;

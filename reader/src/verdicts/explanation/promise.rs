@@ -1,6 +1,6 @@
 //! What each check requires of a system, in one sentence.
 
-use crate::values::text::capitalized;
+use records::values::text::capitalized;
 use crate::verdicts::document::{Check, CheckName, Reason};
 use workloads::Workload;
 

@@ -1,6 +1,6 @@
 //! The recorded operations of a violation, and the phrases that all diagnoses use for them.
 
-use crate::values::text::{duration, label};
+use records::values::text::{duration, label};
 use crate::verdicts::document::Violation;
 use history::{Operation, Outcome};
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! Finds when and where a run failed, so that logs and messages can be narrowed to that.
 
 use super::leaders_between;
-use crate::records::{ExitCause, Observation, Observed};
+use records::{ExitCause, Observation, Observed};
 use crate::verdicts::facts::Injection;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
@@ -17,7 +17,7 @@ pub struct Scene {
     /// The start of the last fault before the failure, or of the proof's first operation if that is earlier.
     pub(crate) from: Nanos,
     /// When the failure showed: the wrong answer, the crash, the assertion or the comparison of replicas.
-    pub(crate) to: Nanos,
+    pub to: Nanos,
     /// The node at which the failure showed, then the other nodes of the proof, the leaders and the targets of faults.
     /// Empty if unknown.
     pub(crate) nodes: Vec<NodeId>,

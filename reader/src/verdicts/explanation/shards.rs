@@ -1,9 +1,9 @@
 //! Describes the groups of a cluster with shards during a violation: their handovers and their new leaders.
 
 use super::Origin;
-use crate::records::shards::{GroupHistory, ShardRecord, groups};
-use crate::values::shard_keys::stored_key;
-use crate::values::text::printable;
+use records::shards::{GroupHistory, ShardRecord, groups};
+use records::values::shard_keys::stored_key;
+use records::values::text::printable;
 use crate::verdicts::{Check, Violation};
 use history::Nanos;
 
@@ -106,7 +106,7 @@ fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::shards::samples::{split, timed};
+    use records::shards::samples::{split, timed};
 
     #[test]
     fn a_key_is_tied_to_the_handover_of_its_range() {

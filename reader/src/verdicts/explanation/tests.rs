@@ -1,7 +1,7 @@
 //! Judges small histories and compares their explanations.
 
 use super::{Origin, Scene, scene};
-use crate::records::Observation;
+use records::Observation;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};

@@ -10,7 +10,7 @@
 //! was invoked, A comes first.
 
 use super::STDIN;
-use crate::values::exit::Failure;
+use records::values::exit::Failure;
 use checker::Order;
 use faults::disk::Confined;
 use history::Header;

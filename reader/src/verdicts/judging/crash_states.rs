@@ -1,11 +1,11 @@
 //! The check `states`: a server must recover from every crash state that the run has tried.
 
 use super::{CheckInput, CheckOptions, check_workload};
-use crate::records::RunFolder;
-use crate::records::crash_states::{
+use records::RunFolder;
+use records::crash_states::{
     self, CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult,
 };
-use crate::values::text::{and_more, label, printable};
+use records::values::text::{and_more, label, printable};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Verdict, Violation, explanation};
 use faults::disk::Confined;

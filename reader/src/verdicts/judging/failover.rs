@@ -1,7 +1,7 @@
 //! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
 //! test what happens when they do.
 
-use crate::values::duration::{short, text};
+use records::values::duration::{short, text};
 use crate::verdicts::coverage::warn_of_one_leader;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict, VerdictDocument};
@@ -136,7 +136,7 @@ fn length(injection: &Injection) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::Observation;
+    use records::Observation;
     use history::{Header, History, Order};
     use records::plan::Pacing;
     use serde_json::json;

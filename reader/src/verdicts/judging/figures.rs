@@ -1,7 +1,7 @@
 //! The figures of a verdict document that no check decides: outcomes, durations, and the delays of the harness.
 
-use crate::records::Observed;
-use crate::records::event::Phase;
+use records::Observed;
+use records::event::Phase;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{HarnessFacts, OutcomeCounts, Seconds};
 use history::{Nanos, Operation, Outcome};

@@ -6,7 +6,7 @@
 use super::CheckOptions;
 use super::limited::{LimitedReader, ReadLimits};
 use super::open::Input;
-use crate::values::exit::Failure;
+use records::values::exit::Failure;
 use history::{
     ForeignOptions, Format, History, HistoryError, LONGEST_LINE_BYTES, Name, Outcome, Unrecognised,
 };

@@ -1,6 +1,6 @@
 //! Compares the replicas kind by kind, because indexes and digests mean nothing between kinds.
 
-use crate::records::Observation;
+use records::Observation;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{self, Check};
 use records::plan::PlanRecord;

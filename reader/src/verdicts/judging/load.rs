@@ -3,13 +3,13 @@
 use super::CheckOptions;
 use super::input::{self, malformed};
 use super::limited::{LimitedReader, ReadLimits};
-use crate::records::event::Phase;
-use crate::records::recovery::WaitRecord;
-use crate::records::{
+use records::event::Phase;
+use records::recovery::WaitRecord;
+use records::{
     Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, Stated,
     Statement, read_lines,
 };
-use crate::values::exit::{Exit, Failure};
+use records::values::exit::{Exit, Failure};
 use crate::verdicts::facts::{Facts, Injection};
 use faults::Receipt;
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};

@@ -39,9 +39,9 @@ use super::power::note_unseen_answers;
 use super::{clients::clients, crashes::crashes, protocol::protocol};
 use super::{explanation::add_shards, promises, recovery};
 use super::{replicas::shards, workload::restores::restores};
-use crate::records::{self, Observed, RunFolder, write_json};
-use crate::values::duration;
-use crate::values::exit::Failure;
+use records::{self, Observed, RunFolder, write_json};
+use records::values::duration;
+use records::values::exit::Failure;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{
     self, Check, CheckName, Coverage, Seconds, Verdict, VerdictDocument, Violation,

@@ -2,9 +2,9 @@
 //! may come from anywhere.
 
 use super::{CheckInput, CheckOptions, judge_options, stop};
-use crate::records::RunFolder;
-use crate::values::exit::Failure;
-use crate::values::text::{printable, shell_path};
+use records::RunFolder;
+use records::values::exit::Failure;
+use records::values::text::{printable, shell_path};
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use std::time::Instant;
 use workloads::{ExternalModel, Workload};

@@ -1,7 +1,7 @@
 //! Says in a verdict how many moments were struck, and which fault or strike came before a failure.
 
 use super::CheckInput;
-use crate::records::{RunFolder, moments};
+use records::{RunFolder, moments};
 use crate::verdicts::explanation::{Origin, scene};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};

@@ -3,9 +3,9 @@
 use super::{
     CheckInput, CheckOptions, failover, find_workload, moments, requested_classes, upgrades,
 };
-use crate::records::event::Phase;
-use crate::records::recovery::time_between;
-use crate::records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
+use records::event::Phase;
+use records::recovery::time_between;
+use records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
 use crate::verdicts::crashes::crashes;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::injection::injections;

@@ -1,8 +1,8 @@
 //! What the checks say about upgrades: `coverage` says which nodes were upgraded, and `crashes` names the upgrade that
 //! a node did not survive.
 
-use crate::records::event::Phase;
-use crate::records::{ExitCause, Observed};
+use records::event::Phase;
+use records::{ExitCause, Observed};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, Verdict};
 use faults::{Fault, Receipt, Upgrade};
@@ -162,7 +162,7 @@ mod tests {
             history: &History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap(),
             injections: &[],
             waits: None,
-            observations: &[crate::records::Observation {
+            observations: &[records::Observation {
                 time,
                 what: Observed::Phase { phase: Phase::Heal },
             }],

@@ -6,7 +6,7 @@ use super::causes::errors::ErrorCounts;
 use super::facts::Facts;
 use super::judging::shortfall::{Remedy, Shortfall};
 use super::{Check, CheckName, OutcomeCounts, Reason, Verdict};
-use crate::records::event::Phase;
+use records::event::Phase;
 use history::{History, Operation, Outcome};
 use std::collections::BTreeMap;
 use workloads::NeededAnswer;

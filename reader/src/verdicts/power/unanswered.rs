@@ -7,9 +7,9 @@
 //! Drivers have countless names for a node that they cannot reach, such as `OperationalError`. So the error of a client
 //! program is a refusal only if it says so.
 
-use crate::records::UNKNOWN_ERROR;
-use crate::records::event::Phase;
-use crate::records::recovery::is_redirect;
+use records::UNKNOWN_ERROR;
+use records::event::Phase;
+use records::recovery::is_redirect;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::recovery::asked;
 use history::{NodeId, Outcome};

@@ -2,8 +2,8 @@
 //! too little.
 
 use super::{Breach, invalid, source};
-use crate::records::{Assertion, AssertionKind, Stated, Statement};
-use crate::values::text::{first_of, label};
+use records::{Assertion, AssertionKind, Stated, Statement};
+use records::values::text::{first_of, label};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict};
 use std::collections::BTreeMap;

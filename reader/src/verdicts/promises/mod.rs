@@ -12,9 +12,9 @@ mod tests;
 use super::explanation::{EXPLAINED, promise, role_sentence};
 use super::facts::Facts;
 use super::{Check, CheckName, Coverage, Explanation, Overlap, Reason, Verdict, Violation};
-use crate::records::event::Phase;
-use crate::records::{Stated, Statement};
-use crate::values::text::{label, printable};
+use records::event::Phase;
+use records::{Stated, Statement};
+use records::values::text::{label, printable};
 use history::Nanos;
 
 /// Returns the checks of what was stated.
@@ -40,7 +40,7 @@ pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, C
     let can_fail = |one: &Statement| match &one.what {
         Stated::Assertion(assertion) => assertion.kind.must_hold(),
         Stated::Program(run) => {
-            run.role != crate::records::ProgramRole::First && programs::has_result(run)
+            run.role != records::ProgramRole::First && programs::has_result(run)
         }
         Stated::Quiet { .. } | Stated::Gap { .. } => false,
     };

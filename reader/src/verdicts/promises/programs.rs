@@ -2,8 +2,8 @@
 //! fault that it does not handle, so the verdict is then unknown.
 
 use super::{Breach, invalid, source};
-use crate::records::{Ending, ProgramRun, Stated, Statement};
-use crate::values::text::{first_of, label};
+use records::{Ending, ProgramRun, Stated, Statement};
+use records::values::text::{first_of, label};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::{Capability, registry};

@@ -1,8 +1,8 @@
 //! Tests of the verdicts on statements, which are written here as they are in `assertions.jsonl`.
 
 use super::{checks, coverage};
-use crate::records::event::Phase;
-use crate::records::{Observation, Observed, Statement};
+use records::event::Phase;
+use records::{Observation, Observed, Statement};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict};
 use history::{Header, History, Nanos, Order};

@@ -12,10 +12,10 @@ pub(super) use replay::asked;
 
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
-use crate::records::event::Phase;
-use crate::records::recovery::{Access, Claim, Duty, Recovery, Service, Streak, time_between};
-use crate::records::shards::ShardRecord;
-use crate::values::duration::short;
+use records::event::Phase;
+use records::recovery::{Access, Claim, Duty, Recovery, Service, Streak, time_between};
+use records::shards::ShardRecord;
+use records::values::duration::short;
 use history::NodeId;
 use std::collections::BTreeMap;
 use workloads::Properties;

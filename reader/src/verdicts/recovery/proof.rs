@@ -1,8 +1,8 @@
 //! Puts the delays of a calm period into words.
 
-use crate::records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
-use crate::values::duration::short;
-use crate::values::text::{capitalized, label, printable};
+use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
+use records::values::duration::short;
+use records::values::text::{capitalized, label, printable};
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};

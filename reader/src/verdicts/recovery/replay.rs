@@ -1,7 +1,7 @@
 //! Feeds the recorded events of a run to the state machine, in the order of their times.
 
-use crate::records::recovery::{Attempt, Claim, Input, Recovery};
-use crate::records::shards::ShardRecord;
+use records::recovery::{Attempt, Claim, Input, Recovery};
+use records::shards::ShardRecord;
 use crate::verdicts::facts::{Facts, completed, is_handover};
 use faults::Cause;
 use history::{Kind, Nanos, NodeId, Operation, Outcome};

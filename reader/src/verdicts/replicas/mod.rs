@@ -13,8 +13,8 @@ pub(super) mod shards;
 
 use super::facts::Facts;
 use super::{Check, CheckName, Reason, Verdict};
-use crate::records::Observed;
-use crate::values::text::first_of;
+use records::Observed;
+use records::values::text::first_of;
 use history::NodeId;
 use std::collections::BTreeMap;
 
@@ -143,7 +143,7 @@ fn listed(words: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::Observation;
+    use records::Observation;
     use history::{Event, Header, History, Nanos, Order};
 
     /// A node that holds only the key `k`.

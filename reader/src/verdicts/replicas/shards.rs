@@ -4,7 +4,7 @@
 //! version must be equal. After the clients have stopped, all handovers and transactions must end. Otherwise the
 //! verdict is unknown, and the check `recovery` decides whether that is a violation.
 
-use crate::records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
+use records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::ShardMap;
 use history::NodeId;
@@ -150,7 +150,7 @@ fn count(number: u64, noun: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::shards::samples::{leading, split, timed};
+    use records::shards::samples::{leading, split, timed};
 
     const END: ShardEvent = ShardEvent::End { unfinished: None, is_stuck: false };
 

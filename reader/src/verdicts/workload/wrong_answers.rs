@@ -3,7 +3,7 @@
 //! The harness's own clients describe such an answer in the error of the operation. External client programs can write
 //! any error text, so the check `clients` reports their mistakes instead.
 
-use crate::values::text::and_more;
+use records::values::text::and_more;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, Reason, Verdict};
 use history::{Operation, Outcome};

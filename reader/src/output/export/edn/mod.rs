@@ -10,7 +10,7 @@
 mod values;
 mod warnings;
 
-use crate::values::exit::Failure;
+use records::values::exit::Failure;
 use history::{Event, History, Kind, Nanos, Order, Process};
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};

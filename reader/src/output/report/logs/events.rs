@@ -2,8 +2,8 @@
 
 use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
 use crate::output::report::{Inputs, describe};
-use crate::records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
-use crate::values::text::{duration, printable};
+use records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
+use records::values::text::{duration, printable};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use serde::de::IgnoredAny;
 use std::fs::File;

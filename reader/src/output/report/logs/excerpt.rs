@@ -8,7 +8,7 @@ use super::scan::{LINE_LIMIT_BYTES, LogScan, ShapeCount, ShapedLine};
 use super::text::{BINARY, shown, without_timestamp};
 use crate::output::report::Inputs;
 use crate::output::report::page::Page;
-use crate::records::RunFolder;
+use records::RunFolder;
 use crate::verdicts::explanation::Scene;
 use faults::{Capability, Member, registry};
 use history::Nanos;

@@ -1,7 +1,7 @@
 //! Reads a log once: counts the shapes of its lines, and keeps a bounded number of the lines.
 
 use super::text::shape;
-use crate::records::logs::{LogFile, LogLine, LogReader};
+use records::logs::{LogFile, LogLine, LogReader};
 use crate::verdicts::explanation::Scene;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

@@ -2,8 +2,8 @@
 
 use super::text::{shape, shown, without_timestamp};
 use crate::output::report::render;
-use crate::records::RunFolder;
-use crate::records::logs::LogLine;
+use records::RunFolder;
+use records::logs::LogLine;
 use std::fs;
 use std::path::Path;
 

@@ -2,8 +2,8 @@
 
 use crate::output::terminal::status::thousands;
 use crate::output::terminal::style::escaped;
-use crate::records::logs::LogLine;
-use crate::values::text::without_colours;
+use records::logs::LogLine;
+use records::values::text::without_colours;
 use regex::Regex;
 use std::sync::LazyLock;
 

@@ -3,8 +3,8 @@
 //! First come the messages with a value of the proof, then those of elections and repairs, then all others. Within each
 //! rank, those nearest in time to the proof's operations and the faults come first.
 
-use crate::records::messages::{Content, Fate, Message, Weight};
-use crate::values::text::label;
+use records::messages::{Content, Fate, Message, Weight};
+use records::values::text::label;
 use std::collections::HashMap;
 
 /// How many bytes the kept messages may take as JSON.
@@ -36,7 +36,7 @@ pub(super) fn shorten(content: &mut Content, proof: &[String]) {
 /// Keeps the beginning of a long text, and the place at which it has `value`.
 fn shorten_text(text: &str, value: Option<&String>) -> String {
     let found =
-        crate::records::messages::numbers(text).filter(|one| Some(*one) == value.map(|v| &**v));
+        records::messages::numbers(text).filter(|one| Some(*one) == value.map(|v| &**v));
     let place = found.last().map(|one| one.as_ptr().addr() - text.as_ptr().addr());
     match place.filter(|place| *place > TEXT_CHARACTERS - 20) {
         Some(place) => {

@@ -4,8 +4,8 @@
 //! records may not say which. The pairing is therefore made twice, once with the earliest possible messages and once
 //! with the latest. The latest are reported, and a fate is unsure where the two pairings differ.
 
-use crate::records::messages::Fate;
-use crate::records::messages::ring::{MessageId, Record, Step};
+use records::messages::Fate;
+use records::messages::ring::{MessageId, Record, Step};
 use std::collections::HashMap;
 
 /// A message whose content is not decoded yet. Times are on the run's clock.

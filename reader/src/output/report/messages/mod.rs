@@ -14,8 +14,8 @@ mod window;
 pub use window::{Focus, Recording, write_window};
 
 use super::markup::paragraphs;
-use crate::records::messages::{Message, Window};
-use crate::records::{RunFolder, read_lines};
+use records::messages::{Message, Window};
+use records::{RunFolder, read_lines};
 use maud::{Markup, PreEscaped, html};
 use serde_json::{Value, json};
 use std::fs::{self, File};

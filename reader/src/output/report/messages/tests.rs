@@ -2,8 +2,8 @@
 
 use super::fates::Records;
 use super::window::{Focus, Recording, cut, values_in};
-use crate::records::messages::ring::{MessageId, Record, Step};
-use crate::records::messages::{Content, Fate, Message, Window, numbers};
+use records::messages::ring::{MessageId, Record, Step};
+use records::messages::{Content, Fate, Message, Window, numbers};
 use serde_json::json;
 
 const MS: u64 = 1_000_000;

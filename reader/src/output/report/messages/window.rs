@@ -3,9 +3,9 @@
 use super::choice;
 use super::fates::{Records, Sent};
 use crate::output::terminal::status::thousands;
-use crate::records::messages::ring;
-use crate::records::messages::{Content, Fate, Message, SERVICES, Window, numbers};
-use crate::records::{ResultsError, RunFolder, write_text};
+use records::messages::ring;
+use records::messages::{Content, Fate, Message, SERVICES, Window, numbers};
+use records::{ResultsError, RunFolder, write_text};
 use crate::verdicts::explanation::Scene;
 use crate::verdicts::{VerdictDocument, Violation};
 use faults::Receipt;

@@ -6,8 +6,8 @@
 mod sessions;
 
 use super::{CheckInput, CheckOptions};
-use crate::records::Observed;
-use crate::records::event::Phase;
+use records::Observed;
+use records::event::Phase;
 use crate::verdicts;
 use history::Nanos;
 use records::plan::built_in;

@@ -4,7 +4,7 @@
 //! unknown outcome keeps its writes, which may take effect at any later time, but shows nothing.
 
 use super::seconds;
-use crate::values::text::label;
+use records::values::text::label;
 use history::{History, Nanos, Operation, Outcome};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -20,7 +20,7 @@ mod comparison;
 mod tests;
 mod windows;
 
-use crate::values::text::{and_more, capitalized, label, printable};
+use records::values::text::{and_more, capitalized, label, printable};
 use crate::verdicts::explanation::{EXPLAINED, promise};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
