@@ -74,7 +74,7 @@ pub(crate) struct Recording<'a> {
 /// a new explanation tells a lost write.
 pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     let is_new = check.violations.first().is_some_and(|first| first.explanation.is_none());
-    let mut has_loss = false;
+    let mut losses = Vec::new();
     for number in 0..check.violations.len().min(EXPLAINED) {
         let (explanation, diagnosis) = explanation(check, number, recording);
         check.violations[number].explanation = Some(explanation);
@@ -82,7 +82,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
             .unneeded
             .iter()
             .for_each(|index| check.push_fact(UNNEEDED, [number as u64, *index]));
-        has_loss |= diagnosis.is_loss;
+        losses.push(diagnosis.is_loss);
     }
     let summaries = recording.summaries.iter().take(EXPLAINED).enumerate();
     let shorter = summaries.filter(|(_, one)| one.is_some_and(|one| !one.reasons.is_empty()));
@@ -103,9 +103,11 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
             Some(Some(summary)) => summary.keys.clone(),
             _ => Vec::from_iter(first.key.clone().filter(|_| is_register)),
         };
-        Origin::new(first, keys, recording.observations).store(check);
+        let mut origin = Origin::new(first, keys, recording.observations);
+        origin.is_loss = losses[0] || check.facts.contains_key("lost_writes");
+        origin.store(check);
     }
-    has_loss
+    losses.contains(&true)
 }
 
 /// Returns whether the explanation of a violation tells a missed write in place of the checker's proof.

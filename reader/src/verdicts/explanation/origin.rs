@@ -27,6 +27,8 @@ pub(crate) struct Origin {
     pub(super) node: String,
     /// Whether `node` says that another node may have produced the answer.
     pub(super) is_forwarded: bool,
+    /// Whether the failure is a lost write, or may be one.
+    pub(super) is_loss: bool,
     kind: String,
     pub(super) shard: String,
     fault: String,
@@ -201,6 +203,14 @@ impl Origin {
             let is_between = conflict.is_some_and(|row| row.invoked <= one.start);
             std::cmp::Reverse((moves_key(one), hits(one), one.is_crash() && is_between, one.start))
         });
+        // A write is lost early, by a fault of the node that acknowledged it, unless a crash loses it later.
+        let writer = conflict.and_then(|row| row.node);
+        let early = (0..named.len())
+            .filter(|at| writer.is_some_and(|node| named[*at].targets().contains(&node)));
+        if let Some(at) = early.min_by_key(|at| named[*at].start).filter(|at| *at > 0) {
+            let is_first = self.is_loss && (named[at].is_crash() || !named[0].is_crash());
+            named[usize::from(!is_first)..=at].rotate_right(1);
+        }
         let suspects = named.iter().filter(|one| hits(one)).count();
         named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
         let describe = |one: &Injection| {

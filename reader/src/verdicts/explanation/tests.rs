@@ -326,6 +326,18 @@ fn the_fault_that_is_named_touched_the_nodes_and_the_time_of_the_proof() {
 }
 
 #[test]
+fn a_lost_write_is_blamed_on_the_first_fault_of_its_node() {
+    let polls = [(0, "n2", "leader", 1)];
+    let document = judged("kv", "read null; write 41; read null; n1:read null", &polls);
+    let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+    let injections = &[kill(1, 16, 17), kill(1, 18, 19), kill(2, 19, 20), kill(2, 21, 22)];
+    let (check, facts) = (&document.checks[0], Facts { injections, ..Facts::of(&history) });
+    let mut origin = Origin::of(check);
+    origin.name_faults(check, Nanos(25_000_000), &facts, &[]);
+    assert_eq!(json!(origin)["starts"], json!([16_000_000, 21_000_000]));
+}
+
+#[test]
 fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
     let files = json!({"n1": ["other"], "n2": ["db", "wal/1", "wal/2"]});
     let receipt = json!({"id": 16, "fault": "power-loss", "target": "all", "nodes": ["n1", "n2"], "injected": 16_000_000,
