@@ -12,4 +12,3 @@ pub mod commands;
 pub mod output;
 mod released;
 pub mod verdicts;
-

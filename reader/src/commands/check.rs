@@ -11,13 +11,13 @@ use crate::output::terminal::files::{self, FileResult};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::style::Style;
 use crate::output::terminal::{self, status, summary};
-use records::RunFolder;
-use records::values::exit::{Exit, Failure};
 use crate::verdicts::judging::{
     self, CheckInput, CheckOptions, CheckOutput, ReadLimits, certificate, error_document,
     is_finished, save,
 };
 use crate::verdicts::{CheckName, Verdict, VerdictDocument};
+use records::RunFolder;
+use records::values::exit::{Exit, Failure};
 use std::path::{Path, PathBuf};
 use workloads::ExternalModel;
 

@@ -2,8 +2,8 @@
 
 use crate::commands::cli::HelpArgs;
 use crate::output::terminal;
-use records::values::exit::{Exit, Failure};
 use clap::Command;
+use records::values::exit::{Exit, Failure};
 
 /// One folder of the manual.
 struct Folder {

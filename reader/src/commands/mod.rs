@@ -9,10 +9,10 @@ pub mod logs;
 pub mod report;
 
 use crate::output::terminal;
-use records::values::exit::{Exit, Failure};
 use clap::{CommandFactory, Parser, Subcommand};
 use cli::{CheckArgs, HelpArgs, ReportArgs, WithModel};
 use records::plan::model;
+use records::values::exit::{Exit, Failure};
 use std::panic::UnwindSafe;
 use std::path::PathBuf;
 
@@ -31,7 +31,7 @@ const ABSENT: &str =
 struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// Show every check, and log each step on stderr
+    /// Show every fault, check and model, and log each step on stderr
     #[arg(long, short, global = true, display_order = 900)]
     verbose: bool,
 }

@@ -3,9 +3,9 @@
 //! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
 //! linear, except for long gaps in which no operation is in flight.
 
-use records::values::text::{duration, label};
 use crate::verdicts::explanation::{Origin, fault_captions, needed_rows};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
+use records::values::text::{duration, label};
 use serde::Serialize;
 
 /// The maximum number of operations to draw.

@@ -4,8 +4,8 @@
 //! failure, but not its `message`. So the class names the suite, equal names are numbered, and the body starts with
 //! the message. An unknown verdict is an error, never a pass or a skipped test.
 
-use records::values::text::{escape, escape_whole};
 use crate::verdicts::Verdict;
+use records::values::text::{escape, escape_whole};
 use std::collections::BTreeSet;
 
 /// One test of a suite.

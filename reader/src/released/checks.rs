@@ -1,10 +1,10 @@
 //! The checks as `harness::verdicts` exports them. Their `Injection` has its nodes and its cause only as text.
 
-use records::event::Phase;
-use records::{Observation, Revision};
 use crate::verdicts::{self, Check, Coverage, OutcomeCounts, Overlap, facts};
 use faults::{Cause, Receipt};
 use history::{Event, History, Nanos, NodeId};
+use records::event::Phase;
+use records::{Observation, Revision};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use workloads::{DecodeError, IsolationResult, JudgeOptions, Workload};

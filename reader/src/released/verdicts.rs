@@ -1,12 +1,12 @@
 //! Reads what earlier releases said only in sentences. The phrases here are theirs, and never change.
 
-use records::values::text::without_more;
 use crate::verdicts::facts::Injection;
 use crate::verdicts::{
     Check, CheckName, OperationRow, Overlap, Reason, Verdict, VerdictDocument, Violation,
 };
 use faults::{Link, PartitionShape};
 use history::NodeId;
+use records::values::text::without_more;
 use workloads::Rule;
 
 impl VerdictDocument {

@@ -60,8 +60,8 @@ fn truncate(text: &str, room: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::Observation;
     use history::{Header, History, Nanos, NodeId, Order};
+    use records::Observation;
 
     #[test]
     fn the_first_finding_is_quoted_and_the_others_are_counted() {

@@ -2,12 +2,12 @@
 
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
-use records::fatal_error;
-use records::recovery::Wait;
-use records::{ExitCause, Observed};
-use records::values::text::first_of;
 use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
+use records::fatal_error;
+use records::recovery::Wait;
+use records::values::text::first_of;
+use records::{ExitCause, Observed};
 use std::time::Duration;
 
 /// How long a node of a built-in system may take to become ready after a restart.
@@ -162,9 +162,9 @@ fn is_excused(facts: &Facts<'_>, time: Nanos) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::Observation;
     use crate::verdicts::injection::injections;
     use history::{Header, History, Order};
+    use records::Observation;
     use serde_json::json;
 
     #[test]

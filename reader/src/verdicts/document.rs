@@ -1,7 +1,7 @@
 //! The verdict document: the contents of `verdict.json` and the output of `--json`.
 
-use records::values::verdict::Verdict;
 use history::{Nanos, NodeId};
+use records::values::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;

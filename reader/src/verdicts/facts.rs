@@ -1,11 +1,11 @@
 //! The recorded facts that the checks read.
 
 use super::document::Overlap;
+use faults::{Cause, Fault, Link, OwnClass, PartitionShape, registry};
+use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::event::Phase;
 use records::recovery::{LostTime, WaitRecord};
 use records::{Observation, Observed, Role};
-use faults::{Cause, Fault, Link, OwnClass, PartitionShape, registry};
-use history::{History, Nanos, NodeId, Operation, Outcome};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use workloads::{Properties, Workload};

@@ -2,9 +2,9 @@
 //! one, from the history.
 
 use super::facts::Injection;
-use records::values::text::label;
 use faults::{Cause, Link, PartitionShape, Receipt};
 use history::{Event, NodeId};
+use records::values::text::label;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -34,7 +34,6 @@ mod tests;
 
 // These take the released `Facts` and `Injection`. The crate uses their successors in `facts`.
 pub use crate::released::checks::*;
-pub use records::values::verdict::Verdict;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
@@ -46,6 +45,7 @@ pub use document::{CheckName, Reason};
 pub use facts::is_handover;
 pub use injection::detail;
 pub use planted::planted;
+pub use records::values::verdict::Verdict;
 #[doc(hidden)]
 pub use replicas::shards::ShardComparison;
 pub use revisions::{name_lease_bug, revisions};

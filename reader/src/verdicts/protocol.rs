@@ -12,9 +12,9 @@
 
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
+use history::NodeId;
 use records::Observed;
 use records::lost_output::LostOutput;
-use history::NodeId;
 use std::collections::BTreeSet;
 
 /// Judges the messages of the nodes. The verdict is invalid if a node violated its protocol, and unknown if the
@@ -88,8 +88,8 @@ fn details(lost: &LostOutput, is_complete: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::Observation;
     use history::{Header, History, Nanos, Order};
+    use records::Observation;
 
     fn judge(nodes: &[(u64, bool, &[&str])]) -> (Verdict, String) {
         let unread = |end| LostOutput { end, ..LostOutput::default() };

@@ -8,9 +8,9 @@
 
 use super::facts::Injection;
 use super::{Check, CheckName, Reason, Verdict};
+use faults::Capability;
 use records::Revision;
 use records::values::text::and_more;
-use faults::Capability;
 use std::collections::BTreeMap;
 use workloads::{Properties, Rule};
 

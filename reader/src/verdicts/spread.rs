@@ -6,9 +6,9 @@
 
 use super::facts::{completed, ok_operations};
 use super::{Check, CheckName, Verdict};
+use history::{History, NodeId, Operation, Outcome};
 use records::RunFolder;
 use records::values::text::duration;
-use history::{History, NodeId, Operation, Outcome};
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
 

@@ -2,10 +2,10 @@
 
 use super::facts::{Facts, Injection};
 use super::{Verdict, coverage::coverage, crashes::crashes, power::power, recovery::recovery};
-use records::event::Phase;
-use records::{ExitCause, Observation, Observed};
 use faults::Cause;
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Outcome, Process};
+use records::event::Phase;
+use records::{ExitCause, Observation, Observed};
 use serde_json::json;
 use std::time::Duration;
 

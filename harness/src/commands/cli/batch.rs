@@ -134,7 +134,7 @@ pub struct ShrinkArgs {
     /// The folder of an invalid run
     #[arg(value_name = "RUN")]
     pub run: PathBuf,
-    /// Time for the search; the ten runs that confirm its result come on top
+    /// Time for the search and for the ten runs that confirm its result
     #[arg(long, value_name = "DURATION", default_value = "20m", value_parser = budget)]
     pub budget: Duration,
     /// Runs at a time; each needs half a core to one core

@@ -47,7 +47,7 @@ pub(crate) struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// Log each step of the harness on stderr
+    /// Show every fault, check and model, and log each step on stderr
     #[arg(long, short, global = true, display_order = 900)]
     pub(crate) verbose: bool,
 }

@@ -3,7 +3,6 @@
 use super::simulation::{Cluster, Reply, SimulatedRun, Simulation};
 use history::NodeId;
 use reader::output::terminal::{style::Style, summary};
-use reader::output::terminal::{style::Style, summary::findings};
 use reader::verdicts::Verdict;
 use records::event::Event;
 use records::values::exit::Exit;

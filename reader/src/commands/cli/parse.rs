@@ -1,8 +1,8 @@
 //! Turns clap's errors into one sentence and a hint.
 
-use records::values::exit::{Failure, nearest};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, FromArgMatches};
+use records::values::exit::{Failure, nearest};
 use std::error::Error as _;
 use std::ffi::OsString;
 

@@ -1,7 +1,7 @@
 //! The flags and values that several commands share.
 
-use records::values::duration;
 use clap::Args;
+use records::values::duration;
 use std::time::Duration;
 
 /// What a command that judges prints.

@@ -2,9 +2,9 @@
 
 use crate::output::junit::{self, TestCase};
 use crate::output::report::page::Page;
-use records::values::text::printable;
 use crate::verdicts::explanation::{Origin, ShownChecks};
 use crate::verdicts::{Check, Verdict};
+use records::values::text::printable;
 
 /// Returns a test for each check, and one for the run as a whole if no check has its verdict.
 fn cases(page: &Page) -> Vec<TestCase> {

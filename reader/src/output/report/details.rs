@@ -4,11 +4,11 @@ use super::load::Inputs;
 use super::markup::{facts, paragraphs, position, prose, table};
 use super::page::Page;
 use crate::output::terminal::status::thousands;
+use faults::{Receipt, Shard, ShardMap};
+use maud::{Markup, html};
 use records::RunFolder;
 use records::shards::{self, GroupHistory, ShardEvent};
 use records::values::text::printable;
-use faults::{Receipt, Shard, ShardMap};
-use maud::{Markup, html};
 use std::collections::BTreeMap;
 
 /// The maximum number of groups in the table, and of leaders in a row.

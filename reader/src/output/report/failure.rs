@@ -5,10 +5,10 @@ use super::markup::{badge, paragraphs, position, prose, table};
 use super::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::drawing::Unit;
 use crate::output::terminal::status::{count, thousands};
-use records::values::text::printable;
 use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
 use crate::verdicts::{Check, Explanation};
 use maud::{Markup, html};
+use records::values::text::printable;
 use std::collections::BTreeSet;
 
 /// How many undecided keys of a check are listed.

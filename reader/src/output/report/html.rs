@@ -9,8 +9,8 @@ use super::markdown::markdown;
 use super::markup::{document, paragraphs};
 use super::page::Page;
 use super::{details, failure, messages, timeline};
-use records::values::text::printable;
 use maud::{Markup, PreEscaped, html};
+use records::values::text::printable;
 use serde_json::{Value, json};
 
 /// The scripts, in dependency order.

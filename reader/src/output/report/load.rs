@@ -4,8 +4,6 @@
 //! says so and shows the rest.
 
 use super::clock::Clock;
-use records::{Observation, ObservationHeader, RunFolder, read_lines};
-use records::values::exit::Failure;
 use crate::verdicts::explanation::{Recording, Scene, explain, scene};
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
 use crate::verdicts::{self, Check, CheckName, Verdict, VerdictDocument};
@@ -13,6 +11,8 @@ use faults::Receipt;
 use history::{History, NodeId, read_jsonl_parallel};
 use records::deployment::DeploymentRecord;
 use records::plan::{OwnWorkload, PlanRecord};
+use records::values::exit::Failure;
+use records::{Observation, ObservationHeader, RunFolder, read_lines};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::fs::File;
 use std::io::{self, BufReader};

@@ -3,8 +3,8 @@
 use super::page::{Page, ViolationPanel};
 use crate::output::terminal::style::Style;
 use crate::output::terminal::timeline;
-use records::values::text::printable;
 use crate::verdicts::explanation::{Origin, ShownChecks};
+use records::values::text::printable;
 
 pub(crate) fn markdown(page: &Page) -> String {
     let mut blocks = vec![format!("### {}", escape(&page.title))];

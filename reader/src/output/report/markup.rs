@@ -5,9 +5,9 @@
 
 use super::page::Fact;
 use crate::output::drawing::Unit;
-use records::values::text::printable;
 use crate::verdicts::Verdict;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use records::values::text::printable;
 use serde_json::Value;
 
 const STYLE: &str = concat!(include_str!("assets/page.css"), include_str!("assets/messages.css"));

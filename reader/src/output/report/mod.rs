@@ -42,8 +42,8 @@ pub use load::Inputs;
 pub(crate) use markdown::markdown;
 pub(crate) use operations::describe;
 
-use records::RunFolder;
 use faults::disk::Confined;
+use records::RunFolder;
 use std::io;
 use std::path::PathBuf;
 

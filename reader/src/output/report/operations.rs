@@ -5,8 +5,8 @@ use super::clock::Clock;
 use super::page::{Lane, Operations, Row};
 use super::sample::choose;
 use crate::output::terminal::status::thousands;
-use records::values::text::label;
 use history::{History, Operation, Outcome, Process};
+use records::values::text::label;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum length of an operation's description, in characters.

@@ -6,9 +6,9 @@
 //! missed.
 
 use crate::output::drawing::{Drawing, Unit};
-use records::Role;
 use crate::verdicts::{Check, Explanation, FaultCoverage, OutcomeCounts, Verdict};
 use history::NodeId;
+use records::Role;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

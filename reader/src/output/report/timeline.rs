@@ -2,13 +2,13 @@
 
 use super::clock::{Clock, micros};
 use super::page::{FaultBand, NodeLane, PhaseBand, RoleInterval};
-use records::{Observation, Observed, SURVIVED_PANIC};
-use records::values::duration::short;
-use records::values::text::label;
 use crate::verdicts::judging::upgrades;
 use faults::{Link, Receipt, Trigger};
 use history::{Event, Nanos, NodeId};
 use records::plan::PlanRecord;
+use records::values::duration::short;
+use records::values::text::label;
+use records::{Observation, Observed, SURVIVED_PANIC};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,10 +3,10 @@
 use super::clock::{Clock, micros};
 use super::page::{Arrow, FaultBand, ProofOperation, ViolationPanel};
 use crate::output::drawing::{Drawing, drawn_rows};
-use records::values::text::label;
 use crate::verdicts::explanation::has_shorter_proof;
 use crate::verdicts::{Check, OperationRow, OutcomeKind, VerdictDocument, Violation};
 use history::Operation;
+use records::values::text::label;
 
 /// How much of the run is shown on each side of a violation that has no operations.
 const MOMENT_MARGIN_MICROS: u64 = 250_000;

@@ -4,9 +4,9 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{summary, timeline};
 use crate::output::drawing::{Drawing, Unit};
-use records::values::text::{label, printable};
 use crate::verdicts::explanation::{self, Origin};
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use records::values::text::{label, printable};
 use std::collections::BTreeSet;
 
 /// Renders the failure that the headline names, and a row for each other failed check. Returns nothing unless the

@@ -4,9 +4,9 @@
 use super::status::count;
 use super::style::Style;
 use super::summary::INDENT;
+use crate::verdicts::{Verdict, VerdictDocument, explanation};
 use records::values::exit::Failure;
 use records::values::text::printable;
-use crate::verdicts::{Verdict, VerdictDocument, explanation};
 
 /// The result for one of several files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

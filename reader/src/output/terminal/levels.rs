@@ -1,9 +1,9 @@
 //! The table of isolation levels or consistency models, for a history that does not keep its promise.
 
 use super::style::Style;
-use records::values::text::printable;
 use crate::verdicts::Check;
 use crate::verdicts::explanation::LevelTable;
+use records::values::text::printable;
 
 /// Returns a title and a line for each group of levels with the same result.
 pub(super) fn table(check: &Check, style: &Style) -> Vec<String> {

@@ -23,10 +23,10 @@ mod wrap;
 #[cfg(test)]
 mod tests;
 
+use parking_lot::Mutex;
 use records::event::{Event, Sink};
 use records::values::characters::Lookalike;
 use records::values::exit::{Exit, Failure};
-use parking_lot::Mutex;
 use std::backtrace::Backtrace;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;

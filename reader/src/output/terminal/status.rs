@@ -1,9 +1,9 @@
 //! Formats each event as one line: a status word, right-aligned in twelve columns, then the facts
 //! and the time since the start of the run.
 
+use history::NodeId;
 use records::event::{Event, Phase, WorkProgress};
 use records::values::duration::short;
-use history::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

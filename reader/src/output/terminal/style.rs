@@ -3,8 +3,8 @@
 
 use super::output::{colour_code, split_colour};
 use super::wrap;
-use records::values::text::Controls;
 use crate::verdicts::Verdict;
+use records::values::text::Controls;
 use std::io::IsTerminal;
 use std::os::fd::AsRawFd;
 

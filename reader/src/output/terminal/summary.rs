@@ -7,13 +7,13 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{counterexample, levels, log, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
+use crate::verdicts::explanation::ShownChecks;
+use crate::verdicts::judging::model_flag;
+use crate::verdicts::{Check, CheckName, UnknownKey, Verdict, VerdictDocument, explanation};
 use records::values::duration::short;
 use records::values::exit::Failure;
 use records::values::text::shell_path;
 use records::values::text::{label, printable};
-use crate::verdicts::explanation::ShownChecks;
-use crate::verdicts::judging::model_flag;
-use crate::verdicts::{Check, CheckName, UnknownKey, Verdict, VerdictDocument, explanation};
 use std::time::Duration;
 
 /// The maximum number of undecided keys to list. The rest are only counted.

@@ -3,13 +3,13 @@
 use super::style::Style;
 use super::{ScreenState, Terminal, files, render_failure, status, summary, wrap};
 use crate::output::assert_snapshot;
-use records::event::{Event, Phase, WorkProgress};
-use records::values::exit::Failure;
 use crate::verdicts::{
     Blocked, Check, EventPositions, Explanation, NodeRole, OperationRow, OutcomeCounts,
     OutcomeKind, Overlap, Seconds, UnknownKey, Verdict, VerdictDocument, Violation,
 };
 use history::{Nanos, NodeId};
+use records::event::{Event, Phase, WorkProgress};
+use records::values::exit::Failure;
 use std::time::Duration;
 
 fn beat() -> WorkProgress {

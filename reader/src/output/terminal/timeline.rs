@@ -3,8 +3,8 @@
 use super::style::Style;
 use super::wrap::{lines, padded, width};
 use crate::output::drawing::{Bar, Drawing, Unit};
-use records::values::text::duration;
 use crate::verdicts::{Explanation, OutcomeKind};
+use records::values::text::duration;
 
 /// The width of a compressed gap, in columns.
 const GAP_WIDTH: usize = 4;

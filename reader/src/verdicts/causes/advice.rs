@@ -1,11 +1,11 @@
 //! Advice for a run whose faults tested too little.
 
-use records::event::Phase;
-use records::{NO_PEER_TRAFFIC, Observation, Observed};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::power::TOO_SHORT;
 use crate::verdicts::{Check, CheckName, Coverage};
 use faults::Cause;
+use records::event::Phase;
+use records::{NO_PEER_TRAFFIC, Observation, Observed};
 
 /// After this many faults of a class without a result, more of them are unlikely to give one.
 const ENOUGH_FAULTS: u64 = 4;

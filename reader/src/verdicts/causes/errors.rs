@@ -1,7 +1,7 @@
 //! The most frequent errors of clients.
 
-use records::values::text::label;
 use history::{Operation, Outcome};
+use records::values::text::label;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,15 +1,15 @@
 //! Withdraws the accusations that a limit of the harness may have caused. Such a check becomes unknown.
 
-use records::disks::DiskNote;
-use records::logs::cross_device;
-use records::{ExitCause, Observed, fatal_error};
-use records::values::exit_status::ExitStatus;
 use crate::verdicts::coverage::outages::never_synced;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::disk::Limitation;
 use faults::{Budget, Fault, PowerLoss, Receipt, Upgrade, registry};
 use history::{Nanos, NodeId};
+use records::disks::DiskNote;
+use records::logs::cross_device;
+use records::values::exit_status::ExitStatus;
+use records::{ExitCause, Observed, fatal_error};
 
 /// How much later than its event a note may be dated.
 const NOTE_DELAY_NANOS: u64 = 1_500_000_000;
@@ -150,9 +150,9 @@ fn refusal(log: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::Observation;
     use crate::verdicts::facts::Injection;
     use history::{Header, History, Order};
+    use records::Observation;
 
     #[test]
     fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {

@@ -1,11 +1,11 @@
 //! Tests how the checks treat redirects, busy machines, and runs in which little succeeded.
 
 use super::advice;
-use records::event::Phase;
-use records::{Observation, Observed};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict, coverage::coverage, power::power, recovery::recovery};
 use history::{Event, Header, History, Nanos, Order};
+use records::event::Phase;
+use records::{Observation, Observed};
 use serde_json::json;
 use std::time::Duration;
 

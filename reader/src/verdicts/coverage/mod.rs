@@ -17,11 +17,11 @@ use super::causes::advice;
 use super::facts::{Facts, Injection, completed, ok_operations};
 use super::judging::shortfall::{Remedy, Shortfall};
 use super::{Check, CheckName, Coverage, FaultCoverage, Mark, Reason, Verdict};
+use history::{Nanos, NodeId};
 use records::Counters;
 use records::Observed;
 use records::event::Phase;
 use records::recovery::{WaitRecord, time_between};
-use history::{Nanos, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

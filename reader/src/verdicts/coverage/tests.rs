@@ -2,15 +2,15 @@
 
 use super::conditions::{Condition, needs_surviving_writes};
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
-use records::event::Phase;
-use records::{Observation, Observed};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::injection::injections;
 use crate::verdicts::judging::failover::required_classes;
 use crate::verdicts::{Check, Verdict};
 use faults::Receipt;
 use history::{Event, Header, History, Nanos, Order};
+use records::event::Phase;
 use records::plan::PlanRecord;
+use records::{Observation, Observed};
 use serde_json::{Value, json};
 
 /// Returns an effective fault on so many nodes, which lasts for 10 ns.

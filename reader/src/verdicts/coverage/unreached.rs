@@ -2,10 +2,10 @@
 //!
 //! Most bugs of mature systems hide in such states, so a pass without them says less than it seems to.
 
-use records::{RunFolder, moments};
 use crate::verdicts::{Check, CheckName, Coverage, Verdict, VerdictDocument};
 use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round, Snapshot, registry};
 use records::plan::PlanRecord;
+use records::{RunFolder, moments};
 use serde_json::json;
 
 /// The fact of the check `coverage` that lists the states.

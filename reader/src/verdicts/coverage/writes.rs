@@ -3,9 +3,9 @@
 //! A write is *exposed* from its acknowledgement to the invocation of the last read that shows it. Only writes of the
 //! work count, because the harness makes the earlier ones durable itself.
 
-use records::event::Phase;
 use crate::verdicts::facts::Facts;
 use history::{Nanos, Operation, Outcome};
+use records::event::Phase;
 use serde_json::Value;
 use std::collections::HashMap;
 use workloads::{AnswerSource, Object, Properties};

@@ -3,10 +3,10 @@
 //! Roles are polled, so a change between two polls is reported as a change and not as either role. No role is
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
-use records::{Observation, Observed, Role, SURVIVED_PANIC};
 use crate::verdicts::document::{NodeRole, OperationRow, Overlap, Violation};
 use crate::verdicts::facts::Injection;
 use history::{Nanos, NodeId};
+use records::{Observation, Observed, Role, SURVIVED_PANIC};
 
 /// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;

@@ -1,7 +1,7 @@
 //! The table of isolation levels or consistency models, as the terminal and the report show it.
 
-use records::values::text::duration;
 use crate::verdicts::{Check, CheckName, Verdict};
+use records::values::text::duration;
 use serde::Deserialize;
 use workloads::{ModelViolation, Staleness};
 

@@ -37,11 +37,11 @@ use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
 use super::facts::Injection;
-use records::Observation;
-use records::values::text::{capitalized, label, printable};
 use circumstances::leaders_between;
 use history::Operation;
 use proof::{Diagnosis, Proof};
+use records::Observation;
+use records::values::text::{capitalized, label, printable};
 use serde::Deserialize;
 use workloads::{AnomalySummary, Culprit, Object, Properties, Workload};
 

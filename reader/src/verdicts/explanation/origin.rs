@@ -4,12 +4,12 @@
 //! together with its leader, and neither is said to have served the request.
 
 use super::circumstances::{followed, leaders_between};
-use records::Observation;
-use records::values::text::{and_more, duration, label};
 use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::{Check, CheckName, Verdict, Violation};
+use crate::verdicts::{Check, CheckName, OutcomeKind, Verdict, Violation};
 use faults::{Fault, NodeKind, Receipt, registry};
 use history::{Nanos, NodeId};
+use records::Observation;
+use records::values::text::{and_more, duration, label};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +38,8 @@ pub(crate) struct Origin {
     nodes: Vec<NodeId>,
     /// The deposed leader that the node with the wrong answer followed.
     deposed: Option<NodeId>,
+    /// The operation that the wrong answer conflicts with: its outcome, its invocation and its completion.
+    conflict: Option<(OutcomeKind, Nanos, Nanos)>,
     /// The groups that held the keys.
     pub(super) groups: Vec<u64>,
     /// The keys of the wrong reads, if the system stores them under these names.
@@ -99,6 +101,11 @@ impl Origin {
         let Some(explanation) = &violation.explanation else { return origin };
         let rows = &violation.operations;
         let row_of = |index: Option<u64>| rows.iter().find(|row| Some(row.operation) == index);
+        let failed = rows.iter().rfind(|row| {
+            row.outcome == OutcomeKind::Fail && Some(row.operation) != explanation.culprit
+        });
+        let conflict = row_of(explanation.contradicted).or(failed);
+        origin.conflict = conflict.and_then(|row| Some((row.outcome, row.invoked, row.completed?)));
         let mut name = |index: Option<u64>| {
             let row = row_of(index)?;
             let (node, leader) = (row.node?, followed(row, observations));

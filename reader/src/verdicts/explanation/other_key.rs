@@ -1,8 +1,8 @@
 //! Recognises an answer with a value that was only ever stored in another key.
 
 use super::proof::{Diagnosis, Proof, answer, shown};
-use records::values::text::label;
 use history::Operation;
+use records::values::text::label;
 use serde_json::Value;
 use std::collections::HashMap;
 

@@ -1,7 +1,7 @@
 //! What each check requires of a system, in one sentence.
 
-use records::values::text::capitalized;
 use crate::verdicts::document::{Check, CheckName, Reason};
+use records::values::text::capitalized;
 use workloads::Workload;
 
 /// Returns the promise that an invalid verdict of this check shows to be broken.

@@ -1,8 +1,8 @@
 //! The recorded operations of a violation, and the phrases that all diagnoses use for them.
 
-use records::values::text::{duration, label};
 use crate::verdicts::document::Violation;
 use history::{Operation, Outcome};
+use records::values::text::{duration, label};
 use serde_json::Value;
 
 /// The maximum length of a key or value in a sentence, in characters.

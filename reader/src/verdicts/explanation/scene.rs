@@ -1,10 +1,10 @@
 //! Finds when and where a run failed, so that logs and messages can be narrowed to that.
 
 use super::leaders_between;
-use records::{ExitCause, Observation, Observed};
 use crate::verdicts::facts::Injection;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
+use records::{ExitCause, Observation, Observed};
 
 /// The length of a scene that neither a fault nor an operation begins.
 const DEFAULT_NANOS: u64 = 2_000_000_000;

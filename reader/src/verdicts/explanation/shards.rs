@@ -1,11 +1,11 @@
 //! Describes the groups of a cluster with shards during a violation: their handovers and their new leaders.
 
 use super::Origin;
+use crate::verdicts::{Check, Violation};
+use history::Nanos;
 use records::shards::{GroupHistory, ShardRecord, groups};
 use records::values::shard_keys::stored_key;
 use records::values::text::printable;
-use crate::verdicts::{Check, Violation};
-use history::Nanos;
 
 /// The maximum number of handovers, and of new leaders, to name. The latest ones are named.
 const NAMED_LIMIT: usize = 3;

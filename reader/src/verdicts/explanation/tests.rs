@@ -1,11 +1,11 @@
 //! Judges small histories and compares their explanations.
 
 use super::{Origin, Scene, scene};
-use records::Observation;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};
 use history::{Header, History, Nanos, NodeId, Order};
+use records::Observation;
 use serde_json::{Value, json};
 
 /// Judges a sequential history. Each operation is written as `function[@key] argument answer`, and operation `i` is

@@ -10,10 +10,10 @@
 //! was invoked, A comes first.
 
 use super::STDIN;
-use records::values::exit::Failure;
 use checker::Order;
 use faults::disk::Confined;
 use history::Header;
+use records::values::exit::Failure;
 use serde_json::json;
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Read, Write};

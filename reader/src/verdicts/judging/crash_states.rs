@@ -1,16 +1,16 @@
 //! The check `states`: a server must recover from every crash state that the run has tried.
 
 use super::{CheckInput, CheckOptions, check_workload};
-use records::RunFolder;
-use records::crash_states::{
-    self, CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult,
-};
-use records::values::text::{and_more, label, printable};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Verdict, Violation, explanation};
 use faults::disk::Confined;
 use history::History;
+use records::RunFolder;
+use records::crash_states::{
+    self, CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult,
+};
 use records::plan::PlanRecord;
+use records::values::text::{and_more, label, printable};
 use std::collections::BTreeSet;
 use std::io::BufWriter;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
 //! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
 //! test what happens when they do.
 
-use records::values::duration::{short, text};
 use crate::verdicts::coverage::warn_of_one_leader;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Receipt;
 use records::plan::PlanRecord;
+use records::values::duration::{short, text};
 use std::time::Duration;
 
 /// The fact of the check `coverage` that is false if no node ever claimed to lead.
@@ -136,8 +136,8 @@ fn length(injection: &Injection) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::Observation;
     use history::{Header, History, Order};
+    use records::Observation;
     use records::plan::Pacing;
     use serde_json::json;
 

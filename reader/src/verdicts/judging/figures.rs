@@ -1,10 +1,10 @@
 //! The figures of a verdict document that no check decides: outcomes, durations, and the delays of the harness.
 
-use records::Observed;
-use records::event::Phase;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{HarnessFacts, OutcomeCounts, Seconds};
 use history::{Nanos, Operation, Outcome};
+use records::Observed;
+use records::event::Phase;
 use std::collections::BTreeMap;
 
 /// Counts the outcomes of the operations, by function.

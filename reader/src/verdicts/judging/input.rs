@@ -6,10 +6,10 @@
 use super::CheckOptions;
 use super::limited::{LimitedReader, ReadLimits};
 use super::open::Input;
-use records::values::exit::Failure;
 use history::{
     ForeignOptions, Format, History, HistoryError, LONGEST_LINE_BYTES, Name, Outcome, Unrecognised,
 };
+use records::values::exit::Failure;
 use std::io::{Error, ErrorKind, Read};
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! Compares the replicas kind by kind, because indexes and digests mean nothing between kinds.
 
-use records::Observation;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{self, Check};
+use records::Observation;
 use records::plan::PlanRecord;
 
 /// Compares the replicas within each kind, and returns the worst result.

@@ -3,19 +3,19 @@
 use super::CheckOptions;
 use super::input::{self, malformed};
 use super::limited::{LimitedReader, ReadLimits};
-use records::event::Phase;
-use records::recovery::WaitRecord;
-use records::{
-    Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, Stated,
-    Statement, read_lines,
-};
-use records::values::exit::{Exit, Failure};
 use crate::verdicts::facts::{Facts, Injection};
 use faults::Receipt;
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
 use records::deployment::DeploymentRecord;
+use records::event::Phase;
 use records::plan::PlanRecord;
 use records::plan::built_in;
+use records::recovery::WaitRecord;
+use records::values::exit::{Exit, Failure};
+use records::{
+    Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, Stated,
+    Statement, read_lines,
+};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::fs::File;
 use std::io::{BufReader, ErrorKind};

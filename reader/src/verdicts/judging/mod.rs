@@ -39,9 +39,6 @@ use super::power::note_unseen_answers;
 use super::{clients::clients, crashes::crashes, protocol::protocol};
 use super::{explanation::add_shards, promises, recovery};
 use super::{replicas::shards, workload::restores::restores};
-use records::{self, Observed, RunFolder, write_json};
-use records::values::duration;
-use records::values::exit::Failure;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{
     self, Check, CheckName, Coverage, Seconds, Verdict, VerdictDocument, Violation,
@@ -52,6 +49,9 @@ use figures::{harness_facts, seconds};
 use history::{Format, Header, History};
 use records::plan::built_in::{self, KnownBug};
 use records::plan::{self, OwnWorkload};
+use records::values::duration;
+use records::values::exit::Failure;
+use records::{self, Observed, RunFolder, write_json};
 use serde_json::Value;
 use std::io;
 use std::path::Path;

@@ -2,10 +2,10 @@
 //! may come from anywhere.
 
 use super::{CheckInput, CheckOptions, judge_options, stop};
+use crate::verdicts::{Check, Verdict, VerdictDocument};
 use records::RunFolder;
 use records::values::exit::Failure;
 use records::values::text::{printable, shell_path};
-use crate::verdicts::{Check, Verdict, VerdictDocument};
 use std::time::Instant;
 use workloads::{ExternalModel, Workload};
 

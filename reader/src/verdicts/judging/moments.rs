@@ -1,12 +1,12 @@
 //! Says in a verdict how many moments were struck, and which fault or strike came before a failure.
 
 use super::CheckInput;
-use records::{RunFolder, moments};
 use crate::verdicts::explanation::{Origin, scene};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use faults::{Aim, Entry, Growth, Moment, Receipt};
 use records::plan::PlanRecord;
+use records::{RunFolder, moments};
 use serde::{Deserialize, Serialize};
 
 /// The fact of the check `coverage` that holds a [`MomentCoverage`].

@@ -3,16 +3,16 @@
 use super::{
     CheckInput, CheckOptions, failover, find_workload, moments, requested_classes, upgrades,
 };
-use records::event::Phase;
-use records::recovery::time_between;
-use records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
 use crate::verdicts::crashes::crashes;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::injection::injections;
 use crate::verdicts::{Check, CheckName, Verdict, coverage, power, promises};
 use faults::Receipt;
 use history::Nanos;
+use records::event::Phase;
 use records::plan::{OwnWorkload, PlanRecord};
+use records::recovery::time_between;
+use records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
 
 /// A reason why the verdict would be unknown if the work ended now.
 pub struct Shortfall {

@@ -1,13 +1,13 @@
 //! What the checks say about upgrades: `coverage` says which nodes were upgraded, and `crashes` names the upgrade that
 //! a node did not survive.
 
-use records::event::Phase;
-use records::{ExitCause, Observed};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, Verdict};
 use faults::{Fault, Receipt, Upgrade};
 use history::{Nanos, NodeId};
+use records::event::Phase;
 use records::plan::PlanRecord;
+use records::{ExitCause, Observed};
 use std::collections::BTreeSet;
 
 /// From `time` on, `node` ran the new or the old variant.

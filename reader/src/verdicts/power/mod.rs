@@ -6,8 +6,8 @@ use super::causes::errors::ErrorCounts;
 use super::facts::Facts;
 use super::judging::shortfall::{Remedy, Shortfall};
 use super::{Check, CheckName, OutcomeCounts, Reason, Verdict};
-use records::event::Phase;
 use history::{History, Operation, Outcome};
+use records::event::Phase;
 use std::collections::BTreeMap;
 use workloads::NeededAnswer;
 

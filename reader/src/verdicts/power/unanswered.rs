@@ -7,12 +7,12 @@
 //! Drivers have countless names for a node that they cannot reach, such as `OperationalError`. So the error of a client
 //! program is a refusal only if it says so.
 
-use records::UNKNOWN_ERROR;
-use records::event::Phase;
-use records::recovery::is_redirect;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::recovery::asked;
 use history::{NodeId, Outcome};
+use records::UNKNOWN_ERROR;
+use records::event::Phase;
+use records::recovery::is_redirect;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The advice for a run with such a node.

@@ -2,10 +2,10 @@
 //! too little.
 
 use super::{Breach, invalid, source};
-use records::{Assertion, AssertionKind, Stated, Statement};
-use records::values::text::{first_of, label};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict};
+use records::values::text::{first_of, label};
+use records::{Assertion, AssertionKind, Stated, Statement};
 use std::collections::BTreeMap;
 
 pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {

@@ -12,10 +12,10 @@ mod tests;
 use super::explanation::{EXPLAINED, promise, role_sentence};
 use super::facts::Facts;
 use super::{Check, CheckName, Coverage, Explanation, Overlap, Reason, Verdict, Violation};
-use records::event::Phase;
-use records::{Stated, Statement};
-use records::values::text::{label, printable};
 use history::Nanos;
+use records::event::Phase;
+use records::values::text::{label, printable};
+use records::{Stated, Statement};
 
 /// Returns the checks of what was stated.
 pub(super) fn checks(statements: &[Statement], facts: &Facts<'_>) -> Vec<Check> {

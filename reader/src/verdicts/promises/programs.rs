@@ -2,11 +2,11 @@
 //! fault that it does not handle, so the verdict is then unknown.
 
 use super::{Breach, invalid, source};
-use records::{Ending, ProgramRun, Stated, Statement};
-use records::values::text::{first_of, label};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::{Capability, registry};
+use records::values::text::{first_of, label};
+use records::{Ending, ProgramRun, Stated, Statement};
 
 const DRIVER_HINT: &str = "a program that runs beside the faults must handle their errors; to report a violation, \
     it states an `always` that is false (`harness help promises`)";

@@ -1,11 +1,11 @@
 //! Tests of the verdicts on statements, which are written here as they are in `assertions.jsonl`.
 
 use super::{checks, coverage};
-use records::event::Phase;
-use records::{Observation, Observed, Statement};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict};
 use history::{Header, History, Nanos, Order};
+use records::event::Phase;
+use records::{Observation, Observed, Statement};
 use serde_json::{Value, json};
 
 const SECOND: u64 = 1_000_000_000;

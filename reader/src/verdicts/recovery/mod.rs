@@ -12,11 +12,11 @@ pub(super) use replay::asked;
 
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
+use history::NodeId;
 use records::event::Phase;
 use records::recovery::{Access, Claim, Duty, Recovery, Service, Streak, time_between};
 use records::shards::ShardRecord;
 use records::values::duration::short;
-use history::NodeId;
 use std::collections::BTreeMap;
 use workloads::Properties;
 

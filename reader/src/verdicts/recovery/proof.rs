@@ -1,11 +1,11 @@
 //! Puts the delays of a calm period into words.
 
-use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
-use records::values::duration::short;
-use records::values::text::{capitalized, label, printable};
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
+use records::values::duration::short;
+use records::values::text::{capitalized, label, printable};
 
 /// The maximum length of the keys in a sentence, in characters.
 const KEYS_LIMIT: usize = 60;

@@ -1,10 +1,10 @@
 //! Feeds the recorded events of a run to the state machine, in the order of their times.
 
-use records::recovery::{Attempt, Claim, Input, Recovery};
-use records::shards::ShardRecord;
 use crate::verdicts::facts::{Facts, completed, is_handover};
 use faults::Cause;
 use history::{Kind, Nanos, NodeId, Operation, Outcome};
+use records::recovery::{Attempt, Claim, Input, Recovery};
+use records::shards::ShardRecord;
 use std::collections::BTreeMap;
 
 pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) -> Recovery {

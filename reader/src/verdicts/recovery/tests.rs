@@ -1,15 +1,15 @@
 //! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
 
 use super::{claim, recovery_of, replay::replay};
+use crate::verdicts::causes::advice::drop_useless_time;
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, coverage::coverage};
+use history::{Event, Header, History, Nanos, NodeId, Order};
 use records::event::Phase;
 use records::recovery::{Loss, RecoveryState, WaitRecord};
 use records::shards::samples::split;
 use records::shards::{ReplicaReport, ShardEvent, ShardRecord};
 use records::{ExitCause, Observation, Observed};
-use crate::verdicts::causes::advice::drop_useless_time;
-use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::{Check, coverage::coverage};
-use history::{Event, Header, History, Nanos, NodeId, Order};
 use serde_json::json;
 use std::ops::Range;
 use std::time::Duration;

@@ -13,9 +13,9 @@ pub(super) mod shards;
 
 use super::facts::Facts;
 use super::{Check, CheckName, Reason, Verdict};
+use history::NodeId;
 use records::Observed;
 use records::values::text::first_of;
-use history::NodeId;
 use std::collections::BTreeMap;
 
 /// The last state that a node reported.
@@ -143,8 +143,8 @@ fn listed(words: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::Observation;
     use history::{Event, Header, History, Nanos, Order};
+    use records::Observation;
 
     /// A node that holds only the key `k`.
     fn replica(node: u16, index: u64, value: &str) -> Observed {

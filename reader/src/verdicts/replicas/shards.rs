@@ -4,11 +4,11 @@
 //! version must be equal. After the clients have stopped, all handovers and transactions must end. Otherwise the
 //! verdict is unknown, and the check `recovery` decides whether that is a violation.
 
-use records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
 use crate::verdicts::{Check, CheckName, Verdict};
 use faults::ShardMap;
 use history::NodeId;
 use records::plan::PlanRecord;
+use records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
 use std::collections::BTreeMap;
 
 /// How many terms and digests of a group are kept for comparison.

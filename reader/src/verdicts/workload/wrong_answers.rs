@@ -3,10 +3,10 @@
 //! The harness's own clients describe such an answer in the error of the operation. External client programs can write
 //! any error text, so the check `clients` reports their mistakes instead.
 
-use records::values::text::and_more;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, Reason, Verdict};
 use history::{Operation, Outcome};
+use records::values::text::and_more;
 use workloads::Workload;
 
 /// The maximum number of wrong answers that are listed.

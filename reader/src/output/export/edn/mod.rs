@@ -10,8 +10,8 @@
 mod values;
 mod warnings;
 
-use records::values::exit::Failure;
 use history::{Event, History, Kind, Nanos, Order, Process};
+use records::values::exit::Failure;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
 use values::{keyword, map, steps, value};

@@ -2,9 +2,9 @@
 
 use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
 use crate::output::report::{Inputs, describe};
-use records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
-use records::values::text::{duration, printable};
 use history::{History, Nanos, NodeId, Operation, Outcome};
+use records::values::text::{duration, printable};
+use records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
 use serde::de::IgnoredAny;
 use std::fs::File;
 use std::io::BufReader;

@@ -5,10 +5,10 @@ use super::excerpt::{Excerpt, LogRow, LogSummary};
 use super::seconds;
 use crate::output::report::markup::{paragraphs, prose};
 use crate::output::terminal::status::count;
-use records::values::text::printable;
 use crate::verdicts::explanation::Scene;
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use records::values::text::printable;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

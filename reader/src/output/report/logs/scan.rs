@@ -1,8 +1,8 @@
 //! Reads a log once: counts the shapes of its lines, and keeps a bounded number of the lines.
 
 use super::text::shape;
-use records::logs::{LogFile, LogLine, LogReader};
 use crate::verdicts::explanation::Scene;
+use records::logs::{LogFile, LogLine, LogReader};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 

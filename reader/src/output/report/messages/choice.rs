@@ -35,8 +35,7 @@ pub(super) fn shorten(content: &mut Content, proof: &[String]) {
 
 /// Keeps the beginning of a long text, and the place at which it has `value`.
 fn shorten_text(text: &str, value: Option<&String>) -> String {
-    let found =
-        records::messages::numbers(text).filter(|one| Some(*one) == value.map(|v| &**v));
+    let found = records::messages::numbers(text).filter(|one| Some(*one) == value.map(|v| &**v));
     let place = found.last().map(|one| one.as_ptr().addr() - text.as_ptr().addr());
     match place.filter(|place| *place > TEXT_CHARACTERS - 20) {
         Some(place) => {

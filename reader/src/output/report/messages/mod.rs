@@ -14,9 +14,9 @@ mod window;
 pub use window::{Focus, Recording, write_window};
 
 use super::markup::paragraphs;
+use maud::{Markup, PreEscaped, html};
 use records::messages::{Message, Window};
 use records::{RunFolder, read_lines};
-use maud::{Markup, PreEscaped, html};
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::BufReader;

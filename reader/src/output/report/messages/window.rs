@@ -3,13 +3,13 @@
 use super::choice;
 use super::fates::{Records, Sent};
 use crate::output::terminal::status::thousands;
-use records::messages::ring;
-use records::messages::{Content, Fate, Message, SERVICES, Window, numbers};
-use records::{ResultsError, RunFolder, write_text};
 use crate::verdicts::explanation::Scene;
 use crate::verdicts::{VerdictDocument, Violation};
 use faults::Receipt;
 use history::{Nanos, NodeId};
+use records::messages::ring;
+use records::messages::{Content, Fate, Message, SERVICES, Window, numbers};
+use records::{ResultsError, RunFolder, write_text};
 use serde_json::json;
 
 const MILLISECOND: u64 = 1_000_000;

@@ -6,10 +6,10 @@
 mod sessions;
 
 use super::{CheckInput, CheckOptions};
-use records::Observed;
-use records::event::Phase;
 use crate::verdicts;
 use history::Nanos;
+use records::Observed;
+use records::event::Phase;
 use records::plan::built_in;
 
 /// Marks the reads of a run.

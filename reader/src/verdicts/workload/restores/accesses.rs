@@ -4,8 +4,8 @@
 //! unknown outcome keeps its writes, which may take effect at any later time, but shows nothing.
 
 use super::seconds;
-use records::values::text::label;
 use history::{History, Nanos, Operation, Outcome};
+use records::values::text::label;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

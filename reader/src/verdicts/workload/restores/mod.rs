@@ -20,7 +20,6 @@ mod comparison;
 mod tests;
 mod windows;
 
-use records::values::text::{and_more, capitalized, label, printable};
 use crate::verdicts::explanation::{EXPLAINED, promise};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
@@ -29,6 +28,7 @@ use comparison::Comparison;
 use faults::{Fault, Receipt, Restore, RestoreOutcome};
 use history::Nanos;
 use records::plan::workload::why_not_compared;
+use records::values::text::{and_more, capitalized, label, printable};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
