@@ -35,6 +35,7 @@ const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     args.check_count()?;
     let args = &exact::complete(args)?;
+    exact::check_tools(&args.exact)?;
     if args.jobs > 1 && !is_series(args) {
         return Err(Failure::usage("`--jobs` needs a series of runs")
             .hint("add `--count N` or `--until-failure`"));

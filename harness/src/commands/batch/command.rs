@@ -101,6 +101,7 @@ impl RunCommand {
     /// Resolves the flags to a plan. Fails if this machine cannot execute the run. `known` keeps the system for the next call.
     pub(crate) fn resolve(&self, known: &mut Subject) -> Result<Plan, Failure> {
         let args = exact::complete(&self.parse()?)?;
+        exact::check_tools(&args.exact)?;
         known.is_emulated = args.exact.is_on;
         Plan::resolve_for(&args.request, args.request.seed.unwrap_or(Seed(1)), known.clone())
             .inspect(|plan| *known = plan.subject.clone())

@@ -62,8 +62,12 @@ pub(super) fn difference(
 fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
     let [mut old, mut new] = [old, new].map(|bytes| bytes.split_inclusive(|byte| *byte == b'\n'));
     let pairs = (1..).map(|number: u64| (number, old.next(), new.next()));
-    let mut pairs = pairs.take_while(|(_, old, new)| old.or(*new).is_some());
-    let (number, old, new) = pairs.find(|(_, old, new)| old != new)?;
+    let pairs = pairs.take_while(|(_, old, new)| old.or(*new).is_some());
+    let mut different = pairs.filter(|(_, old, new)| old != new);
+    let first = different.next()?;
+    // The header of a record is no event, and differs by the start time after any change.
+    let is_header = first.0 == 1 && name.ends_with(".jsonl");
+    let (number, old, new) = if is_header { different.next().unwrap_or(first) } else { first };
     let show = |line: Option<&[u8]>| match line {
         Some(line) => label(String::from_utf8_lossy(line).trim_end(), SHOWN_CHARACTERS),
         None => "the end of the file".to_owned(),
@@ -118,7 +122,7 @@ mod tests {
     fn a_replay_that_differs_shows_its_first_different_event() {
         let old = ("a\nb\nc\n", "log\n", true);
         assert_eq!(compare(old, old, None), None);
-        let found = compare(old, ("a\nx\ny\n", "other\n", true), None).unwrap();
+        let found = compare(old, ("later\nx\ny\n", "other\n", true), None).unwrap();
         assert_eq!(
             [found.place, found.recorded, found.replayed],
             ["line 2 of history.jsonl", "b", "x"]

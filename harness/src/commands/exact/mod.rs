@@ -42,6 +42,18 @@ use records::values::text::{self, shell_path};
 use records::{RunFolder, write_json};
 use runner::plans::Plan;
 
+/// Checks that this machine has what an exact run needs, before the run has a folder.
+pub(crate) fn check_tools(args: &Args) -> Result<(), Failure> {
+    if !args.is_on {
+        return Ok(());
+    }
+    if let Some(path) = args.exact_files.iter().find(|path| !path.exists()) {
+        return Err(Failure::usage(format!("`--exact-files`: there is no {}", path.display()))
+            .hint("name files or folders of this machine, separated by commas"));
+    }
+    Emulator::find().and_then(|_| kernel::Kernel::find(args.kernel.as_deref())).map(drop)
+}
+
 /// Executes `plan` in an emulated machine, and fills the empty `folder`.
 ///
 /// # Errors

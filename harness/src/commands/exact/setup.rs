@@ -14,6 +14,8 @@ use records::values::text::and_more;
 use runner::plans::Plan;
 use std::collections::BTreeSet;
 
+/// The name of the input that says where programs are looked up.
+const SEARCH_PATHS: &str = "the working folder or PATH";
 /// How many changed inputs are named on the screen. The record has all.
 const SHOWN_CHANGES: usize = 5;
 
@@ -48,10 +50,7 @@ pub(super) fn prepare(
     let mut inputs = emulator.digests()?;
     inputs.insert("the kernel".to_owned(), kernel.digest.clone());
     inputs.insert("the plan".to_owned(), digest(json(plan)));
-    inputs.insert(
-        "the working folder or PATH".to_owned(),
-        digest(json(&(&setup.directory, &setup.environment))),
-    );
+    inputs.insert(SEARCH_PATHS.to_owned(), digest(json(&(&setup.directory, &setup.environment))));
     let set = setup.inherited.iter().filter(|name| std::env::var_os(name).is_some());
     inputs.extend(set.map(|name| (format!("the variable {name}"), "set".to_owned())));
     let files = image.digests();
@@ -99,7 +98,9 @@ fn show_changes(
     let all = record::changes(&original.inputs, inputs)
         .into_iter()
         .chain(record::changes(&original.files, files));
-    let changed: Vec<String> = all.map(|change| change.replace(INIT, "the harness")).collect();
+    let mut changed: Vec<String> = all.map(|change| change.replace(INIT, "the harness")).collect();
+    // These are taken anew only because a file has changed.
+    changed.sort_by_key(|change| change.starts_with(SEARCH_PATHS));
     if !changed.is_empty() {
         let shown = changed[..changed.len().min(SHOWN_CHANGES)].join(", ");
         let shown = and_more(&shown, changed.len().saturating_sub(SHOWN_CHANGES));
