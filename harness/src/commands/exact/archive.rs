@@ -10,16 +10,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path};
 use tar::{EntryType, Header};
 
-/// Appends a file, which only its owner may read if it `is_private`.
+/// Appends a file with these permissions.
 pub(super) fn append(
     archive: &mut tar::Builder<impl Write>,
     name: &Path,
     content: &[u8],
-    is_private: bool,
+    mode: u32,
 ) -> io::Result<()> {
     let mut header = Header::new_gnu();
     header.set_size(content.len() as u64);
-    header.set_mode(if is_private { 0o600 } else { 0o644 });
+    header.set_mode(mode);
     archive.append_data(&mut header, name, content)
 }
 
@@ -33,11 +33,12 @@ pub(super) fn append_tree(
     let path = root.join(name);
     let about = fs::symlink_metadata(&path)?;
     if about.is_file() {
-        append(archive, name, &fs::read(&path)?, about.permissions().mode() & 0o044 == 0)?;
+        append(archive, name, &fs::read(&path)?, about.permissions().mode())?;
     } else if about.is_dir() && !is_skipped(&path) {
         let mut header = Header::new_gnu();
         header.set_entry_type(EntryType::Directory);
         header.set_size(0);
+        header.set_mode(about.permissions().mode());
         archive.append_data(&mut header, Path::new(".").join(name), io::empty())?;
         for entry in fs::read_dir(&path)? {
             append_tree(archive, root, &name.join(entry?.file_name()), is_skipped)?;
@@ -59,14 +60,16 @@ pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
                 _ => return Err(io::Error::other("it has a path outside of the run folder")),
             }
         }
+        // The owner can always read and remove what arrives.
+        let mode = entry.header().mode()? & 0o755 | 0o600;
         match entry.header().entry_type() {
-            _ if own.contains(&target.path()) => {}
-            EntryType::Directory => drop(target.create_folder()?),
+            _ if own.contains(&target.path()) || target == Confined::new(folder.root(), 0) => {}
+            EntryType::Directory => {
+                target.create_folder()?.set_permissions(fs::Permissions::from_mode(mode | 0o100))?
+            }
             EntryType::Regular => {
                 let mut file = target.create()?;
-                if entry.header().mode()? & 0o044 == 0 {
-                    file.set_permissions(fs::Permissions::from_mode(0o600))?;
-                }
+                file.set_permissions(fs::Permissions::from_mode(mode))?;
                 io::copy(&mut entry, &mut file)?;
             }
             _ => {}
@@ -95,16 +98,19 @@ mod tests {
         let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (inside, outside) = (RunFolder::at(from.path()), RunFolder::at(to.path()));
         fs::create_dir_all(from.path().join("nodes/n1/data")).unwrap();
+        let private = fs::Permissions::from_mode(0o700);
+        fs::set_permissions(from.path().join("nodes/n1/data"), private).unwrap();
         fs::write(inside.history(), "events").unwrap();
         fs::write(inside.plan_json(), "of the machine").unwrap();
         fs::write(outside.plan_json(), "of the host").unwrap();
         let mut archive = tar::Builder::new(Vec::new());
         append_tree(&mut archive, from.path(), Path::new(""), &|_| false).unwrap();
-        append(&mut archive, Path::new("nodes/n1/core"), b"memory", true).unwrap();
+        append(&mut archive, Path::new("nodes/n1/core"), b"memory", 0o600).unwrap();
         unpack(&archive.into_inner().unwrap()[..], &outside).unwrap();
         assert_eq!(fs::read_to_string(outside.history()).unwrap(), "events");
         assert_eq!(fs::read_to_string(outside.plan_json()).unwrap(), "of the host");
-        assert!(to.path().join("nodes/n1/data").is_dir());
+        let data = fs::metadata(to.path().join("nodes/n1/data")).unwrap();
+        assert_eq!((data.is_dir(), data.permissions().mode() & 0o777), (true, 0o700));
         let core = fs::metadata(to.path().join("nodes/n1/core")).unwrap();
         assert_eq!(core.permissions().mode() & 0o777, 0o600);
     }

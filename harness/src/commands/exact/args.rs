@@ -24,13 +24,13 @@ pub(crate) struct Args {
     #[arg(id = "exact", long = "exact")]
     pub(crate) is_on: bool,
     /// More files or folders for the machine, separated by commas
-    #[arg(long, hide_short_help = true, value_name = "PATHS", value_delimiter = ',')]
+    #[arg(long, value_name = "PATHS", value_delimiter = ',')]
     pub(super) exact_files: Vec<PathBuf>,
     /// The Linux kernel of the machine [default: one in /boot]
-    #[arg(long, hide_short_help = true, value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub(super) kernel: Option<PathBuf>,
     /// Stop an exact replay at a time, or before the `violation`, and keep data and core files
-    #[arg(long, hide_short_help = true, value_name = "TIME|violation", value_parser = stop_point)]
+    #[arg(long, value_name = "TIME|violation", value_parser = stop_point)]
     #[arg(requires = "replay", conflicts_with_all = ["count", "until_failure"])]
     stop_at: Option<StopPoint>,
     /// Draw a new timing for the plan of `--replay`; a series passes this to its child processes
@@ -111,6 +111,8 @@ fn find_original(folder: RunFolder) -> Result<Option<Original>, Failure> {
 fn inherit(args: &mut RunArgs, original: Original) -> Result<(), Failure> {
     let (exact, setup) = (&mut args.exact, &original.record.setup);
     exact.is_on = true;
+    // A series of equal runs would be one sample.
+    exact.new_timing |= args.count.is_some() || args.until_failure;
     args.replay = Some(original.folder.root().to_owned());
     exact.kernel =
         exact.kernel.take().or(Some(original.record.kernel.clone()).filter(|one| one.is_file()));
@@ -126,7 +128,7 @@ fn inherit(args: &mut RunArgs, original: Original) -> Result<(), Failure> {
     ] {
         if is_new {
             return Err(Failure::usage(format!("`{flag}` would change the run that is replayed"))
-                .hint("leave it out, or add `--exact --until-failure` to try new timings"));
+                .hint("leave it out, or add `--until-failure` to try new timings"));
         }
     }
     exact.options = recorded;
@@ -208,7 +210,7 @@ mod tests {
         for (flags, is_repetition) in [
             ("--quiet", true),
             ("--exact", true),
-            ("--count 3", true),
+            ("--count 3", false),
             ("--exact --until-failure", false),
             ("--exact --new-timing", false),
         ] {

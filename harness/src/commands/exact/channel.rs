@@ -24,6 +24,8 @@ use std::time::Duration;
 
 /// The harness in the machine. Paths there are fixed, because their lengths change the number of instructions.
 pub(super) const INIT: &str = "/.harness/harness";
+/// The last entry of the image. The kernel boots even if it could not unpack all entries.
+pub(super) const LAST_FILE: &str = "/.harness/last";
 /// The folder of the kernel's modules in the machine.
 pub(super) const MODULES: &str = "/.harness/modules";
 /// The run folder in the machine.

@@ -1,4 +1,4 @@
-//! Decides whether a replay has repeated its original: the history, the receipts, the observations and all logs.
+//! Decides whether a replay has repeated its original: the history, the other records, all logs and the exit code.
 //!
 //! The digests in the record decide. The files of the original are read only to find the first different line, or if
 //! one of the two runs was cut short, in which case its files must be the beginning of the other's.
@@ -7,20 +7,30 @@ use super::record::{Difference, Digests, Original, Record, digest};
 use records::RunFolder;
 use records::values::text::label;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 const SHOWN_CHARACTERS: usize = 300;
 
 /// Returns the names of the compared files within the folder, the history first.
 fn names(folder: &RunFolder) -> Vec<String> {
-    let records = [folder.history(), folder.faults(), folder.cluster(), folder.assertions()];
+    let records = [
+        folder.history(),
+        folder.faults(),
+        folder.cluster(),
+        folder.assertions(),
+        folder.revisions(),
+        folder.shards(),
+    ];
     let paths = records.into_iter().chain(folder.logs().into_iter().map(|log| log.path));
     let name = |path: PathBuf| Some(path.strip_prefix(folder.root()).ok()?.to_str()?.to_owned());
     paths.filter_map(name).collect()
 }
 
+/// Reads a plain file within the folder. The name may come from a record that was made elsewhere.
 fn read(folder: &RunFolder, name: impl AsRef<Path>) -> Option<Vec<u8>> {
-    fs::read(folder.root().join(name)).ok()
+    let is_within = name.as_ref().components().all(|part| matches!(part, Component::Normal(_)));
+    let path = folder.root().join(name);
+    (is_within && path.is_file()).then(|| fs::read(path).ok())?
 }
 
 pub(super) fn digests(folder: &RunFolder) -> Digests {
@@ -28,8 +38,30 @@ pub(super) fn digests(folder: &RunFolder) -> Digests {
     names(folder).into_iter().filter_map(with_digest).collect()
 }
 
+/// Notes in the `record` of a replay whether it has repeated its original.
+pub(super) fn compare(original: &Original, folder: &RunFolder, record: &mut Record) {
+    let Some(replay) = &mut record.replay else { return };
+    let exits = original.record.exit.zip(record.exit).filter(|(old, new)| old != new);
+    replay.difference =
+        difference(original, folder, &record.outputs, record.is_complete).or_else(|| {
+            let (recorded, replayed) =
+                exits.map(|(old, new)| (old.to_string(), new.to_string()))?;
+            Some(Difference { place: "the exit code".to_owned(), recorded, replayed })
+        });
+    // The first line of a history is its header. Without an event, a beginning proves nothing.
+    let has_event = |folder: &RunFolder| {
+        read(folder, &names(folder)[0])
+            .is_some_and(|text| text.split(|byte| *byte == b'\n').count() > 2)
+    };
+    let is_compared = record.is_complete && original.record.is_complete
+        || (record.is_complete || record.stop.is_some())
+            && has_event(folder)
+            && has_event(&original.folder);
+    replay.is_exact = replay.difference.is_none() && is_compared;
+}
+
 /// Returns the first difference between a replay with these `outputs` and its original.
-pub(super) fn difference(
+fn difference(
     original: &Original,
     replay: &RunFolder,
     outputs: &Digests,
@@ -97,6 +129,7 @@ pub(super) fn agreement(record: &Record, folder: &RunFolder) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::exact::record::{Replay, Stop};
     use history::NodeId;
 
     /// Compares runs that have a history, a log, and perhaps their end. `edit` changes the original afterwards.
@@ -143,6 +176,32 @@ mod tests {
             "the end of the file"
         );
         assert!(compare(whole, ("x\n", "", false), None).is_some());
+    }
+
+    #[test]
+    fn a_replay_is_exact_only_if_something_was_compared_and_all_is_the_same() {
+        let is_exact = |history: &str, exit: Option<u8>| {
+            let top = tempfile::tempdir().unwrap();
+            let [(folder, record), (again, mut replayed)] =
+                [("old", "header\na\nb\n", Some(1)), ("new", history, exit)].map(
+                    |(name, history, exit)| {
+                        let folder = RunFolder::at(&top.path().join(name));
+                        folder.create_node(NodeId(1)).unwrap();
+                        fs::write(folder.history(), history).unwrap();
+                        let (outputs, is_complete) = (digests(&folder), exit.is_some());
+                        let stop = (!is_complete).then(Stop::default);
+                        (folder, Record { outputs, is_complete, exit, stop, ..Record::example() })
+                    },
+                );
+            let (of, changed, is_exact, difference) = Default::default();
+            replayed.replay = Some(Replay { of, changed, is_exact, difference });
+            super::compare(&Original { folder, record }, &again, &mut replayed);
+            replayed.replay.unwrap().is_exact
+        };
+        assert!(is_exact("header\na\nb\n", Some(1)) && is_exact("header\na\n", None));
+        assert!(!is_exact("header\na\nc\n", Some(1)));
+        assert!(!is_exact("header\na\nb\n", Some(255)));
+        assert!(!is_exact("header\n", None));
     }
 
     #[test]

@@ -2,7 +2,9 @@
 
 use super::image::needs::{on_path, words};
 use super::record::Record;
+use reader::verdicts::{CheckName, Verdict, VerdictDocument};
 use records::RunFolder;
+use records::values::exit::Failure;
 use records::values::text::shell_path;
 use std::collections::BTreeSet;
 use std::fs;
@@ -46,6 +48,19 @@ pub(super) fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<
     hints.into_iter().take(MAX_HINTS).collect()
 }
 
+/// Returns an error if all that has failed may be due to the files that `hints` name. Wrong answers are not.
+pub(super) fn excuse(verdict: &VerdictDocument, hints: &[String]) -> Option<Failure> {
+    use CheckName::{Crashes, Programs, Recovery, Replicas, States};
+    let mut failed =
+        verdict.checks.iter().filter(|check| check.verdict == Verdict::Invalid).peekable();
+    let first = *failed.peek().filter(|_| !hints.is_empty())?;
+    let is_explained = failed.all(|check| {
+        [Crashes, Programs, Recovery, Replicas, States].into_iter().any(|name| check.is(name))
+    });
+    let why = format!("the machine lacks files, so this proves nothing: {}", first.message);
+    is_explained.then(|| Failure { hints: hints.to_vec(), ..Failure::environment(why) })
+}
+
 /// Returns the file of the host that a word of an error means, unless the machine has it.
 fn lacking(word: &str, line: &str, record: &Record) -> Option<PathBuf> {
     let is_command = [": not found", ": command not found"]
@@ -62,6 +77,19 @@ fn lacking(word: &str, line: &str, record: &Record) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use reader::verdicts::Check;
+
+    #[test]
+    fn a_missing_file_excuses_a_crash_but_no_wrong_answer() {
+        let is_excused = |names: &[CheckName], hints: &[String]| {
+            let checks = names.iter().map(|name| Check::of(*name, Verdict::Invalid, "failed"));
+            excuse(&VerdictDocument::of("run", checks.collect()), hints).is_some()
+        };
+        let hints = ["the machine lacks a".to_owned()];
+        assert!(is_excused(&[CheckName::Crashes, CheckName::Recovery], &hints));
+        assert!(!is_excused(&[CheckName::Crashes, CheckName::Linearizable], &hints));
+        assert!(!is_excused(&[CheckName::Crashes], &[]) && !is_excused(&[], &hints));
+    }
 
     #[test]
     fn a_file_that_only_the_host_has_is_named() {

@@ -115,15 +115,16 @@ fn emulate(
         )?;
     }
     record.outputs = comparison::digests(folder);
-    record.is_complete = matches!(outcome, Outcome::Finished { .. } | Outcome::Failed { .. });
+    record.exit = match outcome {
+        Outcome::Finished { code } | Outcome::Failed { code, .. } => Some(code),
+        _ => None,
+    };
+    record.is_complete = record.exit.is_some();
     if let Outcome::Stopped(stop) = &outcome {
         record.stop = Some(stop.clone());
     }
-    if let (Some(original), Some(replay)) = (&args.original, &mut record.replay) {
-        replay.difference =
-            comparison::difference(original, folder, &record.outputs, record.is_complete);
-        let has_arrived = record.is_complete || record.stop.is_some();
-        replay.is_exact = replay.difference.is_none() && has_arrived && !record.outputs.is_empty();
+    if let Some(original) = &args.original {
+        comparison::compare(original, folder, &mut record);
     }
     record.write(folder)?;
     if args.stop.is_some() && record.is_complete {
@@ -170,7 +171,9 @@ fn conclude(
         }
     };
     if exit != Exit::Valid {
-        missing::hints(folder, record, &[]).iter().for_each(|hint| screen.warn(hint));
+        let hints = missing::hints(folder, record, &[]);
+        missing::excuse(&verdict, &hints).map_or(Ok(()), Err)?;
+        hints.iter().for_each(|hint| screen.warn(hint));
     }
     Ok(RunResult { exit, verdict })
 }

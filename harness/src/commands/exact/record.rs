@@ -27,6 +27,8 @@ pub(super) struct Record {
     pub(super) setup: Setup,
     /// Whether the run has reached its own end.
     pub(super) is_complete: bool,
+    /// The exit code of the run in the machine, if it is complete.
+    pub(super) exit: Option<u8>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) replay: Option<Replay>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -158,7 +160,19 @@ impl Record {
         let (outputs, kernel, named, inputs, files) = Default::default();
         let setup = Setup { timing: Seed(1), options, directory, environment, inherited };
         let (exact, is_complete, replay, stop) = (FORMAT, true, None, None);
-        Self { exact, setup, is_complete, replay, stop, outputs, kernel, named, inputs, files }
+        Self {
+            exact,
+            setup,
+            is_complete,
+            exit: None,
+            replay,
+            stop,
+            outputs,
+            kernel,
+            named,
+            inputs,
+            files,
+        }
     }
 }
 

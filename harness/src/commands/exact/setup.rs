@@ -66,6 +66,7 @@ pub(super) fn prepare(
         exact: record::FORMAT,
         setup,
         is_complete: false,
+        exit: None,
         replay,
         stop: None,
         outputs: Digests::new(),

@@ -168,7 +168,7 @@ fn files(page: &Page) -> Markup {
             // The commands use a placeholder, because the folder may have been moved.
             p class="note" {
                 "With this folder as RUN, " code { "harness check RUN" } " judges the run again, and "
-                code { "harness run --replay RUN" } " repeats its plan with other timing."
+                code { "harness run --replay RUN" } " repeats its plan. Only a run with " code { "--exact" } " repeats its timing too."
             }
         }
     }

@@ -65,7 +65,7 @@ fn append_nodes(
         let Ok(program) = fs::read_link(format!("/proc/{pid}/exe")) else { continue };
         match core_file::of_process(pid) {
             Ok(core) => {
-                archive::append(archive, &relative(folder.node_core(node, pid)), &core, true)?;
+                archive::append(archive, &relative(folder.node_core(node, pid)), &core, 0o600)?;
                 stop.cores.push(Core { node, pid, program });
             }
             Err(error) => {

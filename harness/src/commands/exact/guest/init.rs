@@ -62,6 +62,11 @@ pub(super) fn execute() -> io::Result<()> {
 }
 
 fn prepare() -> io::Result<()> {
+    if !fs::exists(channel::LAST_FILE)? {
+        return Err(io::Error::other(
+            "the image is too large or damaged; name fewer files, or try `harness clean`",
+        ));
+    }
     for (kind, place) in
         [("proc", "/proc"), ("sysfs", "/sys"), ("devtmpfs", "/dev"), ("tmpfs", "/dev/shm")]
     {

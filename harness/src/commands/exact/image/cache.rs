@@ -54,6 +54,16 @@ pub(super) fn store_in(
         .and_then(|()| partial.rename(&Confined::entry(&path)))
         .inspect_err(|_| drop(partial.remove()))?;
     let mut all = Vec::from_iter(fs::read_dir(folder)?.flatten());
+    // Other runs may be writing the partial files of today.
+    let is_old = |one: &fs::DirEntry| {
+        let age = one
+            .metadata()
+            .and_then(|about| about.modified())
+            .ok()
+            .and_then(|time| time.elapsed().ok());
+        age.is_some_and(|age| age.as_secs() > 24 * 3_600)
+    };
+    all.retain(|one| one.path().extension().is_none() || is_old(one));
     all.sort_by_cached_key(|one| {
         std::cmp::Reverse(one.metadata().and_then(|about| about.modified()).ok())
     });

@@ -7,7 +7,7 @@ pub(super) mod cache;
 pub(super) mod needs;
 mod python;
 
-use super::channel::{INIT, MODULES};
+use super::channel::{INIT, LAST_FILE, MODULES};
 use super::kernel::Kernel;
 use super::record::{Digests, digest};
 use records::RunFolder;
@@ -190,19 +190,26 @@ impl Image {
         self.bytes > MAX_BYTES
     }
 
-    /// Adds a path and everything below it that `is_wanted` accepts, except hidden entries, run folders and what cannot
-    /// be read. A link to a folder is added without that folder's content.
+    /// Like [`Self::add_all`], without hidden entries.
     fn add_tree(&mut self, path: &Path, is_wanted: &dyn Fn(&Path) -> bool) -> io::Result<()> {
+        let is_hidden =
+            |path: &Path| path.file_name().is_some_and(|name| name.as_bytes().starts_with(b"."));
+        self.add_all(path, &|path| !is_hidden(path) && is_wanted(path))
+    }
+
+    /// Adds a path and everything below it that `is_wanted` accepts, except run folders and what cannot be read. A link
+    /// to a folder is added without that folder's content.
+    fn add_all(&mut self, path: &Path, is_wanted: &dyn Fn(&Path) -> bool) -> io::Result<()> {
         let real = self.add(path)?;
         for entry in fs::read_dir(&real).into_iter().flatten().flatten() {
-            let (path, is_hidden) = (entry.path(), entry.file_name().as_bytes().starts_with(b"."));
-            if is_hidden || !is_wanted(&path) || path.is_dir() && RunFolder::is_run(&path) {
+            let path = entry.path();
+            if !is_wanted(&path) || path.is_dir() && RunFolder::is_run(&path) {
                 continue;
             }
             let _ = if path.is_symlink() {
                 self.add(&path).map(drop)
             } else {
-                self.add_tree(&path, is_wanted)
+                self.add_all(&path, is_wanted)
             };
         }
         Ok(())
@@ -211,10 +218,12 @@ impl Image {
     /// Writes the archive in the format `newc` of cpio. `progress` gets the written and the total number of bytes.
     fn write(&self, out: &mut impl Write, progress: impl Fn(u64, u64)) -> io::Result<()> {
         let total = self.entries.values().map(|entry| entry.content.len() as u64).sum();
-        let (end, mut done) = (Entry::folder(0), 0);
+        let (last, end, mut done) = (Entry::file(0o644, Vec::new()), Entry::folder(0), 0);
         let names =
             self.entries.iter().map(|(path, entry)| (&path.as_os_str().as_bytes()[1..], entry));
-        for (inode, (name, entry)) in (1..).zip(names.chain([(&b"TRAILER!!!"[..], &end)])) {
+        for (inode, (name, entry)) in (1..)
+            .zip(names.chain([(&LAST_FILE.as_bytes()[1..], &last), (&b"TRAILER!!!"[..], &end)]))
+        {
             let (size, name_size) = (entry.content.len(), name.len() + 1);
             let fields = [
                 inode,

@@ -60,7 +60,7 @@ impl Needs {
     pub(in super::super) fn of(plan: &Plan, named: &BTreeSet<PathBuf>) -> Result<Self, Failure> {
         let mut needs = Self::new(plan.directory().unwrap_or_else(|| "/".into()));
         for path in named {
-            needs.image.add_tree(path, &|_| true).map_err(|error| {
+            needs.image.add_all(path, &|path| !path.ends_with(".git")).map_err(|error| {
                 Failure::usage(format!("`--exact-files`: cannot use {}: {error}", path.display()))
             })?;
         }
