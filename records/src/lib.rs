@@ -13,7 +13,6 @@
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
-mod counts;
 pub mod crash_states;
 pub mod deployment;
 pub mod disks;
@@ -34,14 +33,15 @@ pub mod stall;
 mod statement;
 pub mod values;
 
-pub use counts::{CallerStats, Counters};
 pub use folder::{
     NODE_ASSERTIONS, confine, node_assertions, node_ring, node_work_folder, point_latest,
     shared_folder, start_file, write_text,
 };
 pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
 pub use json_lines::JsonLines;
-pub use observation::{ExitCause, Observation, ObservationHeader, Observed, Role, read_lines};
+pub use observation::{
+    CallerStats, Counters, ExitCause, Observation, ObservationHeader, Observed, Role, read_lines,
+};
 pub use revision::{Revision, RevisionHeader};
 pub use statement::{Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement};
 

@@ -182,7 +182,7 @@ fn the_cluster_runs_from_a_system_file_and_its_failover_is_measured() {
          --min-time 3s --seed 1",
         env!("CARGO_BIN_EXE_harness")
     ));
-    assert!(left.stdout.contains("linearizable  valid"), "{left:?}");
+    assert!(left.stdout.contains("Passed linearizable"), "{left:?}");
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(receipts.contains("\"failover_ms\":"), "{receipts}");
 }

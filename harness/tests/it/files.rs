@@ -77,11 +77,10 @@ fn one_certificate_is_for_one_history() {
 fn output_flags_mean_the_same_everywhere() {
     let place = place();
     let help = |verb: &str| -> Vec<String> {
-        let text = place.harness(&format!("{verb} -h")).stdout;
+        let text = place.harness(&format!("{verb} --help")).stdout;
         let of = |flag: &str| {
-            let line = text.lines().find(|line| line.contains(flag));
-            let line = line.unwrap_or_else(|| panic!("{verb} has no {flag}: {text}"));
-            line.split_whitespace().collect::<Vec<_>>().join(" ")
+            let line = text.lines().skip_while(|line| line.trim() != flag).nth(1);
+            line.unwrap_or_else(|| panic!("{verb} has no {flag}: {text}")).to_owned()
         };
         vec![of("--json"), of("-q, --quiet")]
     };

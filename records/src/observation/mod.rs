@@ -4,7 +4,10 @@
 //! is made. All checks except the workload's own read these lines, during the run and from disk. Roles and terms are
 //! sampled by polling, and only some samples are written.
 
-use crate::Counters;
+mod counts;
+
+pub use counts::{CallerStats, Counters};
+
 use crate::event::Phase;
 use crate::lost_output::LostOutput;
 use faults::NodeKind;

@@ -1,5 +1,9 @@
 //! The verdict document: the contents of `verdict.json` and the output of `--json`.
 
+mod codes;
+
+pub use codes::{CheckName, Reason};
+
 use history::{Nanos, NodeId};
 use records::values::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -17,57 +21,6 @@ const TIME_WARNINGS: &str = "time_warnings";
 const NODES: &str = "nodes";
 /// The fact of a check that tells its first failure from others, if no [`Reason`] does.
 const SYMPTOM: &str = "symptom";
-
-/// The checks that the harness makes or treats specially. A workload may give its check another name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum CheckName {
-    Linearizable,
-    Isolation,
-    Watches,
-    Assertions,
-    Programs,
-    Crashes,
-    Recovery,
-    Coverage,
-    Power,
-    Replicas,
-    Restores,
-    States,
-    Clients,
-    Protocol,
-    Revisions,
-    Planted,
-    Messages,
-    Shards,
-    Promises,
-    History,
-    Run,
-}
-
-/// Why a check did not pass. Code decides by the reason, and never by the message. `docs/reference/verdict.md` explains each
-/// reason under its code, which never changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Reason {
-    RefusedChange,
-    UnwrittenState,
-    ContradictedChange,
-    IllegalOrder,
-    WrongAnswer,
-    NodeBehind,
-    StuckChange,
-    StuckKey,
-    StuckTransaction,
-    StuckHandover,
-    StuckShard,
-    NotServed,
-    DifferentStates,
-    EndedEarly,
-    UnmatchedAnswers,
-    #[serde(skip)]
-    Broken(Rule),
-}
 
 /// The result of judging a run or history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
