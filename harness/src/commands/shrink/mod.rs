@@ -32,6 +32,7 @@ use records::values::text::shell_path;
 use records::{RunFolder, write_text};
 use runner::plans::{Plan, schedule_text};
 use search::Shrunk;
+use std::path::Path;
 use trials::RealTrials;
 
 /// Shrinks a run, and writes the schedule and its steps into the run's folder.
@@ -90,6 +91,27 @@ fn read_run(folder: &RunFolder) -> Result<(Plan, VerdictDocument), Failure> {
     Ok((plan, document))
 }
 
+/// Says how the confirmation went. Fails if an unconfirmed result would replace an earlier `schedule`.
+fn result(
+    Shrunk { candidate, failures, runs }: &Shrunk,
+    schedule: &Path,
+) -> Result<String, Failure> {
+    let size = candidate.size();
+    match runs {
+        0 if schedule.exists() => {
+            let text = format!(
+                "the result was not confirmed, so the earlier {} is kept",
+                schedule.display()
+            );
+            let failure =
+                Failure::usage(text).hint("a larger `--budget` or more `--jobs` allow more runs");
+            Err(Failure { exit: Exit::Unknown, ..failure })
+        }
+        0 => Ok(format!("Not confirmed: no run with {size} ended within the budget")),
+        _ => Ok(format!("Failed in {failures} of {runs} runs with {size}")),
+    }
+}
+
 fn publish(
     shrunk: &Shrunk,
     plan: &Plan,
@@ -102,7 +124,7 @@ fn publish(
     let here = std::env::current_dir().unwrap_or_default();
     let shown = path.strip_prefix(here).unwrap_or(&path);
     let command = candidate.command(shown).to_string();
-    let result = format!("Failed in {failures} of {runs} runs with {}", candidate.size());
+    let result = result(shrunk, shown)?;
     let schedule = schedule_text(&candidate.faults);
     write_text(&path, &format!("# {result}:\n# {command}\n{schedule}"))?;
     let steps = plan.system().own_classes().sync_scope(|| steps::steps(candidate, plan, example));

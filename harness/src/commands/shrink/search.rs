@@ -43,6 +43,11 @@ pub(super) trait Trials {
     /// Returns whether the time budget allows another trial, and the confirmation after it.
     fn has_time(&self) -> bool;
 
+    /// Returns the longest work phase with which the confirmation fits into the budget.
+    fn longest_confirmation(&self) -> Duration {
+        Duration::MAX
+    }
+
     /// Returns how many runs of the last call of [`Self::failures`] have ended.
     fn ended(&self) -> usize {
         CONFIRMATIONS
@@ -91,6 +96,7 @@ pub(super) fn shrink(
     let mut confirmed = Vec::new();
     loop {
         let mut candidate = longer(&best, CONFIRMATION_FACTOR);
+        candidate.time = candidate.time.min(trials.longest_confirmation()).max(best.time);
         let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
         confirmed.push(Shrunk { candidate, failures, runs: trials.ended() });
         accepted.truncate(accepted.len() * 2 / 3);

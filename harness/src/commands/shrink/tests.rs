@@ -1,8 +1,9 @@
 //! Tests the search against a simulated probabilistic bug, and the descriptions of faults.
 
 use super::candidate::Candidate;
-use super::search::{Trials, shrink};
+use super::search::{Shrunk, Trials, shrink};
 use super::steps::{fault, steps};
+use super::trials::MeasuredRun;
 use crate::commands::batch::RunCommand;
 use faults::{Entry, Random, Target, Trigger};
 use records::values::exit::Failure;
@@ -116,4 +117,50 @@ fn trials_on_hosts_keep_the_timeouts_of_the_failed_run() {
     assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), None);
     plan.hosts = vec!["a".to_owned()];
     assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), Some("300ms"));
+}
+
+#[test]
+fn the_confirmation_gets_the_time_that_its_runs_need() {
+    let seconds = Duration::from_secs;
+    let late = MeasuredRun { length: seconds(60), time: seconds(50) };
+    assert_eq!((late.reserve(1), late.reserve(4)), (seconds(900), seconds(270)));
+    assert_eq!(late.longest_time(late.reserve(1), 1), seconds(71));
+    let early = MeasuredRun { length: seconds(5), ..late };
+    assert_eq!(early.longest_time(early.reserve(1), 1), Duration::MAX);
+}
+
+#[test]
+fn confirming_runs_are_shortened_to_fit_but_not_below_the_trials() {
+    struct Hurried(Duration);
+    impl Trials for Hurried {
+        fn failures(
+            &mut self,
+            _: &mut Candidate,
+            runs: usize,
+            _: Option<usize>,
+        ) -> Result<usize, Failure> {
+            Ok(runs)
+        }
+        fn has_time(&self) -> bool {
+            true
+        }
+        fn longest_confirmation(&self) -> Duration {
+            self.0
+        }
+    }
+    let time = |limit| shrink(&[start(&[])], &mut Hurried(limit)).unwrap().unwrap().candidate.time;
+    let trial = time(Duration::MAX) / 6;
+    assert_eq!((time(trial * 2), time(Duration::ZERO)), (trial * 2, trial));
+}
+
+#[test]
+fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
+    let earlier = tempfile::NamedTempFile::new().unwrap();
+    let result = |runs, path: &std::path::Path| {
+        super::result(&Shrunk { candidate: start(&[]), failures: runs, runs }, path)
+    };
+    let absent = earlier.path().with_extension("toml");
+    assert!(result(0, &absent).unwrap().starts_with("Not confirmed"));
+    assert!(result(0, earlier.path()).unwrap_err().message.contains("not confirmed"));
+    assert!(result(3, earlier.path()).unwrap().starts_with("Failed in 3 of 3 runs"));
 }

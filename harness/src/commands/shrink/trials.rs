@@ -1,7 +1,7 @@
 //! Runs a candidate on real nodes with different seeds, and counts how often the original failure recurs.
 
 use super::candidate::Candidate;
-use super::search::Trials;
+use super::search::{CONFIRMATIONS, Trials};
 use crate::commands::batch::{RunPool, Symptom, symptoms};
 use crate::commands::cli::ShrinkArgs;
 use crate::engine::Signals;
@@ -19,8 +19,35 @@ use std::time::{Duration, Instant};
 
 /// After this many consecutive runs that could not be judged, the environment is considered broken.
 const MAX_ERRORS: usize = 6;
-/// The share of the budget after which the search ends. The rest is for the confirmation.
-const SEARCH_SHARE: f64 = 0.6;
+
+/// The longest run that reproduced the failure in the last trial that had one. It predicts the confirmation.
+#[derive(Clone, Copy, Default)]
+pub(super) struct MeasuredRun {
+    /// How long the whole run took.
+    pub(super) length: Duration,
+    /// How long its work phase was allowed to take.
+    pub(super) time: Duration,
+}
+
+impl MeasuredRun {
+    /// Returns the time to keep for the confirmation, with a margin for slower runs.
+    pub(super) fn reserve(self, jobs: u16) -> Duration {
+        self.length.mul_f64(1.5) * rounds(jobs)
+    }
+
+    /// Returns the longest work phase with which the confirmation fits into `left`, with a run to spare. A run that
+    /// failed early sets no limit, because a longer one would end just as early.
+    pub(super) fn longest_time(self, left: Duration, jobs: u16) -> Duration {
+        self.length.checked_sub(self.time).map_or(Duration::MAX, |overhead| {
+            Duration::from_secs((left / (rounds(jobs) + 1)).saturating_sub(overhead).as_secs())
+        })
+    }
+}
+
+/// Returns how many runs of the confirmation follow each other.
+fn rounds(jobs: u16) -> u32 {
+    (CONFIRMATIONS as u32).div_ceil(jobs.into())
+}
 
 pub(super) struct RealTrials<'a> {
     /// The verdict of the last run that reproduced the failure. Only the folder of this run is kept.
@@ -33,6 +60,7 @@ pub(super) struct RealTrials<'a> {
     last_seed: u64,
     errors: usize,
     ended: usize,
+    measured: MeasuredRun,
     known: Subject,
 }
 
@@ -56,6 +84,7 @@ impl<'a> RealTrials<'a> {
             last_seed: 0,
             errors: 0,
             ended: 0,
+            measured: MeasuredRun::default(),
             known: Subject::default(),
         })
     }
@@ -66,9 +95,9 @@ impl<'a> RealTrials<'a> {
 
     /// Returns the time that is left for the search, or else for the confirmation.
     fn time_left(&self, is_search: bool) -> Duration {
-        let budget =
-            if is_search { self.args.budget.mul_f64(SEARCH_SHARE) } else { self.args.budget };
-        budget.saturating_sub(self.start.elapsed())
+        let reserve =
+            if is_search { self.measured.reserve(self.args.jobs) } else { Duration::ZERO };
+        self.args.budget.saturating_sub(self.start.elapsed() + reserve)
     }
 
     /// Returns three counts: runs that reproduced the failure, runs that did not, and those of the latter that failed
@@ -87,11 +116,14 @@ impl<'a> RealTrials<'a> {
         {
             while started < runs && pool.has_room() {
                 (started, self.last_seed) = (started + 1, self.last_seed + 1);
-                pool.add((), command.clone().with("seed", self.last_seed), candidate.time);
+                pool.add(
+                    Instant::now(),
+                    command.clone().with("seed", self.last_seed),
+                    candidate.time,
+                );
             }
-            // Until a run has reproduced the failure, there is nothing to save time for.
-            let left = self.time_left(needed.is_some() && self.example.is_some());
-            let Some(((), document)) = pool.wait_within(left) else {
+            let left = self.time_left(needed.is_some());
+            let Some((began, document)) = pool.wait_within(left) else {
                 if !self.signals.any() {
                     break;
                 }
@@ -107,6 +139,9 @@ impl<'a> RealTrials<'a> {
             }
             let found = symptoms(&document, command.value("workload").unwrap_or_default());
             if found.iter().any(|symptom| self.wanted.iter().any(|one| one.is_same(symptom))) {
+                if hits == 0 || began.elapsed() > self.measured.length {
+                    self.measured = MeasuredRun { length: began.elapsed(), time: candidate.time };
+                }
                 (hits, self.example) = (hits + 1, Some(document));
             } else {
                 (misses, others) =
@@ -149,6 +184,7 @@ impl Trials for RealTrials<'_> {
                 "Skipping",
                 &format!("{}: {failure}", candidate.size()),
             );
+            self.ended = 0;
             return Ok(0);
         }
         let quiet = self.args.output.quiet;
@@ -185,7 +221,11 @@ impl Trials for RealTrials<'_> {
     }
 
     fn has_time(&self) -> bool {
-        !self.time_left(self.example.is_some()).is_zero()
+        !self.time_left(true).is_zero()
+    }
+
+    fn longest_confirmation(&self) -> Duration {
+        self.measured.longest_time(self.time_left(false), self.args.jobs)
     }
 
     fn ended(&self) -> usize {
