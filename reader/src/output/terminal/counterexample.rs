@@ -2,7 +2,7 @@
 
 use super::status::{count, thousands};
 use super::style::Style;
-use super::{summary, timeline};
+use super::{log, summary, timeline};
 use crate::output::drawing::{Drawing, Unit};
 use crate::verdicts::explanation::{self, Origin};
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
@@ -28,7 +28,11 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
             lines.extend(timeline::draw(&drawing, explanation, style));
             lines.push(String::new());
         }
-        let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
+        let is_whole = log::is_verbose() || drawing.omitted > 0;
+        let is_new = |one: &&String| {
+            is_whole || !explanation::repeats_objection(one, violation, explanation)
+        };
+        let sentences = explanation.reasons.iter().filter(is_new).chain(&explanation.circumstances);
         lines.extend(sentences.map(|sentence| paragraph(sentence)));
         lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
         promise.clone_from(&explanation.promise);

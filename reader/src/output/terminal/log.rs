@@ -10,7 +10,17 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
 /// The crates whose events are shown. Libraries such as `h2` log every frame.
-const CRATES: [&str; 6] = ["harness", "history", "checker", "workloads", "faults", "cluster"];
+const CRATES: [&str; 9] = [
+    "harness",
+    "records",
+    "runner",
+    "reader",
+    "history",
+    "checker",
+    "workloads",
+    "faults",
+    "cluster",
+];
 
 static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
 
@@ -63,4 +73,20 @@ impl Subscriber for Log {
     fn record_follows_from(&self, _: &Id, _: &Id) {}
     fn enter(&self, _: &Id) {}
     fn exit(&self, _: &Id) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_crates_of_the_program_are_logged_and_libraries_are_not() {
+        let log = Log { start: Instant::now(), style: Style::default(), live: false };
+        tracing::subscriber::with_default(log, || {
+            assert!(tracing::event_enabled!(target: "records::folder", tracing::Level::DEBUG));
+            assert!(tracing::event_enabled!(target: "runner::systems", tracing::Level::DEBUG));
+            assert!(tracing::event_enabled!(tracing::Level::DEBUG));
+            assert!(!tracing::event_enabled!(target: "h2::codec", tracing::Level::DEBUG));
+        });
+    }
 }

@@ -82,7 +82,7 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
     let is_invalid = document.verdict == Verdict::Invalid;
     let has_row = |check: &&Check| match check.verdict {
         _ if is_verbose => true,
-        Verdict::Valid => shown.rows.len() == 1 || !is_invalid && has_news(check),
+        Verdict::Valid => shown.rows.len() == 1 || !is_invalid && has_news(check, document),
         verdict => verdict != Verdict::Invalid,
     };
     let mut lines = vec!["────────────".to_owned()];
@@ -106,10 +106,18 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
 }
 
 /// Returns whether the message of a check that passed limits the pass, or has figures that the user asked for.
-fn has_news(check: &Check) -> bool {
-    check.is(CheckName::Planted)
-        || check.is(CheckName::Messages)
-        || ["promise", "unsupported"].iter().any(|fact| check.facts.contains_key(*fact))
+fn has_news(check: &Check, document: &VerdictDocument) -> bool {
+    let has_any = |fact: &str| check.facts.get(fact).is_some_and(|count| *count != 0);
+    let is_news = match check.known_name() {
+        Some(CheckName::Planted | CheckName::Messages) => true,
+        Some(CheckName::States) => !has_any("read"),
+        Some(CheckName::Protocol) => has_any("killed_lives") || has_any("dropped"),
+        Some(CheckName::Power) => {
+            document.coverage.leader_changes > 0 && !has_any("reads_across_leader_change")
+        }
+        _ => false,
+    };
+    is_news || ["promise", "unsupported"].iter().any(|fact| check.facts.contains_key(*fact))
 }
 
 /// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.
@@ -293,22 +301,22 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
         Verdict::Invalid => check.verdict == Verdict::Invalid && check.unknown.is_empty(),
         verdict => verdict == Verdict::Unknown && check.verdict != Verdict::Valid,
     };
-    let hints = document.checks.iter().filter(is_wanted).flat_map(|check| &check.hints);
-    let hints =
-        hints.map(|hint| style.labelled("hint:", &style.path(&completed(hint, document, context))));
-    let mut lines = Vec::from_iter(hints);
+    let mut lines = Vec::new();
     if let [check] = &document.checks[..]
-        && lines.is_empty()
         && check.verdict != Verdict::Valid
         && check.facts.contains_key("levels")
     {
         let level = check.strongest_level().map(|level| format!("{level}, and no stronger level"));
-        lines.push(
-            style.labelled(
-                "Holds",
-                level.as_deref().unwrap_or("none of the levels that were decided"),
-            ),
-        );
+        let mut text = level.unwrap_or("none of the levels that were decided".to_owned());
+        if check.is(CheckName::Isolation) && check.verdict == Verdict::Invalid {
+            text += &format!(" · {}", printable(&check.message));
+        }
+        lines.push(style.unbroken_in_pipes().labelled("Holds", &text));
+    }
+    for check in document.checks.iter().filter(is_wanted) {
+        let hints = check.hints.iter().map(|hint| completed(hint, document, context));
+        let hints = hints.chain(check.advice());
+        lines.extend(hints.map(|hint| style.labelled("hint:", &style.path(&hint))));
     }
     let unreached = document.checks.iter().flat_map(Check::unreached);
     lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(text))));

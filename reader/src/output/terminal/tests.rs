@@ -349,3 +349,23 @@ fn colour_changes_no_word() {
     plain.push_str(rest);
     assert_eq!(plain, summary::render(&document, &context(), &Style::default()));
 }
+
+#[test]
+fn a_check_that_passed_has_a_row_if_its_facts_limit_the_pass() {
+    for (name, fact, count, leader_changes, has_row) in [
+        ("states", "read", 0, 0, true),
+        ("states", "read", 3, 0, false),
+        ("protocol", "killed_lives", 1, 0, true),
+        ("protocol", "dropped", 1, 0, true),
+        ("protocol", "dropped", 0, 0, false),
+        ("power", "reads_across_leader_change", 0, 1, true),
+        ("power", "reads_across_leader_change", 0, 0, false),
+        ("power", "reads_across_leader_change", 2, 1, false),
+    ] {
+        let check = Check::new(name, Verdict::Valid, "its message").fact(fact, count);
+        let mut document = document(Verdict::Valid, check);
+        document.coverage.leader_changes = leader_changes;
+        let text = summary::render(&document, &context(), &Style::default());
+        assert_eq!(text.contains("its message"), has_row, "{fact} {count}: {text}");
+    }
+}

@@ -188,6 +188,7 @@ impl Check {
         self.facts.get(REASON)?.as_str()
     }
 
+    #[doc(hidden)]
     pub fn reason(&self) -> Option<Reason> {
         let rule = Rule::from_code(self.code()?).map(Reason::Broken);
         rule.or_else(|| Reason::deserialize(&self.facts[REASON]).ok())

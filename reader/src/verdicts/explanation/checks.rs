@@ -58,8 +58,11 @@ fn needs_the_end(check: &Check) -> bool {
 fn row(check: &Check) -> Check {
     let staleness =
         super::levels::staleness(check).map_or(String::new(), |text| format!("; {text}"));
+    // The first warning of such a check names the last strike. A reader gets the faults from the origin.
+    let has_strike = check.violations.is_empty()
+        && ["last_strike", "origin"].iter().all(|fact| check.facts.contains_key(*fact));
     Check {
-        warnings: check.warnings.clone(),
+        warnings: check.warnings.iter().skip(usize::from(has_strike)).cloned().collect(),
         hints: check.hints.clone(),
         unknown: check.unknown.clone(),
         facts: check.facts.clone(),

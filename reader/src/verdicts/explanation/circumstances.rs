@@ -3,9 +3,10 @@
 //! Roles are polled, so a change between two polls is reported as a change and not as either role. No role is
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
-use crate::verdicts::document::{NodeRole, OperationRow, Overlap, Violation};
+use crate::verdicts::document::{Check, NodeRole, OperationRow, Overlap, Violation};
 use crate::verdicts::facts::Injection;
 use history::{Nanos, NodeId};
+use records::values::text::duration;
 use records::{Observation, Observed, Role, SURVIVED_PANIC};
 
 /// How many operations to annotate with a role, counted from the end of the counterexample.
@@ -153,6 +154,29 @@ fn faults(violation: &Violation, injections: &[Injection]) -> Option<String> {
     named.dedup();
     named.extend((count > FAULTS_LIMIT).then(|| format!("{} earlier", count - FAULTS_LIMIT)));
     (count > 0).then(|| format!("Faults during these operations: {}.", named.join("; ")))
+}
+
+/// Names the faults at the moment of the next violation of `check`, or else the last one before it. Returns `None` for
+/// the first violation, because its `Origin` names the faults.
+pub(in crate::verdicts) fn fault_sentence(
+    check: &Check,
+    time: Nanos,
+    injections: &[Injection],
+) -> Option<String> {
+    check.violations.first()?;
+    let active = injections.iter().filter(|one| one.overlaps(time, time)).take(FAULTS_LIMIT);
+    let named =
+        |one: &Injection| format!("{}, for {}", one.caption(), duration(time.0 - one.start.0));
+    let active = Vec::from_iter(active.map(named)).join("; ");
+    let healed = injections.iter().filter_map(|one| Some((one, time.0.checked_sub(one.end?.0)?)));
+    Some(match healed.min_by_key(|(_, ago)| *ago) {
+        _ if !active.is_empty() => format!("Faults at that moment: {active}."),
+        Some((last, ago)) => {
+            let (last, ago) = (last.caption(), duration(ago));
+            format!("No fault was active. The last one ({last}) had ended {ago} earlier.")
+        }
+        None => "No fault had been injected yet.".to_owned(),
+    })
 }
 
 /// Returns a sentence about the role of a node at one moment.

@@ -8,7 +8,8 @@ use super::Recording;
 use super::circumstances::{leader_at, role_at};
 use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
 use super::register::{observed, written};
-use history::{NodeId, Operation};
+use crate::verdicts::facts::{Injection, completed};
+use history::{Nanos, NodeId, Operation, Outcome};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -18,8 +19,25 @@ const EXAMINED: usize = 2_000;
 /// What a history says about a change that never shows again, in a sentence.
 enum Loss {
     Certain(String),
-    /// The leader had changed, but too few reads followed.
+    /// The leader had changed but too few reads followed, or the history is too long to examine.
     Possible(String),
+}
+
+impl Loss {
+    /// `is_cut` says that the key has more operations than were examined.
+    fn new(evidence: &str, is_proof: bool, is_cut: bool) -> Self {
+        match (is_proof, is_cut) {
+            (true, false) => {
+                Self::Certain(format!("{evidence}, and the change never showed again."))
+            }
+            (false, false) => Self::Possible(
+                "The change never showed again after the failover, so it may be lost.".to_owned(),
+            ),
+            (_, true) => Self::Possible(format!(
+                "{evidence}, so the change may be lost. Only the next {EXAMINED} operations on the key were examined."
+            )),
+        }
+    }
 }
 
 /// Adds to the diagnosis of a missed `change` whether that is lost. `did` says what the culprit's node did.
@@ -55,43 +73,44 @@ fn evidence(
     old: Option<&Value>,
     Recording { operations, injections, observations, .. }: &Recording<'_>,
 ) -> Option<Loss> {
-    let (culprit, acknowledged) = (proof.culprit, crate::verdicts::facts::completed(change)?);
+    let (culprit, acknowledged) = (proof.culprit, completed(change)?);
     let later = operations[operations.partition_point(|one| one.index <= change.index)..].iter();
-    let later = later
-        .filter(|one| one.key == culprit.key && (!has_failed(one) || one.index == culprit.index));
-    let later = Vec::from_iter(later.take(EXAMINED));
+    let mut rest = later.filter(|one| {
+        one.key == culprit.key
+            && (!has_failed(one) || one.index == culprit.index || refutes(one, old))
+    });
+    let later = Vec::from_iter(rest.by_ref().take(EXAMINED));
     // A value that was written again proves nothing, if a read can have it from there.
-    let finds = |read: &Operation, value: &Value, since: &Operation| {
-        let explains = |one: &&Operation| {
-            written(one) == Some(value)
-                && !has_failed(one)
-                && !precedes(one, since)
-                && !precedes(read, one)
-        };
-        observed(read) == Some(value) && !later.iter().any(explains)
+    let is_written = |since: &Operation, read: &Operation, is_wanted: &dyn Fn(&Value) -> bool| {
+        let mut between = later.iter().filter(|one| !precedes(one, since) && !precedes(read, one));
+        between.any(|one| !has_failed(one) && written(one).is_some_and(is_wanted))
     };
-    let newer = later.iter().filter(|one| precedes(one, culprit)).filter_map(|one| written(one));
+    let finds = |read: &Operation, value: &Value, since: &Operation| {
+        observed(read) == Some(value) && !is_written(since, read, &|other| other == value)
+    };
+    let (before, afterwards): (Vec<&Operation>, Vec<_>) =
+        later.iter().copied().partition(|one| precedes(one, culprit));
+    let newer = before.iter().filter(|one| !has_failed(one)).filter_map(|one| written(one));
     let newer = Vec::from_iter(newer.chain([new]).filter(|value| Some(*value) != old));
-    let mut afterwards = later.iter().filter(|one| !precedes(one, culprit));
-    let is_back = afterwards.any(|one| {
-        observed(one).is_some_and(|value| newer.contains(&value) && finds(one, value, culprit))
+    let is_back = afterwards.iter().any(|one| match observed(one) {
+        Some(value) => newer.contains(&value) && finds(one, value, culprit),
+        None => refutes(one, old) && !is_written(culprit, one, &|value| Some(value) != old),
     });
     if is_back || later.iter().all(|one| one.index != culprit.index) {
         return None;
     }
+    // The change existed until it was last seen, so earlier misses and crashes prove nothing.
+    let seen =
+        before.iter().filter(|one| observed(one).is_some_and(|value| newer.contains(&value)));
+    let last = seen.copied().chain([change]).max_by_key(|one| one.end)?;
     let misses = later
         .iter()
-        .filter(|one| precedes(change, one) && old.is_some_and(|old| finds(one, old, change)));
+        .filter(|one| precedes(last, one) && old.is_some_and(|old| finds(one, old, change)));
     let misses = Vec::from_iter(misses.copied().chain([culprit]));
     let answering = operations.iter().filter(|one| answer(one).is_some());
     let nodes = BTreeSet::from_iter(answering.map(|one| one.node));
-    let has_missed = |node: Option<NodeId>| misses.iter().any(|one| one.node == node);
-    let has_crashed = |node: &Option<NodeId>| {
-        let mut crashes = injections
-            .iter()
-            .filter(|one| one.is_crash() && one.overlaps(acknowledged, culprit.invoked));
-        node.is_some_and(|node| crashes.any(|one| one.nodes.contains(&node)))
-    };
+    let has_missed =
+        |node: Option<NodeId>| node.is_some() && misses.iter().any(|one| one.node == node);
     let is_retested = misses.iter().any(|one| precedes(culprit, one));
     let was_deposed =
         change.node.and_then(|node| role_at(node, acknowledged, observations)?.1).is_some();
@@ -101,25 +120,44 @@ fn evidence(
                 .is_some_and(|old| old.1 != new.1 && change.node != Some(new.1))
     });
     let old = old.filter(|old| !old.is_null()).map_or("no value".to_owned(), shown);
-    let evidence = match successor {
-        _ if nodes.iter().flatten().count() > 0
-            && nodes.iter().filter(|node| node.is_some()).all(has_crashed) =>
-        {
-            "Every node had crashed in between".to_owned()
+    let (evidence, is_proof) = match successor {
+        _ if has_outage(&nodes, last, culprit.invoked, injections) => {
+            ("Every node had crashed in between".to_owned(), true)
         }
         _ if is_retested && nodes.iter().all(|node| has_missed(*node)) => {
             let place = if nodes.len() > 1 { ", on every node" } else { "" };
-            format!("Further reads found {old} too{place}")
+            (format!("Further reads found {old} too{place}"), true)
         }
         Some((_, leader)) if is_retested && has_missed(Some(leader)) => {
-            format!("Further reads found {old} too, and so did the new leader {leader}")
+            (format!("Further reads found {old} too, and so did the new leader {leader}"), true)
         }
-        Some(_) => {
-            return Some(Loss::Possible(
-                "The change never showed again after the failover, so it may be lost.".to_owned(),
-            ));
-        }
+        Some(_) => ("The leader had changed".to_owned(), false),
         None => return None,
     };
-    Some(Loss::Certain(format!("{evidence}, and the change never showed again.")))
+    Some(Loss::new(&evidence, is_proof, rest.next().is_some()))
+}
+
+/// Returns whether an operation is a compare-and-set that expected `value` and found another.
+fn refutes(operation: &Operation, value: Option<&Value>) -> bool {
+    matches!(&operation.outcome, Outcome::Fail { error, .. } if error.as_deref() == Some(workloads::MISMATCH))
+        && value.is_some_and(|value| operation.input.get(0) == Some(value))
+}
+
+/// Returns whether all known `nodes` crashed after `last` and were down at one instant, no later than `until`.
+fn has_outage(
+    nodes: &BTreeSet<Option<NodeId>>,
+    last: &Operation,
+    until: Nanos,
+    injections: &[Injection],
+) -> bool {
+    // The answer to `last` may still be on its way when the nodes crash.
+    let crashes = injections.iter().filter(|one| {
+        one.is_crash() && one.ineffective.is_none() && (last.invoked..=until).contains(&one.start)
+    });
+    let is_down = |node: &NodeId, time| {
+        crashes.clone().any(|one| one.nodes.contains(node) && one.overlaps(time, time))
+    };
+    let mut instants = crashes.clone().filter_map(|one| Some(one.start.max(completed(last)?)));
+    nodes.iter().any(Option::is_some)
+        && instants.any(|time| nodes.iter().flatten().all(|node| is_down(node, time)))
 }

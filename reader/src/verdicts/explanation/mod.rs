@@ -25,9 +25,10 @@ mod transactions;
 mod tests;
 
 pub(crate) use checks::ShownChecks;
-pub(super) use circumstances::role_sentence;
+pub(super) use circumstances::{fault_sentence, role_sentence};
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::Origin;
+pub(super) use origin::strike_sentence;
 pub use promise::promise;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
@@ -47,6 +48,9 @@ use workloads::{AnomalySummary, Culprit, Object, Properties, Workload};
 
 /// How many violations of a check are explained and drawn.
 pub(crate) const EXPLAINED: usize = 20;
+/// The last sentence of a proof that goes through states.
+const SCOPE: &str =
+    "These states count only the operations shown; the whole history may have others in between.";
 /// The maximum length of a headline, in characters.
 const HEADLINE_LIMIT: usize = 200;
 /// The fact of a check that lists the violations whose explanation has a shorter proof than their sentences.
@@ -253,14 +257,24 @@ fn objection(violation: &Violation, culprit: Option<u64>) -> String {
     }
 }
 
+/// Returns whether a sentence of the proof only repeats the objection that the drawing puts under the wrong answer.
+pub(crate) fn repeats_objection(
+    sentence: &str,
+    violation: &Violation,
+    explanation: &Explanation,
+) -> bool {
+    let [blocked] = &violation.blocked[..] else { return false };
+    explanation.objection.ends_with(&blocked.why)
+        && (sentence == SCOPE || sentence.trim_end_matches('.').ends_with(&blocked.why))
+}
+
 /// Returns the sentences of the proof: those of the diagnosis, or the checker's if the diagnosis has none.
 fn reasons(violation: &Violation, diagnosis: &Diagnosis, advice: Option<&usize>) -> Vec<String> {
     let headline = diagnosis.headline.trim_end_matches('.');
     let sentences =
         violation.sentences.iter().filter(|one| one.trim_end_matches('.') != headline).cloned();
     if diagnosis.reasons.is_empty() {
-        let scope = "These states count only the operations shown; the whole history may have others in between.";
-        return sentences.chain((!violation.steps.is_empty()).then(|| scope.to_owned())).collect();
+        return sentences.chain((!violation.steps.is_empty()).then(|| SCOPE.to_owned())).collect();
     }
     // The advice stays, and so does the checker's first sentence if it says which operations are left out.
     let kept = advice.map(|advice| advice + usize::from(violation.earlier.is_some()));

@@ -19,6 +19,8 @@ const FACT: &str = "origin";
 const AFTERMATH_NANOS: u64 = 5_000_000_000;
 /// The maximum number of faults to name, and of files that lost data.
 const NAMED_LIMIT: usize = 2;
+/// The receipt of a power loss lists at most this many files of a node.
+const RECORDED_FILES: usize = 20;
 
 /// Where and when the first failure of a check showed. A text is empty if it is unknown.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -171,12 +173,8 @@ impl Origin {
         let rows = first.map_or(&[][..], |one| &one.operations);
         let contradicted = first.and_then(|one| one.explanation.as_ref()?.contradicted);
         let conflict = rows.iter().find(|row| Some(row.operation) == contradicted);
-        let from = match conflict.or(rows.first()) {
-            Some(row) => row.invoked,
-            // A replica keeps its damage, and a system that is stuck stays so.
-            None if check.is(CheckName::Replicas) || check.is(CheckName::Recovery) => Nanos(0),
-            None => Nanos(to.0.saturating_sub(AFTERMATH_NANOS)),
-        };
+        let recent = Nanos(to.0.saturating_sub(AFTERMATH_NANOS));
+        let from = conflict.or(rows.first()).map_or(recent, |row| row.invoked);
         if self.groups.is_empty() && self.nodes.is_empty() && !self.is_forwarded {
             self.nodes.extend(
                 check.failed_nodes().into_iter().chain(rows.iter().filter_map(|row| row.node)),
@@ -184,8 +182,8 @@ impl Origin {
         }
         let leaders = leaders_between(from, to, facts.observations);
         let is_near = |node: &NodeId| self.nodes.contains(node) || leaders.contains(node);
-        let hits =
-            |one: &Injection| self.nodes.first().is_some_and(|node| one.targets().contains(node));
+        let failing = self.failing_node(first);
+        let hits = |one: &Injection| failing.is_some_and(|node| one.targets().contains(&node));
         let receipt = |fault: &Injection| receipts.iter().find(|one| one.id == fault.id);
         let moves_key = |one: &Injection| receipt(one).and_then(|one| self.moves_key(one));
         let touches = |one: &&Injection| {
@@ -195,41 +193,22 @@ impl Origin {
                     || one.cut.iter().any(|link| is_near(&link.from) && is_near(&link.to))
             })
         };
-        // A fault that takes nodes down is without a proven effect also if they never come back.
-        let takes_down = |one: &Injection| {
-            !one.nodes.is_empty() && registry::by_name(&one.fault).is_some_and(Fault::takes_down)
-        };
-        let earlier = facts
-            .injections
-            .iter()
-            .filter(|one| one.began <= to && (one.ineffective.is_none() || takes_down(one)));
+        let earlier = facts.injections.iter().filter(|one| one.began <= to && may_matter(one));
         let lasts_until = |one: &Injection, time: u64| one.end.is_none_or(|end| end.0 >= time);
-        let mut named =
-            Vec::from_iter(earlier.clone().filter(|one| lasts_until(one, from.0)).filter(touches));
+        // A replica keeps its damage, and a system that is stuck stays so.
+        let is_lasting = check.is(CheckName::Replicas) || check.is(CheckName::Recovery);
+        let is_timely = |one: &&Injection| {
+            lasts_until(one, from.0) || is_lasting && (failing.is_none() || hits(one))
+        };
+        let mut named = Vec::from_iter(earlier.clone().filter(is_timely).filter(touches));
         named.sort_by_key(|one| {
             let is_between = conflict.is_some_and(|row| row.invoked <= one.start);
             std::cmp::Reverse((moves_key(one), hits(one), one.is_crash() && is_between, one.start))
         });
-        // A write is lost early, by a fault of the node that acknowledged it, unless a crash loses it later.
-        let writer = conflict.and_then(|row| row.node);
-        let early = (0..named.len())
-            .filter(|at| writer.is_some_and(|node| named[*at].targets().contains(&node)));
-        if let Some(at) = early.min_by_key(|at| named[*at].start).filter(|at| *at > 0) {
-            let is_first = self.is_loss && (named[at].is_crash() || !named[0].is_crash());
-            named[usize::from(!is_first)..=at].rotate_right(1);
-        }
+        self.promote_writer(&mut named, conflict.and_then(|row| row.node));
         let suspects = named.iter().filter(|one| hits(one)).count();
         named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
-        let describe = |one: &Injection| {
-            let text = match (receipt(one).and_then(strike), moves_key(one)) {
-                (Some(sentence), _) => sentence,
-                (_, Some(true)) => format!("{} of the key's shard", one.fault),
-                _ if one.fault == "pause" && !one.cut.is_empty() => one.caption() + " and cut off",
-                _ => one.caption(),
-            };
-            timed(&text, one, to)
-                + &receipt(one).and_then(|one| self.lost_files(one)).unwrap_or_default()
-        };
+        let describe = |one: &Injection| self.describe(one, receipt(one), to);
         let before = earlier
             .clone()
             .rfind(|one| hits(one) && lasts_until(one, from.0.saturating_sub(AFTERMATH_NANOS)));
@@ -254,6 +233,41 @@ impl Origin {
             (fault + ".", Some(named.iter().map(|one| one.start).collect()));
     }
 
+    /// Moves the first fault of the node that acknowledged a write forward. A write is lost early, by such a fault,
+    /// unless a crash loses it later.
+    fn promote_writer(&self, named: &mut [&Injection], writer: Option<NodeId>) {
+        let early = (0..named.len())
+            .filter(|at| writer.is_some_and(|node| named[*at].targets().contains(&node)));
+        if let Some(at) = early.min_by_key(|at| named[*at].start).filter(|at| *at > 0) {
+            let is_first = self.is_loss && (named[at].is_crash() || !named[0].is_crash());
+            named[usize::from(!is_first)..=at].rotate_right(1);
+        }
+    }
+
+    /// Returns the node at which the failure showed. With shards, only the node that the client asked is known.
+    fn failing_node(&self, violation: Option<&Violation>) -> Option<NodeId> {
+        self.nodes.first().copied().or_else(|| {
+            let culprit = violation?.explanation.as_ref()?.culprit?;
+            violation?.operations.iter().find(|row| row.operation == culprit)?.node
+        })
+    }
+
+    /// Says what a fault did, and how long before the failure at `to`.
+    fn describe(&self, fault: &Injection, receipt: Option<&Receipt>, to: Nanos) -> String {
+        let text = match (
+            receipt.and_then(strike_sentence),
+            receipt.and_then(|one| self.moves_key(one)),
+        ) {
+            (Some(sentence), _) => sentence,
+            (_, Some(true)) => format!("{} of the key's shard", fault.fault),
+            _ if fault.fault == "pause" && !fault.cut.is_empty() => {
+                fault.caption() + " and cut off"
+            }
+            _ => fault.caption(),
+        };
+        timed(&text, fault, to) + &receipt.and_then(|one| self.lost_files(one)).unwrap_or_default()
+    }
+
     /// Names the files that lost data in a power loss, if possible those of the node at which the failure showed.
     fn lost_files(&self, receipt: &Receipt) -> Option<String> {
         let files =
@@ -261,10 +275,11 @@ impl Origin {
         let own = self.nodes.iter().find_map(|node| files.get_key_value(node));
         let (node, files) = own.or(files.first_key_value())?;
         let named = listed(files.iter().take(NAMED_LIMIT).map(|file| label(file, 60)));
-        Some(format!(
-            "; {node} lost unsynced data in {}",
-            and_more(&named, files.len().saturating_sub(NAMED_LIMIT))
-        ))
+        let named = match files.len().saturating_sub(NAMED_LIMIT) {
+            more if files.len() >= RECORDED_FILES => format!("{named}, and at least {more} more"),
+            more => and_more(&named, more),
+        };
+        Some(format!("; {node} lost unsynced data in {named}"))
     }
 
     /// Says of which kinds the nodes of the failure are.
@@ -287,6 +302,12 @@ impl Origin {
     }
 }
 
+/// A fault that takes nodes down is without a proven effect also if they never come back.
+fn may_matter(fault: &Injection) -> bool {
+    fault.ineffective.is_none()
+        || !fault.nodes.is_empty() && registry::by_name(&fault.fault).is_some_and(Fault::takes_down)
+}
+
 fn timed(text: &str, fault: &Injection, failed: Nanos) -> String {
     let ago = |time: Nanos| duration(failed.0.saturating_sub(time.0));
     let start = ago(fault.start);
@@ -301,7 +322,7 @@ fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
 }
 
 /// Describes a fault that struck at a moment.
-fn strike(receipt: &Receipt) -> Option<String> {
+pub(in crate::verdicts) fn strike_sentence(receipt: &Receipt) -> Option<String> {
     let strike = receipt.strike()?;
     let what = match receipt.fault.as_str() {
         "power-loss" => "lost power".to_owned(),

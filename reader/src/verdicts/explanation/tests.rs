@@ -1,6 +1,7 @@
 //! Judges small histories and compares their explanations.
 
 use super::{Origin, Scene, scene};
+use crate::output::terminal::{style::Style, summary};
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};
@@ -13,6 +14,10 @@ use serde_json::{Value, json};
 /// Each poll is (time in ms, node, role, term),
 /// and followers follow n3.
 fn judged(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> VerdictDocument {
+    judge(&input(workload, operations, polls), &CheckOptions::default()).unwrap().0
+}
+
+fn input(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> CheckInput {
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     for (process, operation) in operations.split("; ").enumerate() {
         let words: Vec<&str> = operation.split(' ').collect();
@@ -41,7 +46,7 @@ fn judged(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) ->
     std::fs::write(&file, text).unwrap();
     let mut input = CheckInput::from_file(file.path(), &options).unwrap();
     input.observations = polls.iter().map(poll).collect();
-    judge(&input, &options).unwrap().0
+    input
 }
 
 fn explain(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> Explanation {
@@ -245,10 +250,13 @@ fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
         ("; read null 1; write 3; n1:read null 3", stale),
         ("; n1:read null 1; read null 2", stale),
         ("; write 1; n1:read null 1", stale),
+        ("; n1:read null 1; cas [1,5] mismatch [1,5]", stale),
+        ("; n1:read null 1; write 3; cas [1,5] mismatch [1,5]", lost),
     ] {
         let document = judged("kv", &format!("write 1; write 2; read null 1{later}"), &[]);
         assert_eq!(super::headline(&document), headline, "{later}");
-        assert_eq!(document.checks[0].hints.is_empty(), headline == lost, "{later}: the advice");
+        assert_eq!(document.checks[0].advice().is_none(), headline == lost, "{later}: the advice");
+        assert_eq!(document.checks[0].hints, [""; 0]);
     }
     let polls = [(0, "n1", "leader", 1), (17, "n2", "leader", 2)];
     assert_eq!(explain("kv", "write 1; write 2; read null 1; read null 1", &polls).headline, lost);
@@ -353,4 +361,105 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
         origin["fault"].to_string().contains("; n2 lost unsynced data in db, wal/1, and 1 more"),
         "{origin}"
     );
+}
+
+/// Returns the receipt of a fault, with times in ms.
+fn receipt(fault: &str, node: &str, start: u64, end: u64) -> faults::Receipt {
+    let receipt = json!({"id": start, "fault": fault, "target": "one", "nodes": [node], "injected": start * 1_000_000,
+        "in_effect": start * 1_000_000, "healed": end * 1_000_000, "evidence": {}, "effective": true, "reason": ""});
+    serde_json::from_value(receipt).unwrap()
+}
+
+fn is_lost(input: &CheckInput) -> bool {
+    super::headline(&judge(input, &CheckOptions::default()).unwrap().0).contains(" is lost: ")
+}
+
+#[test]
+fn crashes_prove_a_loss_only_if_all_nodes_were_down_at_once_after_the_value_was_last_seen() {
+    let kill = |node, start, end| receipt("kill", node, start, end);
+    let mut idle = kill("n2", 17, 19);
+    idle.effective = false;
+    let (unseen, seen) = ("write@other 7", "n1:read null 2");
+    for (case, between, second, expected) in [
+        ("an outage", unseen, kill("n2", 17, 19), true),
+        ("seen afterwards", seen, kill("n2", 17, 19), false),
+        ("one after the other", unseen, kill("n2", 19, 20), false),
+        ("without effect", unseen, idle, false),
+        ("down already", unseen, kill("n2", 6, 19), false),
+    ] {
+        let mut input = input("kv", &format!("write 1; write 2; {between}; read null 1"), &[]);
+        input.receipts = vec![kill("n1", 16, 18), second];
+        assert_eq!(is_lost(&input), expected, "{case}");
+    }
+}
+
+#[test]
+fn reads_prove_no_loss_if_their_nodes_are_unknown_or_the_history_is_cut() {
+    let reads =
+        |count| input("kv", &format!("write 1; write 2{}", "; n1:read null 1".repeat(count)), &[]);
+    let mut unknown = reads(2);
+    unknown.history.operations.iter_mut().for_each(|one| one.node = None);
+    assert_eq!([reads(2), unknown, reads(2_001)].each_ref().map(is_lost), [true, false, false]);
+}
+
+#[test]
+fn an_old_fault_is_named_only_if_it_hit_the_failing_node() {
+    let input = input("kv", "read null", &[(0, "n1", "leader", 1), (9_000, "n2", "leader", 2)]);
+    let check = Check::new("recovery", Verdict::Invalid, "n3 is behind").at_nodes(&[NodeId(3)]);
+    for (node, text) in [(1, "None touched"), (2, "None touched"), (3, "n3 killed")] {
+        let (injections, observations) = (&[kill(node, 4_000, 5_000)], &input.observations);
+        let facts = Facts { injections, observations, ..Facts::of(&input.history) };
+        let mut origin = Origin::default();
+        origin.name_faults(&check, Nanos(300_000_000_000), &facts, &[]);
+        assert!(json!(origin)["fault"].to_string().contains(text), "{origin:?}");
+    }
+}
+
+#[test]
+fn with_shards_a_fault_of_the_asked_node_comes_first() {
+    let input = input("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
+    let mut checks = judge(&input, &CheckOptions::default()).unwrap().0.checks;
+    super::add_shards(&mut checks, &[]);
+    let injections = &[kill(2, 16, 17), kill(3, 18, 19), kill(4, 19, 20)];
+    let mut origin = Origin::of(&checks[0]);
+    origin.name_faults(
+        &checks[0],
+        Nanos(25_000_000),
+        &Facts { injections, ..Facts::of(&input.history) },
+        &[],
+    );
+    assert_eq!(json!(origin)["starts"][0], 16_000_000);
+}
+
+#[test]
+fn a_full_list_of_files_gives_only_a_lower_bound() {
+    let mut receipts = [receipt("power-loss", "n2", 16, 17)];
+    receipts[0].evidence = json!({"files": {"n2": vec!["db"; 20]}});
+    let origin = origin(&crate::verdicts::injection::injections(&receipts, &[]), &receipts);
+    assert!(json!(origin)["fault"].to_string().contains("and at least 18 more"), "{origin:?}");
+}
+
+fn told(document: &VerdictDocument) -> String {
+    summary::render(document, &summary::Context::default(), &Style::default())
+}
+
+#[test]
+fn one_line_says_what_holds_in_a_foreign_history_and_what_does_not() {
+    let history = r#"txn [["append","x",1]]; txn [["r","x",[]]]; txn [["r","x",[1]]]"#;
+    let text = told(&judged("append", history, &[]));
+    let line = text.lines().find(|line| line.contains("Holds ")).expect(&text);
+    assert!(
+        line.contains("not strict-serializable: ") && text.contains("`--consistency "),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_terminal_does_not_repeat_the_objection_of_the_drawing() {
+    let document = judged("kv", "read null; read null 5", &[]);
+    let (text, violation) = (told(&document), document.violations().next().unwrap());
+    let why = &violation.blocked[0].why;
+    assert_eq!(text.matches(why).count(), 1, "{text}");
+    assert!(!text.contains("These states count"), "{text}");
+    assert!(violation.explanation.as_ref().unwrap().reasons.concat().contains(why));
 }

@@ -1,7 +1,7 @@
 //! Says in a verdict how many moments were struck, and which fault or strike came before a failure.
 
 use super::CheckInput;
-use crate::verdicts::explanation::{Origin, scene};
+use crate::verdicts::explanation::{Origin, scene, strike_sentence};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use faults::{Aim, Entry, Growth, Moment, Receipt};
@@ -88,5 +88,36 @@ pub(super) fn complete_origin(
     let last =
         receipts.iter().filter(|one| one.injected <= scene.to).max_by_key(|one| one.injected);
     check.facts.insert("last_strike".to_owned(), serde_json::json!(last?.strike()?));
+    if check.violations.is_empty() {
+        check.warnings.insert(0, format!("before that, {}", strike_sentence(last?)?));
+    }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdicts::explanation::ShownChecks;
+    use history::{Header, History, NodeId, Order};
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn the_last_strike_is_a_warning_only_in_the_document() {
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let mut input = CheckInput::of_history(String::new(), history);
+        let strike =
+            json!({"node": "n2", "moment": "connect", "in_restart": false, "waited_ms": 0});
+        let receipt = json!({"id": 1, "fault": "kill", "target": "one", "nodes": ["n2"], "injected": 1, "in_effect": 1,
+            "healed": 2, "evidence": {"strike": strike}, "effective": true, "reason": ""});
+        input.receipts = vec![from_value(receipt).unwrap()];
+        let exit =
+            json!({"time": 9, "type": "exit", "node": "n2", "status": "", "cause": "unexplained"});
+        let facts =
+            Facts { observations: &[from_value(exit).unwrap()], ..Facts::of(&input.history) };
+        let crashes = Check::new("crashes", Verdict::Invalid, "n2 ended").at_nodes(&[NodeId(2)]);
+        let mut document = VerdictDocument::of("run", vec![crashes]);
+        complete_origin(&mut document, &facts, &input);
+        assert!(document.checks[0].warnings.concat().starts_with("before that, n2 was killed"));
+        assert_eq!(ShownChecks::new(&document.checks).all_warnings().count(), 0);
+    }
 }

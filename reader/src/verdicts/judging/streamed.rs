@@ -60,9 +60,9 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     let (mut check, orders) =
         verdicts::workload::isolation(workload, &facts, judged.isolation, &|| stop_reason(options));
     check.warnings.extend(judged.warnings);
-    // Without undecided keys, the only hint is a weaker level, which would hide the loss.
-    if (judged.lost_writes > 0 || judged.is_durability_in_doubt) && check.unknown.is_empty() {
-        check.hints.clear();
+    // A weaker level would hide the loss.
+    if judged.lost_writes > 0 || judged.is_durability_in_doubt {
+        check.facts.remove(Check::ADVISED_LEVEL);
     }
     let document = document(path, check, &transactions, started);
     // Freeing the arrays is slow, and the process is about to exit.

@@ -9,7 +9,7 @@ mod programs;
 #[cfg(test)]
 mod tests;
 
-use super::explanation::{EXPLAINED, promise, role_sentence};
+use super::explanation::{EXPLAINED, fault_sentence, promise, role_sentence};
 use super::facts::Facts;
 use super::{Check, CheckName, Coverage, Explanation, Overlap, Reason, Verdict, Violation};
 use history::Nanos;
@@ -100,13 +100,15 @@ fn invalid(
     let mut check = Check::of(name, Verdict::Invalid, message).at_nodes(node.as_slice());
     for Breach { statement, headline, reasons } in breaches.into_iter().take(EXPLAINED) {
         let time = statement.time;
+        let role = statement.node.and_then(|node| role_sentence(node, time, facts.observations));
         let explanation = Explanation {
             headline: label(&headline, 200),
             promise: promise(&check, None),
             reasons: reasons.iter().map(|reason| printable(reason)).collect(),
-            circumstances: Vec::from_iter(
-                statement.node.and_then(|node| role_sentence(node, time, facts.observations)),
-            ),
+            circumstances: fault_sentence(&check, time, facts.injections)
+                .into_iter()
+                .chain(role)
+                .collect(),
             ..Explanation::default()
         };
         let violation = Violation {

@@ -2,6 +2,7 @@
 
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, Dependency, Verdict};
+use records::values::text::printable;
 use serde_json::{Value, json};
 use workloads::{IsolationResult, LevelVerdict};
 
@@ -44,12 +45,18 @@ pub(super) fn add_table(check: Check, levels: &[LevelVerdict]) -> Check {
 pub(super) fn advise(check: &mut Check, facts: &Facts<'_>) {
     let is_stated = facts.own_clients || facts.history.header.consistency.is_some();
     let level = check.strongest_level().filter(|_| !is_stated && check.verdict != Verdict::Valid);
-    check.hints.extend(level.map(|level| {
-        format!("no promise was stated, and {level} is the strongest level that holds: `--consistency {level}`")
-    }));
+    check.facts.extend(level.map(|level| (Check::ADVISED_LEVEL.to_owned(), json!(level))));
 }
 
 impl Check {
+    /// The fact that has the weaker level which the terminal advises.
+    pub(in crate::verdicts) const ADVISED_LEVEL: &str = "advised_level";
+
+    pub(crate) fn advice(&self) -> Option<String> {
+        let level = printable(self.facts.get(Self::ADVISED_LEVEL)?.as_str()?);
+        Some(format!("no promise was stated; the strongest that holds is `--consistency {level}`"))
+    }
+
     pub(crate) fn strongest_level(&self) -> Option<String> {
         Some(self.facts.get("strongest_level")?.as_str()?.to_owned())
     }

@@ -20,7 +20,7 @@ mod comparison;
 mod tests;
 mod windows;
 
-use crate::verdicts::explanation::{EXPLAINED, promise};
+use crate::verdicts::explanation::{EXPLAINED, fault_sentence, promise};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
 use accesses::Accesses;
@@ -171,6 +171,7 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
         headline: capitalized(&headline(interval, found)),
         promise: promise(check, None),
         reasons: sentences.clone(),
+        circumstances: Vec::from_iter(fault_sentence(check, until, facts.injections)),
         ..Explanation::default()
     };
     let faults = facts.injections.iter().filter(|one| one.overlaps(from, until));
