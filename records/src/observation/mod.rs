@@ -244,7 +244,7 @@ pub enum Observed {
         sockets: usize,
         /// Statistics on caller identification so far, if the proxies have to identify callers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        callers: Option<crate::CallerStats>,
+        callers: Option<CallerStats>,
     },
     /// An audit found a connection that bypasses the proxies, or could not be done. The run must
     /// then not be judged.

@@ -119,6 +119,7 @@ impl Channel {
     }
 
     /// Opens the device, in the machine.
+    #[expect(clippy::disallowed_methods, reason = "a device of the machine's own kernel")]
     pub(super) fn open() -> io::Result<Self> {
         let path = format!("/sys/bus/pci/devices/0000:00:{SLOT:02x}.0/resource2");
         Self::map(File::options().read(true).write(true).open(path)?)

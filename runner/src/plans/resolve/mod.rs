@@ -1,5 +1,6 @@
 //! Turns a request into a plan, in which every default and every random choice is decided.
 
+mod machines;
 mod moments;
 mod ranges;
 mod upgrade;
@@ -18,6 +19,7 @@ use super::{
 };
 use crate::systems::{Installation, KindProfile, SeededBug, Setting, System, Timing};
 use faults::{Budget, Fault, NodeKind, Schedule};
+use machines::{DEADLINE_ATTEMPTS, find_deadline, find_machines};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +29,6 @@ use workloads::{Workload, under_model};
 
 /// The number of nodes, unless the seed chooses it.
 const USUAL_NODES: u16 = 5;
-/// The deadline of an operation, in multiples of the default of `--attempt`.
-const DEADLINE_ATTEMPTS: u32 = 4;
 /// The minimum heartbeat interval and election timeout. Scheduling delays would dominate shorter ones.
 const SHORTEST_TIMING: Duration = Duration::from_millis(5);
 const SEGMENT_BYTES: u64 = 4 << 20;
@@ -78,11 +78,9 @@ impl Plan {
         let workload = requested_workload(request, system, &subject)?;
         let nodes = find_nodes(request, system, seed);
         check_sizes(request, system, nodes)?;
-        let emulated = subject.is_emulated.then(Machines::emulated);
-        let machines = emulated.map_or_else(|| Machines::of(request, system, nodes), Ok)?;
+        let machines = find_machines(request, system, nodes, &subject)?;
         let (Installation { version, warning }, shared_network) = machines.check(system)?;
         let timing = find_timing(request, system, &machines)?;
-        let attempt = request.attempt.unwrap_or(machines.attempt());
         let (workload, consistency) = find_promise(request, system, workload, nodes)?;
         let bug = request.bug.as_ref().map(|name| find_bug(name, system, workload)).transpose()?;
         let round_timing = rounds::timing(request, system, nodes, &machines, timing);
@@ -118,8 +116,8 @@ impl Plan {
             keys: request.keys,
             retire_operations: RETIRE_OPERATIONS,
             retire_unknown: RETIRE_UNKNOWN,
-            deadline: attempt.max(machines.attempt() * DEADLINE_ATTEMPTS),
-            attempt,
+            deadline: find_deadline(request, &machines),
+            attempt: request.attempt.unwrap_or(machines.attempt()),
             heartbeat: timing.heartbeat,
             election: timing.election,
             segment_bytes: SEGMENT_BYTES,

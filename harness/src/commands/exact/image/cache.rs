@@ -47,6 +47,7 @@ pub(super) fn store_in(
     DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     let partial = Confined::entry(&path.with_extension(std::process::id().to_string()));
     partial.remove()?;
+    #[expect(clippy::disallowed_methods, reason = "`create_new` opens nothing that exists")]
     let file =
         File::options().read(true).write(true).create_new(true).mode(0o600).open(partial.path())?;
     let written = image.write(&mut BufWriter::new(&file), progress).and_then(|()| file.sync_data());
