@@ -8,7 +8,7 @@ use std::fs;
 const INTRODUCTION: &str = "\
 # Commands
 
-This page lists every command with its flags. `harness help COMMAND` shows the same in a terminal, and the \
+This page lists every command with its flags, and its arguments in their order. `harness help COMMAND` shows the same in a terminal, and the \
 [guide](../start/guide.md) explains how the commands work together. The flags of a command also apply to its subcommands, so \
 `--verbose` works everywhere.
 
@@ -18,10 +18,8 @@ This page lists every command with its flags. `harness help COMMAND` shows the s
 /// Appends the sections of a command and of its subcommands.
 fn describe(command: &mut Command, inherited: &[Arg], page: &mut String) {
     let name = command.get_bin_name().unwrap_or("harness");
-    *page += &format!("\n## {name}\n\n{}.\n\n", command.get_about().unwrap());
-    *page += &format!("```text\n{}\n", command.render_usage());
-    page.extend(command.get_before_help().map(|examples| format!("\n{examples}\n")));
-    *page += "```\n";
+    *page += &format!("\n## {name}\n\n{}.\n", command.get_about().unwrap());
+    page.extend(command.get_before_help().map(|examples| format!("\n```text\n{examples}\n```\n")));
     let arguments: Vec<Arg> = command.get_arguments().cloned().collect();
     let is_own = |argument: &&Arg| !inherited.iter().any(|one| one.get_id() == argument.get_id());
     let own = arguments.iter().filter(|argument| !argument.is_hide_set()).filter(is_own);
