@@ -73,7 +73,7 @@ const FOLDERS: &[Folder] = folders! {
         "report" or "reports": "read the report of a run";
         "logs" or "causes": "from a violation to its cause, by the logs of the nodes";
         "messages": "the messages and packets between the nodes";
-        "exact-replay": "repeat a run exactly, and stop it before the failure";
+        "exact-replay" or "exact": "repeat a run exactly, and stop it before the failure";
         "shrinking": "repeat a failure, and reduce it to a few faults";
         "trouble": "why a run is unknown or refused";
     }

@@ -305,7 +305,10 @@ fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) 
         (false, format!("{node} was not seen running again"))
     } else {
         let LostData { bytes, names, torn_bytes } = all;
-        let files = seen.files.iter().map(|(node, files)| format!("; {node} lost data in {}", files.join(", ")));
+        let files = seen
+            .files
+            .iter()
+            .map(|(node, files)| format!("; {node} lost data in {}", files.join(", ")));
         let files: String = files.collect();
         (
             true,

@@ -6,9 +6,9 @@
 
 use crate::classes::traffic::{idle, links_touching};
 use crate::entry::Entry;
+use crate::environment::{Disturbance, Packets};
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
-use crate::environment::{Disturbance, Packets};
 use crate::random::Random;
 use crate::target::Target;
 use serde::{Deserialize, Serialize};

@@ -22,7 +22,7 @@ const RUN_FLAGS: [(&str, &str); 6] = [
 ];
 
 const FIRST_FLAGS: &str =
-    "system nodes workload consistency faults time fail_fast until_failure seed replay bug json";
+    "system nodes workload faults time fail_fast until_failure seed replay exact bug json";
 
 /// Returns the whole command line, with its help.
 pub(crate) fn command() -> Command {

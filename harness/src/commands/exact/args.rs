@@ -83,9 +83,10 @@ pub(crate) fn complete(typed: &RunArgs) -> Result<RunArgs, Failure> {
     }
     let exact = &args.exact;
     if exact.stop_at.is_some() && !exact.is_repetition() {
-        return Err(Failure::usage("`--stop-at` needs a run that was made with `--exact`").hint(
-            "`harness run --replay RUN --exact --until-failure` makes one from a failed run",
-        ));
+        return Err(Failure::usage(
+            "`--stop-at` needs `--replay` of a run that was made with `--exact`",
+        )
+        .hint("`harness run --replay RUN --exact --until-failure` makes one from a failed run"));
     }
     if exact.is_on {
         check_system(&args.request.system, args.request.hosts.is_some())?;

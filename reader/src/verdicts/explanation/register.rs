@@ -130,7 +130,7 @@ pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<Strin
         } else {
             format!("the write of {}", shown(value))
         };
-        format!("The last acknowledged change of the key was {change}.")
+        format!("The proof does not need the last acknowledged change, {change}.")
     })
 }
 
