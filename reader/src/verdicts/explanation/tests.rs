@@ -129,7 +129,7 @@ fn the_latest_value_is_named_even_if_the_proof_does_not_need_it() {
     let explanation =
         explain("kv", "write 290; write 298; cas [298,350]; cas [350,398]; read null 290", &[]);
     let reasons = explanation.reasons.join(" ");
-    assert!(reasons.contains("change of the key was the write of 398"), "{reasons}");
+    assert!(reasons.contains("the last acknowledged change, the write of 398"), "{reasons}");
     assert!(!reasons.contains("finds"), "{reasons}");
 }
 
