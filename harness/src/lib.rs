@@ -39,7 +39,8 @@
 //! A run goes `request → plan → deployment → clients and faults → history → verdict → report`. Each step is also a
 //! file in the run folder, so `harness check` and `harness run --replay` can start from disk.
 //!
-//! Each part of this crate uses only the parts above it:
+//! Most parts are defined in the crates `records`, `runner` and `reader`; `docs/internals/architecture.md` says how they
+//! depend on each other.
 //!
 //! | part | answers |
 //! |---|---|

@@ -221,7 +221,7 @@ impl Plan {
             .map_or(Ok(Machines::default()), |setup| Machines::survey(&setup, &**self.system()))
     }
 
-    /// Like [`placement`](Self::placement), with the round trip to each host and the folder that stays there.
+    /// Like `placement`, with the round trip to each host and the folder that stays there.
     pub fn host_notes(&self) -> Vec<String> {
         let note = |(nodes, (_, facts)): (String, (String, HostFacts))| {
             format!("{nodes} · {} · cache {}", millis(facts.round_trip), facts.cache.display())

@@ -1,6 +1,6 @@
 //! The summary at the end of a command: the checks, the story of a failure, the verdict and the next command.
 //!
-//! A reader of a log sees its end. So checks that passed and warnings come first, and the last [`SCREEN_LINES`] lines say
+//! A reader of a log sees its end. So checks that passed and warnings come first, and the last `SCREEN_LINES` lines say
 //! what broke, where, and after which fault. `--verbose` adds a row for every check, the table of models and all commands.
 
 use super::status::{count, thousands};

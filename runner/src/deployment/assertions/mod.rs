@@ -4,7 +4,7 @@
 //! without an SDK appends to `sdk.jsonl` in `ANTITHESIS_OUTPUT_DIR`. They are separate because old SDKs truncate theirs.
 //!
 //! `tail` follows one file, and `library` notices an SDK that writes to none. If lines may have been lost, both say so
-//! in a line of their own ([`gap_line`]), which travels like any other, also from another host. The engine parses the
+//! in a line of their own (`gap_line`), which travels like any other, also from another host. The engine parses the
 //! lines.
 
 mod library;

@@ -1,6 +1,6 @@
 //! Systems that a compose file starts: `harness run --system compose.yaml`.
 //!
-//! Compose resolves the file, and this module reads the result into a [`Project`], which the deployment runs. The
+//! Compose resolves the file, and this module reads the result into a `Project`, which the deployment runs. The
 //! client is that of a built-in system, if one recognises the nodes, or else a program as in any system file.
 //!
 //! | module | contents |
@@ -15,7 +15,7 @@
 //! | `server` | how a built-in system recognises its servers |
 //! | `system` | the [`System`] that results |
 //!
-//! The resolved file holds passwords. It stays in memory, and only a client's login, the [`Provisions`] and the secrets
+//! The resolved file holds passwords. It stays in memory, and only a client's login, the `Provisions` and the secrets
 //! to mask are kept of it.
 
 mod data;

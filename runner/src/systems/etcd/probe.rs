@@ -144,7 +144,7 @@ impl Probe for EtcdProbe {
     }
 
     /// etcd cannot be read at an index of its log, so this waits for the next multiple of a revision instead. `limit`
-    /// holds for each request, and [`REVISION_LOOKS`] bounds the wait.
+    /// holds for each request, and `REVISION_LOOKS` bounds the wait.
     fn state_at(
         &mut self,
         _index: u64,
