@@ -375,6 +375,25 @@ kill) echo 137 > end;;
 inspect) cat state;;
 esac"#;
 
+/// Lets this executable serve as the supervisor of the next test, as `harness::testing` does for users.
+// SAFETY: the C runtime calls each entry of this section as a C function before `main`.
+#[used]
+#[unsafe(link_section = ".init_array")]
+static BEFORE_MAIN: extern "C" fn() = supervise_if_asked;
+
+#[expect(clippy::exit, reason = "the `main` of the tests must not run")]
+extern "C" fn supervise_if_asked() {
+    use crate::deployment::supervisor::{Args, EMBEDDED_NAME, execute};
+    use clap::{Args as _, FromArgMatches};
+    if std::env::args_os().next().is_some_and(|name| name == EMBEDDED_NAME) {
+        // SAFETY: ignoring a signal installs no handler.
+        unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
+        let command = Args::augment_args(clap::Command::new("guardian"));
+        let args = Args::from_arg_matches(&command.get_matches_from(std::env::args_os().skip(1)));
+        std::process::exit(i32::from(!args.is_ok_and(|args| execute(args).is_ok())));
+    }
+}
+
 #[test]
 fn an_exit_is_reported_only_if_the_engine_confirms_it() {
     let (folder, node) = (tempfile::tempdir().unwrap(), NodeId(1));
