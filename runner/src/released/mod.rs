@@ -33,6 +33,14 @@ macro_rules! predecessor {
 pub mod deploy;
 pub mod system;
 
-// This type was released as unwind safe, which a lock without poisoning is not by itself.
-impl std::panic::RefUnwindSafe for crate::deployment::supervisor::Supervisor {}
-impl std::panic::UnwindSafe for crate::deployment::supervisor::Supervisor {}
+/// These types were released as unwind safe, which a lock without poisoning is not by itself.
+mod unwinding {
+    use crate::deployment::supervisor::Supervisor;
+    use crate::recording::recorder::Recorder;
+    use std::panic::{RefUnwindSafe, UnwindSafe};
+
+    impl RefUnwindSafe for Supervisor {}
+    impl UnwindSafe for Supervisor {}
+    impl RefUnwindSafe for Recorder {}
+    impl UnwindSafe for Recorder {}
+}
