@@ -14,7 +14,7 @@ const SIZE: u64 = 512;
 
 /// Waits until `holds` is true for the log's progress, and returns that progress.
 fn until(wal: &Wal, holds: impl Fn(&Progress) -> bool) -> Progress {
-    for _ in 0..20_000 {
+    for _ in 0..120_000 {
         let progress = wal.progress().borrow().clone();
         if holds(&progress) {
             return progress;

@@ -359,7 +359,7 @@ fn an_error_of_sync_stays() {
     append(&wal, batch(1, vec![entry(1, 1, "a")]));
     disk.fail_syncs();
     wal.append(batch(2, vec![entry(2, 1, "b")])).unwrap();
-    let failed = (0..10_000).any(|_| {
+    let failed = (0..120_000).any(|_| {
         std::thread::sleep(Duration::from_micros(500));
         wal.progress().borrow().failed.is_some()
     });

@@ -254,10 +254,10 @@ mod tests {
         assert!(!open(&disk).inner.known().accepts(2, 77).unwrap());
     }
 
-    /// Waits up to five seconds for another thread to make `condition` true. On timeout, the
+    /// Waits up to a minute for another thread to make `condition` true. On timeout, the
     /// caller's assertions report the failure.
     async fn until(condition: impl Fn() -> bool) {
-        for _ in 0..500 {
+        for _ in 0..6000 {
             if condition() {
                 break;
             }

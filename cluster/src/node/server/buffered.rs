@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(buffered.flush().await.unwrap_err().kind(), io::ErrorKind::WriteZero);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn what_a_full_connection_does_not_take_goes_with_the_next_flush() {
         let (near, mut far) = tokio::io::duplex(4);
         let mut buffered = BufferedConnection::new(near);
