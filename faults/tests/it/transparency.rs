@@ -1,6 +1,7 @@
 //! Tests that a proxy without a plan does not change the traffic.
 
 use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, node, reset, soon, until};
+use crate::simulated_time::simulate_time;
 use faults::proxy::Upstream;
 use faults::{NetworkPlan, Random};
 use std::time::Duration;
@@ -44,17 +45,19 @@ async fn exchange(pair: ConnectionEnds, seed: u64) -> u64 {
     there.len() as u64
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn streams_arrive_as_they_were_sent() {
+    simulate_time!();
     let lab = ProxyFixture::new(2).await;
     let mut bytes = 0;
     for seed in 0..60 {
         bytes += exchange(lab.pair(1, 2).await, seed).await;
     }
+    // The proxy counts after it writes, so the counters are final only when it has no connections.
+    lab.emptied().await;
     let counters = lab.counters(1, 2);
     assert_eq!((counters.read_bytes, counters.forwarded_bytes), (bytes, bytes));
     assert_eq!((counters.waiting_bytes, counters.ends, counters.opened), (0, 60, 60));
-    lab.emptied().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
