@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 const FORM_LIMIT: usize = 5;
 const DRAW_LIMIT: usize = 64;
 /// After this time, no further state is drawn once each way of tearing has had its turn.
-const DRAW_TIME: Duration = Duration::from_millis(30);
+/// Unit tests have no limit, so that their states depend only on the seed.
+const DRAW_TIME: Duration = if cfg!(test) { Duration::MAX } else { Duration::from_millis(30) };
 const TEARS: [Torn; 3] = [Torn::Subset, Torn::Sectors, Torn::Pages];
 /// How many files a description names.
 const NAMED_LIMIT: usize = 3;
