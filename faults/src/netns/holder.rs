@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 /// How many sockets the proxy requests at a time.
 pub(super) const BATCH: usize = MAX_DESCRIPTORS;
 /// How long the holder may take to reply. It normally takes microseconds.
-const REPLY_LIMIT_SECONDS: i64 = 5;
+pub(super) const REPLY_LIMIT_SECONDS: i64 = 5;
 /// How long the holder may take to exit before it is killed.
 const END_LIMIT: Duration = Duration::from_secs(1);
 

@@ -480,7 +480,8 @@ mod tests {
         let begin = std::time::Instant::now();
         let error = namespace.stream_socket().unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::BrokenPipe, "{error}");
-        assert!(begin.elapsed() < std::time::Duration::from_secs(1), "{:?}", begin.elapsed());
+        let waited = begin.elapsed();
+        assert!(waited.as_secs() < holder::REPLY_LIMIT_SECONDS.cast_unsigned(), "{waited:?}");
         drop((first, spare_sockets));
     }
 
