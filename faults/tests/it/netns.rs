@@ -2,7 +2,7 @@
 //! peers, and nothing crosses a cut link. Each node is another instance of this test program, which enters its
 //! namespace and runs [`program`].
 
-use crate::lab::{QUIET, link, node, soon};
+use crate::lab::{QUIET, link, node, soon, until};
 use faults::netns::{Namespaces, address, probe};
 use faults::proxy::{Proxies, Upstream};
 use faults::{AcceptPolicy, Heal, Link, LinkCounters, LinkRule, NetworkPlan};
@@ -194,6 +194,8 @@ async fn a_cut_between_namespaces_stops_every_byte() {
     for (dialler, target) in [(1, 3), (3, 2)] {
         assert_eq!(lab.call(dialler, target, 1, PATIENCE), answered(1, own(dialler)));
     }
+    until("the held bytes", || lab.counters(1, 2).held_bytes >= 8).await;
+    until("the held calls", || lab.counters(1, 2).hung >= 2 && lab.counters(2, 1).hung >= 2).await;
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let passed = |link: Link| after.counters[&link].since(&before.counters[&link]);
     for link in cut {
