@@ -23,21 +23,24 @@ fn a_torn_record_is_found_remembered_and_replayed() {
     let Some(place) = place() else { return };
     // In a longer run, a crash state could fail before any strike.
     let walk = format!("run --system {STORE} --faults power-loss --clients 2 --seed 1 --time 29s");
-    for words in [
-        &format!("{walk} --fail-fast --until-failure -- mistake=torn-record-is-fatal"),
-        "run --replay results/latest --fail-fast",
-    ] {
+    let find = |words: &str| {
         let left = place.harness(words);
         let verdict = place.read("results/latest/verdict.json");
         assert!(left.code == 1 && verdict.contains("JSONDecodeError"), "{left:?}");
-    }
+    };
+    find(&format!("{walk} --fail-fast --until-failure -- mistake=torn-record-is-fatal"));
+    let found = json(&place, "results/latest/moments.json");
+    let has_struck = place.read("results/latest/faults.jsonl").contains("struck n1 ");
+    find("run --replay results/latest --fail-fast");
     let shared = json(&place, "results/moments.json");
     let catalog = shared["systems"].as_object().unwrap().values().next().unwrap();
     assert!(catalog["during write log"]["seen"].as_u64() > Some(0), "{shared}");
-    // By chance, the first power loss may tear a record without a strike.
-    let has_struck =
+    let is_remembered =
         catalog.as_object().unwrap().values().any(|one| one["struck"] != serde_json::json!({}));
-    assert_eq!(json(&place, "results/latest/plan.json")["strikes"].is_array(), has_struck);
+    let count = |file: &Value| file["strikes"].as_array().map_or(0, Vec::len);
+    // A power loss may tear a record before any strike, or while a recorded strike waits for its moment.
+    assert!(!has_struck || (is_remembered && count(&found) > 0), "{found}\n{shared}");
+    assert_eq!(count(&json(&place, "results/latest/plan.json")), count(&found), "{found}");
 }
 
 #[test]
