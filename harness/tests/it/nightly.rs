@@ -2,7 +2,7 @@
 
 use crate::command::{Left, Place};
 use crate::described::place_to_run;
-use crate::wait::comes_true;
+use crate::wait::{PATIENCE, comes_true};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -85,14 +85,16 @@ fn the_command_that_shrink_prints_fails_again() {
     let Some(place) = place_to_run() else { return };
     // Every read is wrong, so every trial fails.
     let node = place.read("tiny_node.py").replace(r#""value": values.get(key)"#, r#""value": -7"#);
-    place.file("tiny_node.py", node);
-    place.file("tiny.toml", place.read("tiny.toml") + "nodes = 1\n");
+    place.file("tiny_node.py", &node);
+    place.file("tiny.toml", place.read("tiny.toml") + "nodes = 1\nstart_limit = '10m'\n");
     let words = "run --system tiny.toml --clients 2 --faults kill --fail-fast";
     assert_eq!(place.harness(words).code, 1);
-    // Ten runs in turn take longer than that.
+    // The budget must end a trial whose node never becomes ready.
+    place.file("tiny_node.py", "import time; time.sleep(1000)");
     let start = std::time::Instant::now();
     assert_eq!(place.harness("shrink results/latest --budget 1s").code, 2);
-    assert!(start.elapsed().as_secs() < 4, "{:?}", start.elapsed());
+    assert!(start.elapsed() < PATIENCE, "{:?}", start.elapsed());
+    place.file("tiny_node.py", node);
     let shrunk = document(&place.harness("shrink results/latest --budget 20s --jobs 4 --json"));
     assert_eq!(shrunk["faults"], 0);
     assert!(place.read("results/latest/shrunk.md").contains("No fault is needed"));
