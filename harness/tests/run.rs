@@ -370,7 +370,7 @@ fn workloads_for_stores_run_and_find_their_bugs() {
         place.valid(&format!("{calm} {words}"));
         assert_eq!(place.ruling(check), "valid", "{}", place.verdict());
     }
-    assert_eq!(run("append --bug transaction-at-leader --fail-fast"), 1);
+    assert_eq!(run("append --bug transaction-at-leader --time 5m --fail-fast"), 1);
     assert_eq!(place.ruling("isolation"), "invalid");
     assert_eq!(run("kv --bug transaction-at-leader"), 254);
 }

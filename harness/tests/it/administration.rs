@@ -4,7 +4,7 @@
 use crate::command::Place;
 use serde_json::Value;
 
-/// A schedule with one fault of each administrative class. The membership change waits for the
+/// A schedule with one fault of each administrative class. The snapshot waits for the
 /// change of leader that the transfer causes.
 const SCHEDULE: &str = r#"
     [[entry]]
@@ -16,13 +16,13 @@ const SCHEDULE: &str = r#"
     [[entry]]
     on = "leader-change"
     from = "200ms"
-    until = "2s"
+    until = "10s"
     fault = "snapshot"
     target = "leader"
     for = "100ms"
 
     [[entry]]
-    at = "2s"
+    at = "3s"
     fault = "membership"
     target = "leader"
     for = "300ms"

@@ -133,7 +133,9 @@ fn preparation_and_files_reach_a_simulated_disk() {
     if !has_root("the disks of a system file need root") || !has_disks() {
         return;
     }
-    let Some((place, left)) = run(SERVER, "--time 1s --schedule power-loss.toml") else { return };
+    let Some((place, left)) = run(SERVER, "--min-time 1s --schedule power-loss.toml") else {
+        return;
+    };
     // The harness has synced its files and n2 writes none, so the power loss finds nothing to lose.
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
@@ -178,7 +180,7 @@ fn a_command_that_goes_into_the_background_is_no_crash() {
     for keys in
         ["start = 'setsid sleep 1000 &'", "start = 'SERVE'\nrestart = '(SERVE) & sleep 0.2'"]
     {
-        let Some((_place, left)) = run(keys, "--time 1s --schedule kill.toml") else { return };
+        let Some((_place, left)) = run(keys, "--min-time 1s --schedule kill.toml") else { return };
         assert_eq!(left.code, 255, "{} {}", left.stdout, left.stderr);
         let is_told = |part| left.stderr.contains(part);
         assert!(is_told("went into the background") && is_told("foreground"), "{}", left.stderr);
@@ -189,7 +191,7 @@ fn a_command_that_goes_into_the_background_is_no_crash() {
 fn lines_and_a_survived_panic_are_on_the_clock_of_the_run_across_a_restart() {
     let keys = r#"start = "echo \"thread 'a' panicked at b\"; SERVE"
 restart = "echo again; SERVE""#;
-    let Some((place, left)) = run(keys, "--time 1s --schedule kill.toml") else { return };
+    let Some((place, left)) = run(keys, "--min-time 1s --schedule kill.toml") else { return };
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
     let printed = place.harness("logs results/latest --node n2").stdout;
     let time = |part: &str| -> f64 {
