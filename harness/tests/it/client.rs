@@ -27,6 +27,7 @@ fn keys_are_written_read_and_watched() {
         ("get a", 1, "a does not exist"),
         ("list", 0, "b = 2 "),
         ("status", 0, "leader"),
+        ("shards", 254, "the cluster has no shards"),
         ("bench --clients 2 --time 100ms", 0, "\ntransaction  reference"),
     ] {
         let left = place.harness(&format!("{client} {words}"));

@@ -45,14 +45,6 @@ fn an_operator_splits_a_shard_and_adds_a_node() {
 }
 
 #[test]
-fn a_cluster_without_shards_says_so() {
-    let place = Place::new();
-    let (_node, client) = node(&place, "");
-    let left = place.harness(&format!("{client} shards"));
-    assert!(left.code == 254 && left.stderr.contains("the cluster has no shards"), "{left:?}");
-}
-
-#[test]
 fn a_run_with_shards_is_recorded_judged_again_and_reported() {
     let place = Place::new();
     place.file("split.toml", "[[entry]]\nat = '1s'\nfault = 'split'\nfor = '100ms'\n");
