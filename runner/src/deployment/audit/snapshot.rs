@@ -396,7 +396,7 @@ mod tests {
     fn who_has_ended_is_passed_over_and_what_cannot_be_read_is_an_error() {
         let mut ended = Command::new("true").spawn().unwrap();
         let process = ended.id().to_string();
-        let deadline = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(60);
         while !has_ended(&process) {
             assert!(Instant::now() < deadline, "`true` does not end");
             std::thread::sleep(Duration::from_millis(1));

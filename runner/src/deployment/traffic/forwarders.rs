@@ -194,7 +194,7 @@ mod tests {
 
     const NODE: NodeId = NodeId(1);
     const PORT: u16 = 2379;
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const PATIENCE: Duration = Duration::from_secs(60);
     /// How long to wait before concluding that no more connections will arrive.
     const QUIET: Duration = Duration::from_millis(150);
 

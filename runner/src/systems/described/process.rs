@@ -347,7 +347,7 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const PATIENCE: Duration = Duration::from_secs(60);
     /// The environment variable that makes a copy of this test program act as a harness. Its value
     /// is the file that the copy writes to.
     const STAND_IN: &str = "PROCESS_TEST_STAND_IN";

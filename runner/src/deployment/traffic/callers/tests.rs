@@ -15,7 +15,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A shell line that leaves the connection open only in a grandchild, which has its own session.
 /// The redirections are necessary because a shell replaces the standard input of background

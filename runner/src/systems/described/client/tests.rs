@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use workloads::{ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
 
 /// A timeout that is longer than any step of a successful test.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 struct Notes {

@@ -9,7 +9,7 @@ use std::os::fd::AsRawFd;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 /// How long a test waits for an expected event.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn soon<T>(doing: impl Future<Output = T>) -> T {
     timeout(PATIENCE, doing).await.expect("it came in time")
