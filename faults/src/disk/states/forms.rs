@@ -47,6 +47,15 @@ impl Snapshot {
             Some(_) => format!("What was synced has survived, and {survived} unsynced bytes"),
         };
         let (before, after) = (listing(&self.tree), listing(&tree));
+        let synced = if survived == 0 && form.is_some() {
+            listing(&self.lose(Some((Torn::Nothing, 0))).0)
+        } else {
+            Listing::new()
+        };
+        let zeros = after.iter().filter_map(|(path, (inode, length))| {
+            let (_, old) = synced.get(path).filter(|(same, old)| same == inode && old < length)?;
+            Some(format!("; `{path}` ends with {} zeros", length - old))
+        });
         let changed = before.iter().filter_map(|(path, (inode, length))| match after.get(path) {
             None => Some(format!("; `{path}` is missing")),
             Some((other, _)) if other != inode => Some(format!("; `{path}` is an older file")),
@@ -55,7 +64,7 @@ impl Snapshot {
             }
         });
         let back = after.keys().filter(|path| !before.contains_key(*path));
-        let files = changed.chain(back.map(|path| format!("; `{path}` is back")));
+        let files = zeros.chain(changed).chain(back.map(|path| format!("; `{path}` is back")));
         Some((tree, data + &String::from_iter(files.take(NAMED_LIMIT)) + "."))
     }
 

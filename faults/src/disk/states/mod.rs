@@ -37,12 +37,15 @@ const BURST: Duration = Duration::from_millis(400);
 const SYNCS_AFTER_CHANGE: u8 = 2;
 /// How many times as often the first sync after such a change is tried. Most is unsynced then.
 const FIRST_SYNC_WEIGHT: u64 = 4;
+/// After a change that has come no more often, even a moment that was tried counts as new.
+const RARE_CHANGE: u64 = 2;
 
 /// The last change of a name or a length, and how many syncs have followed it.
 type LastChange = Option<(String, u8)>;
 /// A moment with what came before. A common sync is rare if it is the first after a file has grown.
 type Situation = (Moment, LastChange);
-/// Whether the moment was tried, the weighted turns of the situation, and how often the moment came. The least is best.
+/// Whether the moment was tried, the weighted turns of the situation, and how often its rarest operation came. The least
+/// is best. Threads pair common operations in ever new ways, so a moment is not rare just because it came once.
 type Rank = (bool, u64, u64);
 /// A write that a power loss can divide: its inode, its offset, and both parts.
 type DividedWrite<'a> = (u64, (u64, &'a [u8], &'a [u8]));
@@ -68,7 +71,8 @@ pub(super) struct Snapshots {
     written: u64,
     /// When cloning will be within its share of the time again.
     rested: Option<Instant>,
-    seen: BTreeMap<Moment, u64>,
+    /// How often each operation has come.
+    seen: BTreeMap<String, u64>,
     tried: BTreeSet<Moment>,
     turns: BTreeMap<Situation, u64>,
     waiting: BTreeMap<Situation, WaitingSnapshot>,
@@ -110,11 +114,9 @@ impl Snapshots {
     }
 
     fn take_best(&mut self) -> Option<StateReply> {
-        // Every moment looks rare when it first comes.
-        for ((moment, _), WaitingSnapshot { rank, .. }) in &mut self.waiting {
-            *rank =
-                (self.tried.contains(moment), rank.1, *self.seen.get(moment).unwrap_or(&rank.2));
-        }
+        // Every operation looks rare when it first comes.
+        let ranks = Vec::from_iter(self.waiting.keys().map(|situation| self.rank(situation)));
+        self.waiting.values_mut().zip(ranks).for_each(|(waiting, rank)| waiting.rank = rank);
         let best = self.waiting.iter().min_by_key(|(_, waiting)| waiting.rank)?.0.clone();
         let WaitingSnapshot { tree, time, .. } = self.waiting.remove(&best)?;
         self.current = Some(Arc::new(Snapshot::new(tree, self.random.as_mut()?.draw())));
@@ -122,6 +124,17 @@ impl Snapshots {
         *self.turns.entry(best.clone()).or_default() +=
             if is_first_sync { 1 } else { FIRST_SYNC_WEIGHT };
         Some(StateReply::Current(best.0, time))
+    }
+
+    fn rank(&self, situation: &Situation) -> Rank {
+        let (moment, change) = situation;
+        let turns = self.turns.get(situation).copied().unwrap_or(0);
+        let count = |operation: &str| self.seen.get(operation).copied();
+        let changes = change.as_ref().and_then(|(change, _)| count(change));
+        let is_after_rare_change = turns == 0 && changes.is_some_and(|count| count <= RARE_CHANGE);
+        let counts = [count(&operation(moment)), count(&moment.step()), changes];
+        let rarest = counts.into_iter().flatten().min().unwrap_or(u64::MAX);
+        (self.tried.contains(moment) && !is_after_rare_change, turns, rarest)
     }
 
     /// Notes a moment before its operation is carried out.
@@ -137,7 +150,7 @@ impl Snapshots {
         if self.seen.len().max(self.turns.len()) >= SITUATION_LIMIT {
             (self.seen, self.turns) = Default::default();
         }
-        *self.seen.entry(moment.clone()).or_default() += 1;
+        *self.seen.entry(operation(moment)).or_default() += 1;
         let situation = (moment.clone(), self.last_change.clone());
         let Moment::Between(_, operation) = moment else {
             self.keep(tree, situation, write);
@@ -165,8 +178,7 @@ impl Snapshots {
         situation: Situation,
         write: Option<DividedWrite<'_>>,
     ) -> Option<()> {
-        let (turns, began) = (self.turns.get(&situation).copied().unwrap_or(0), Instant::now());
-        let rank = (self.tried.contains(&situation.0), turns, *self.seen.get(&situation.0)?);
+        let (rank, began) = (self.rank(&situation), Instant::now());
         let occurrences = self.waiting.get_mut(&situation).map_or(1, |earlier| {
             earlier.occurrences += 1;
             earlier.occurrences
@@ -193,6 +205,14 @@ impl Snapshots {
         self.waiting.insert(situation, WaitingSnapshot { tree, time, rank, written, occurrences });
         self.rested = Some(rested + began.elapsed() * TIME_PARTS);
         Some(())
+    }
+}
+
+/// Returns the operation that is about to be made, or to be divided.
+fn operation(moment: &Moment) -> String {
+    match moment {
+        Moment::Between(_, operation) => operation.clone(),
+        other => other.to_string(),
     }
 }
 

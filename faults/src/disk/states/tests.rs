@@ -31,6 +31,22 @@ fn the_states_are_both_extremes_and_data_without_its_length() {
 }
 
 #[test]
+fn a_length_without_its_data_is_described_as_zeros() {
+    let (mut tree, file) = grown_file();
+    tree.sync_all();
+    tree.write(file, 4 * PAGE as u64, &[3; 26]).unwrap();
+    let snapshots = (0..20).map(|seed| Snapshot::new(tree.clone(), seed));
+    let states = snapshots.flat_map(|one| (0..5).filter_map(move |number| one.state(number)));
+    let mut described = 0;
+    for (state, text) in states {
+        let has_zeros = state.read(file, 4 * PAGE as u64, PAGE).unwrap() == [0; 26];
+        assert_eq!(text.contains("`db` ends with 26 zeros"), has_zeros, "{text}");
+        described += usize::from(has_zeros);
+    }
+    assert!(described > 0);
+}
+
+#[test]
 fn a_rare_moment_comes_first_and_few_snapshots_wait() {
     let (mut snapshots, (tree, _)) = (Snapshots::default(), grown_file());
     let moment = |number: u64| Moment::Between(None, format!("write {number}"));
@@ -45,6 +61,27 @@ fn a_rare_moment_comes_first_and_few_snapshots_wait() {
     assert_eq!(snapshots.waiting.len() as u64, SNAPSHOT_LIMIT);
     let next = snapshots.execute(StateCommand::Next);
     assert!(matches!(&next, StateReply::Current(first, _) if *first == moment(777)), "{next:?}");
+}
+
+#[test]
+fn a_tried_moment_after_a_rare_change_comes_before_a_new_pair_of_common_operations() {
+    let (mut snapshots, (tree, _)) = (Snapshots::default(), grown_file());
+    let moment = |after: &str, before: &str| Moment::Between(Some(after.into()), before.into());
+    let usual = [moment("sync log", "write log"), moment("write log", "sync log")];
+    snapshots.execute(StateCommand::Start(1));
+    let rename = moment("sync log", "rename received");
+    for tried in usual.iter().chain([&rename]) {
+        snapshots.execute(StateCommand::Tried(tried.clone()));
+    }
+    let pair = moment("sync log", "sync log");
+    for moment in usual.iter().cycle().take(20).chain([&pair, &rename, &usual[1]]) {
+        snapshots.rested = None;
+        snapshots.observe(&tree, moment, None);
+    }
+    for expected in [&usual[1], &pair, &rename] {
+        let next = snapshots.execute(StateCommand::Next);
+        assert!(matches!(&next, StateReply::Current(one, _) if one == expected), "{next:?}");
+    }
 }
 
 #[test]

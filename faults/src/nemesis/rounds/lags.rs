@@ -46,10 +46,21 @@ pub(super) struct Lags {
     /// The length of the next long absence. Zero until a short one has shown the rate of writes.
     length: Duration,
     /// Whether even the longest absence has shown nothing new.
-    pub(super) is_exhausted: bool,
+    is_exhausted: bool,
+    long_absences: u32,
 }
 
 impl Lags {
+    /// Returns how much of the last long absence counts against their share of the time. The first one only shows what
+    /// there is to strike, so a second one must follow even in a run of a few minutes.
+    pub(super) fn cost_percent(&self) -> u32 {
+        match (self.is_exhausted, self.long_absences) {
+            (true, _) => 400,
+            (false, 1) => 30,
+            _ => 100,
+        }
+    }
+
     pub(super) fn draw_short(
         &mut self,
         composer: &mut Composer<'_>,
@@ -98,6 +109,7 @@ impl Lags {
         let is_effective = outcome.receipts.first().is_some_and(|absence| absence.effective);
         let Some(first) = self.first.as_ref().filter(|_| is_effective) else { return };
         record.lags += 1;
+        self.long_absences += u32::from(is_long);
         record.most_missed_writes = record.most_missed_writes.max(outcome.writes);
         if outcome.receipts.len() > 1 {
             record.struck_returns += 1;
