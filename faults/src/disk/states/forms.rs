@@ -3,6 +3,7 @@
 //! Every state comes from [`Tree::lose`], so the file system of the run can leave it. Drawing a state costs far less than
 //! starting a server, so many are drawn, and those that differ most are kept.
 
+use crate::disk::content::PAGE;
 use crate::disk::model::{ROOT, Tree};
 use crate::disk::{LostData, Torn};
 use crate::random::Random;
@@ -47,14 +48,11 @@ impl Snapshot {
             Some(_) => format!("What was synced has survived, and {survived} unsynced bytes"),
         };
         let (before, after) = (listing(&self.tree), listing(&tree));
-        let synced = if survived == 0 && form.is_some() {
-            listing(&self.lose(Some((Torn::Nothing, 0))).0)
-        } else {
-            Listing::new()
-        };
-        let zeros = after.iter().filter_map(|(path, (inode, length))| {
-            let (_, old) = synced.get(path).filter(|(same, old)| same == inode && old < length)?;
-            Some(format!("; `{path}` ends with {} zeros", length - old))
+        let zeros = after.iter().filter_map(|(path, &(inode, length))| {
+            let (left, written) = (end(&tree, inode, length)?, end(&self.tree, inode, length)?);
+            let count = left.iter().rev().take_while(|byte| **byte == 0).count();
+            let is_lost = written.iter().rev().take(count).any(|byte| *byte != 0);
+            is_lost.then(|| format!("; `{path}` ends with zeros in place of data"))
         });
         let changed = before.iter().filter_map(|(path, (inode, length))| match after.get(path) {
             None => Some(format!("; `{path}` is missing")),
@@ -64,8 +62,9 @@ impl Snapshot {
             }
         });
         let back = after.keys().filter(|path| !before.contains_key(*path));
-        let files = zeros.chain(changed).chain(back.map(|path| format!("; `{path}` is back")));
-        Some((tree, data + &String::from_iter(files.take(NAMED_LIMIT)) + "."))
+        let files = changed.chain(back.map(|path| format!("; `{path}` is back"))).chain(zeros);
+        let text = data + &String::from_iter(files.take(NAMED_LIMIT)) + ".";
+        Some((tree, text))
     }
 
     fn lose(&self, form: Form) -> (Tree, LostData) {
@@ -113,6 +112,13 @@ impl Snapshot {
         }
         forms
     }
+}
+
+/// Returns the page before `length` in a file. `None` if the file is shorter, or is no file.
+fn end(tree: &Tree, inode: u64, length: u64) -> Option<Vec<u8>> {
+    let count = length.min(PAGE as u64);
+    let bytes = tree.read(inode, length - count, count as usize).ok()?;
+    (bytes.len() as u64 == count).then_some(bytes)
 }
 
 /// Lists all that processes see. A folder comes before its content.

@@ -130,10 +130,10 @@ impl Snapshots {
         let (moment, change) = situation;
         let turns = self.turns.get(situation).copied().unwrap_or(0);
         let count = |operation: &str| self.seen.get(operation).copied();
-        let changes = change.as_ref().and_then(|(change, _)| count(change));
+        let changes = change.as_ref().map(|(change, _)| count(change).unwrap_or(0));
         let is_after_rare_change = turns == 0 && changes.is_some_and(|count| count <= RARE_CHANGE);
         let counts = [count(&operation(moment)), count(&moment.step()), changes];
-        let rarest = counts.into_iter().flatten().min().unwrap_or(u64::MAX);
+        let rarest = counts.into_iter().flatten().min().unwrap_or(0);
         (self.tried.contains(moment) && !is_after_rare_change, turns, rarest)
     }
 

@@ -40,7 +40,7 @@ fn a_length_without_its_data_is_described_as_zeros() {
     let mut described = 0;
     for (state, text) in states {
         let has_zeros = state.read(file, 4 * PAGE as u64, PAGE).unwrap() == [0; 26];
-        assert_eq!(text.contains("`db` ends with 26 zeros"), has_zeros, "{text}");
+        assert_eq!(text.contains("`db` ends with zeros"), has_zeros, "{text}");
         described += usize::from(has_zeros);
     }
     assert!(described > 0);

@@ -52,7 +52,7 @@ pub(super) struct Lags {
 
 impl Lags {
     /// Returns how much of the last long absence counts against their share of the time. The first one only shows what
-    /// there is to strike, so a second one must follow even in a run of a few minutes.
+    /// there is to strike, or that it was too short. So a second one must follow even in a run of a few minutes.
     pub(super) fn cost_percent(&self) -> u32 {
         match (self.is_exhausted, self.long_absences) {
             (true, _) => 400,
@@ -106,10 +106,10 @@ impl Lags {
         work: Duration,
         record: &mut Exploration,
     ) {
+        self.long_absences += u32::from(is_long);
         let is_effective = outcome.receipts.first().is_some_and(|absence| absence.effective);
         let Some(first) = self.first.as_ref().filter(|_| is_effective) else { return };
         record.lags += 1;
-        self.long_absences += u32::from(is_long);
         record.most_missed_writes = record.most_missed_writes.max(outcome.writes);
         if outcome.receipts.len() > 1 {
             record.struck_returns += 1;
