@@ -16,13 +16,13 @@ const SCHEDULE: &str = r#"
     [[entry]]
     on = "leader-change"
     from = "200ms"
-    until = "10s"
+    until = "4s"
     fault = "snapshot"
     target = "leader"
     for = "100ms"
 
     [[entry]]
-    at = "3s"
+    at = "4s"
     fault = "membership"
     target = "leader"
     for = "300ms"

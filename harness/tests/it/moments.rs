@@ -30,7 +30,7 @@ fn a_torn_record_is_found_remembered_and_replayed() {
     };
     find(&format!("{walk} --fail-fast --until-failure -- mistake=torn-record-is-fatal"));
     let found = json(&place, "results/latest/moments.json");
-    let has_struck = place.read("results/latest/faults.jsonl").contains("struck n1 ");
+    let has_struck = place.read("results/latest/faults.jsonl").contains(r#""strike":{"#);
     find("run --replay results/latest --fail-fast");
     let shared = json(&place, "results/moments.json");
     let catalog = shared["systems"].as_object().unwrap().values().next().unwrap();
