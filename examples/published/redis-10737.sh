@@ -2,4 +2,4 @@
 affected=conda:redis-server=7.0.0 fixed=conda:redis-server=7.0.4
 system=(--system systems/redis.toml --rate 100 --clients 4)
 aimed=(--schedule schedules/rewrite-then-power-loss.toml --time 15s)
-shows_bug() { violates linearizable; }
+shows_bug() { violates linearizable || violates states 'is (an older file|missing)'; }

@@ -13,8 +13,6 @@ from typing import Any
 ROOT = Path(tempfile.mkdtemp())
 NODES = (1, 2, 3)
 TTL = 10
-# With the default election timeout, a proposal times out after so many seconds.
-PROPOSAL_TIMEOUT = 7
 
 
 def start(node: int) -> subprocess.Popen[bytes]:
@@ -40,17 +38,13 @@ def is_leader(node: int) -> bool:
     return bool(status.get("leader") == status["header"]["member_id"])
 
 
-def sleep_until(instant: float) -> None:
-    time.sleep(max(0.0, instant - time.monotonic()))
-
-
 def ends_early(count: int) -> bool:
     call(1, "kv/put", key="cmVhZHk=")
     leader, *followers = sorted(NODES, key=is_leader, reverse=True)
     expiry = time.monotonic() + TTL
     leases = [call(leader, "lease/grant", TTL=TTL)["ID"] for _ in range(count)]
     # The leader sees the leases expire, but cannot commit their revocation.
-    sleep_until(expiry - 0.1)
+    time.sleep(expiry - time.monotonic() - 0.2)
     for node in followers:
         servers[node].kill()
         servers[node].wait()
@@ -65,11 +59,13 @@ def ends_early(count: int) -> bool:
     for lease in leases:
         assert call(followers[0], "lease/keepalive", ID=lease)["result"]["TTL"] == str(TTL)
     servers[leader].send_signal(signal.SIGCONT)
-    sleep_until(max(expiry + PROPOSAL_TIMEOUT, time.monotonic()) + 2)
-    gone = count - len(call(followers[0], "lease/leases").get("leases", []))
-    age = time.monotonic() - renewed
-    print(f"{age:.1f} s after their renewal, {gone} of {count} leases of {TTL} s are gone")
-    return gone > 0 and age < TTL
+    gone: set[str] = set()
+    while not gone and time.monotonic() < renewed + TTL - 2:
+        time.sleep(0.5)
+        gone = set(leases) - {lease["ID"] for lease in call(followers[0], "lease/leases").get("leases", [])}
+    now = time.monotonic()
+    print(f"{now - expiry:.1f} s after the expiry and {now - renewed:.1f} s after the renewal, {len(gone)} of {count} leases are gone")
+    return bool(gone) and now - renewed < TTL
 
 
 print(f"logs: {ROOT}")
