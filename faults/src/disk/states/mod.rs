@@ -44,11 +44,21 @@ const RARE_CHANGE: u64 = 2;
 type LastChange = Option<(String, u8)>;
 /// A moment with what came before. A common sync is rare if it is the first after a file has grown.
 type Situation = (Moment, LastChange);
-/// Whether the moment was tried, the weighted turns of the situation, and how often its rarest operation came. The least
-/// is best. Threads pair common operations in ever new ways, so a moment is not rare just because it came once.
-type Rank = (bool, u64, u64);
 /// A write that a power loss can divide: its inode, its offset, and both parts.
 type DividedWrite<'a> = (u64, (u64, &'a [u8], &'a [u8]));
+
+/// The order in which snapshots are tried. The least is best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_tried: bool,
+    /// The weighted turns of the situation.
+    turns: u64,
+    /// How often its rarest operation came. Threads pair common operations in ever new ways, so a moment is not rare just
+    /// because it came once.
+    rarest: u64,
+    /// The torn states before a sync include those of the writes that it follows, so other moments can wait.
+    precedes_no_sync: bool,
+}
 
 struct WaitingSnapshot {
     tree: Tree,
@@ -131,10 +141,17 @@ impl Snapshots {
         let turns = self.turns.get(situation).copied().unwrap_or(0);
         let count = |operation: &str| self.seen.get(operation).copied();
         let changes = change.as_ref().map(|(change, _)| count(change).unwrap_or(0));
-        let is_after_rare_change = turns == 0 && changes.is_some_and(|count| count <= RARE_CHANGE);
+        // A moment that names the change is the same situation on every node.
+        let is_new = turns == 0
+            && changes.is_some_and(|count| count <= RARE_CHANGE)
+            && !moment.follows_layout_change();
         let counts = [count(&operation(moment)), count(&moment.step()), changes];
-        let rarest = counts.into_iter().flatten().min().unwrap_or(0);
-        (self.tried.contains(moment) && !is_after_rare_change, turns, rarest)
+        Rank {
+            is_tried: self.tried.contains(moment) && !is_new,
+            turns,
+            rarest: counts.into_iter().flatten().min().unwrap_or(0),
+            precedes_no_sync: verb(moment) != Some("sync"),
+        }
     }
 
     /// Notes a moment before its operation is carried out.
@@ -184,7 +201,7 @@ impl Snapshots {
             earlier.occurrences
         });
         let rested = self.rested.map_or(began, |rested| rested.max(began));
-        let burst = if !rank.0 && occurrences == 1 { BURST } else { BURST / 10 };
+        let burst = if !rank.is_tried && occurrences == 1 { BURST } else { BURST / 10 };
         // Each occurrence has the same chance to be the one that is tried.
         let is_drawn = self.random.as_mut()?.below(occurrences) == 0;
         if self.is_behind || !is_drawn || rested > began + burst * TIME_PARTS {

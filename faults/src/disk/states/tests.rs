@@ -69,16 +69,17 @@ fn a_tried_moment_after_a_rare_change_comes_before_a_new_pair_of_common_operatio
     let moment = |after: &str, before: &str| Moment::Between(Some(after.into()), before.into());
     let usual = [moment("sync log", "write log"), moment("write log", "sync log")];
     snapshots.execute(StateCommand::Start(1));
-    let rename = moment("sync log", "rename received");
-    for tried in usual.iter().chain([&rename]) {
+    let rename = [moment("sync log", "rename copy"), moment("rename copy", "write log")];
+    for tried in usual.iter().chain(&rename) {
         snapshots.execute(StateCommand::Tried(tried.clone()));
     }
     let pair = moment("sync log", "sync log");
-    for moment in usual.iter().cycle().take(20).chain([&pair, &rename, &usual[1]]) {
+    let rare = [&pair, &rename[0], &rename[1], &usual[1], &usual[0]];
+    for moment in usual.iter().cycle().take(20).chain(rare) {
         snapshots.rested = None;
         snapshots.observe(&tree, moment, None);
     }
-    for expected in [&usual[1], &pair, &rename] {
+    for expected in [&usual[1], &usual[0], &pair, &rename[1], &rename[0]] {
         let next = snapshots.execute(StateCommand::Next);
         assert!(matches!(&next, StateReply::Current(one, _) if one == expected), "{next:?}");
     }
