@@ -168,15 +168,6 @@ async fn an_absence_grows_until_the_return_differs_which_is_struck_and_then_lead
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_second_long_absence_follows_the_first_one_soon() {
-    let (_, receipts) = explore(3, Vec::new()).await;
-    let mut long = receipts.iter().filter(|one| seconds(one) > 8.0);
-    let (first, second) = (long.next().unwrap(), long.next().unwrap());
-    let interval = second.injected.as_seconds() - first.injected.as_seconds();
-    assert!(interval < 4.0 * seconds(first), "{first:?}\n{second:?}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn maintenance_and_elections_are_struck_only_within_the_claim() {
     for crash in [1, 3] {
         let (environment, receipts) = explore(crash, Vec::new()).await;

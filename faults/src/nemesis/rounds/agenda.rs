@@ -274,7 +274,7 @@ impl<'a> Agenda<'a> {
             let last = outcome.receipts.iter().rfind(recovers);
             self.returned = last.and_then(|one| one.nodes.first().copied()).or(self.returned);
         }
-        let cost = if is_long { self.lags.cost_percent() } else { 100 };
+        let cost = if is_long && self.lags.is_exhausted { 400 } else { 100 };
         self.owes_promotion = is_long;
         for share in &mut self.shares {
             if share.source == source {

@@ -46,21 +46,10 @@ pub(super) struct Lags {
     /// The length of the next long absence. Zero until a short one has shown the rate of writes.
     length: Duration,
     /// Whether even the longest absence has shown nothing new.
-    is_exhausted: bool,
-    long_absences: u32,
+    pub(super) is_exhausted: bool,
 }
 
 impl Lags {
-    /// Returns how much of the last long absence counts against their share of the time. The first one only shows what
-    /// there is to strike, or that it was too short. So a second one must follow even in a run of a few minutes.
-    pub(super) fn cost_percent(&self) -> u32 {
-        match (self.is_exhausted, self.long_absences) {
-            (true, _) => 400,
-            (false, 1) => 30,
-            _ => 100,
-        }
-    }
-
     pub(super) fn draw_short(
         &mut self,
         composer: &mut Composer<'_>,
@@ -106,7 +95,6 @@ impl Lags {
         work: Duration,
         record: &mut Exploration,
     ) {
-        self.long_absences += u32::from(is_long);
         let is_effective = outcome.receipts.first().is_some_and(|absence| absence.effective);
         let Some(first) = self.first.as_ref().filter(|_| is_effective) else { return };
         record.lags += 1;
