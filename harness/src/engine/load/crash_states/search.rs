@@ -32,7 +32,8 @@ use workloads::{Invocation, Object};
 
 /// How often to ask a disk that has no snapshot, and to look whether the run has ended.
 const PAUSE: Duration = Duration::from_millis(50);
-/// The search rests for one of so many parts of the time that it has worked. It thus takes less than one processor.
+/// Beside a cluster, which needs the machine to keep its timeouts, the search rests for one of so many parts of the time
+/// that it has worked.
 const REST_PARTS: u32 = 3;
 /// A node is given up after so many snapshots in a row without a state that passed.
 const VAIN_LIMIT: u32 = 8;
@@ -128,10 +129,13 @@ impl<'a> Search<'a> {
         while let Some(&node) = nodes.first().filter(|_| !self.is_over()) {
             nodes.rotate_left(1);
             let began = Instant::now();
+            let mut rest = PAUSE;
             if let Some(case) = self.next_case(node)? {
                 self.tell_all(&nodes, &StateCommand::Tried(case.state.moment.clone()))?;
                 *self.vain_snapshots.entry(node).or_default() += 1;
                 self.try_snapshot(case)?;
+                let is_single = self.settings.plan.nodes == 1;
+                rest = if is_single { Duration::ZERO } else { began.elapsed() / REST_PARTS };
             }
             if self.vain_snapshots.get(&node) >= Some(&VAIN_LIMIT) {
                 let why =
@@ -140,7 +144,7 @@ impl<'a> Search<'a> {
                 self.sandbox.tell(node, StateCommand::Stop)?;
                 nodes.pop();
             }
-            let rested = Instant::now() + PAUSE.max(began.elapsed() / REST_PARTS);
+            let rested = Instant::now() + rest;
             while !self.is_over() && Instant::now() < rested {
                 std::thread::sleep(PAUSE.min(rested - Instant::now()));
             }
