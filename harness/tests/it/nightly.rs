@@ -89,7 +89,7 @@ fn the_command_that_shrink_prints_fails_again() {
     place.file("tiny.toml", place.read("tiny.toml") + "nodes = 1\nstart_limit = '10m'\n");
     let words = "run --system tiny.toml --clients 2 --faults kill --fail-fast";
     assert_eq!(place.harness(words).code, 1);
-    // The budget must end a trial whose node never becomes ready.
+    // The node never becomes ready, so only the budget can end the trial.
     place.file("tiny_node.py", "import time; time.sleep(1000)");
     let start = std::time::Instant::now();
     assert_eq!(place.harness("shrink results/latest --budget 1s").code, 2);
