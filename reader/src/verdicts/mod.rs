@@ -34,6 +34,8 @@ mod tests;
 
 // These take the released `Facts` and `Injection`. The crate uses their successors in `facts`.
 pub use crate::released::checks::*;
+#[doc(hidden)]
+pub use causes::limits::can_fail_from_missing_file;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,

@@ -2,7 +2,7 @@
 
 use super::image::needs::{on_path, words};
 use super::record::Record;
-use reader::verdicts::{CheckName, Verdict, VerdictDocument};
+use reader::verdicts::{Verdict, VerdictDocument, can_fail_from_missing_file};
 use records::RunFolder;
 use records::values::exit::Failure;
 use records::values::text::shell_path;
@@ -50,13 +50,10 @@ pub(super) fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<
 
 /// Returns an error if all that has failed may be due to the files that `hints` name. Wrong answers are not.
 pub(super) fn excuse(verdict: &VerdictDocument, hints: &[String]) -> Option<Failure> {
-    use CheckName::{Crashes, Programs, Recovery, Replicas, States};
     let mut failed =
         verdict.checks.iter().filter(|check| check.verdict == Verdict::Invalid).peekable();
     let first = *failed.peek().filter(|_| !hints.is_empty())?;
-    let is_explained = failed.all(|check| {
-        [Crashes, Programs, Recovery, Replicas, States].into_iter().any(|name| check.is(name))
-    });
+    let is_explained = failed.all(can_fail_from_missing_file);
     let why = format!("the machine lacks files, so this proves nothing: {}", first.message);
     is_explained.then(|| Failure { hints: hints.to_vec(), ..Failure::environment(why) })
 }
@@ -77,7 +74,7 @@ fn lacking(word: &str, line: &str, record: &Record) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use reader::verdicts::Check;
+    use reader::verdicts::{Check, CheckName};
 
     #[test]
     fn a_missing_file_excuses_a_crash_but_no_wrong_answer() {

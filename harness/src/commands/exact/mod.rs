@@ -35,7 +35,7 @@ use emulator::Emulator;
 use reader::output::report;
 use reader::output::terminal;
 use reader::output::terminal::style::Style;
-use reader::verdicts::{Verdict, VerdictDocument, judging};
+use reader::verdicts::{Reason, Verdict, VerdictDocument, judging};
 use record::{Record, Replay};
 use records::values::exit::{Exit, Failure};
 use records::values::text::{self, shell_path};
@@ -172,7 +172,13 @@ fn conclude(
     };
     if exit != Exit::Valid {
         let hints = missing::hints(folder, record, &[]);
-        missing::excuse(&verdict, &hints).map_or(Ok(()), Err)?;
+        if let Some(failure) = missing::excuse(&verdict, &hints) {
+            // Only this machine knows which files exist, so `harness check` relies on the reason.
+            let mut document = judging::error_document(&folder.name(), &failure);
+            document.checks[0].set_reason(Some(Reason::MissingFiles));
+            write_json(&folder.verdict(), &document)?;
+            return Err(failure);
+        }
         hints.iter().for_each(|hint| screen.warn(hint));
     }
     Ok(RunResult { exit, verdict })

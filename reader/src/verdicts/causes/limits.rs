@@ -2,7 +2,7 @@
 
 use crate::verdicts::coverage::outages::never_synced;
 use crate::verdicts::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Reason, Verdict};
 use faults::disk::Limitation;
 use faults::{Budget, Fault, PowerLoss, Receipt, Upgrade, registry};
 use history::{Nanos, NodeId};
@@ -91,6 +91,24 @@ pub(in crate::verdicts) fn excuse_forced_stop(
     }
 }
 
+/// Returns whether a missing file can make this check fail. It is no excuse for a wrong answer.
+pub fn can_fail_from_missing_file(check: &Check) -> bool {
+    use CheckName::{Crashes, Programs, Recovery, Replicas, States};
+    matches!(check.known_name(), Some(Crashes | Programs | Recovery | Replicas | States))
+}
+
+/// Makes such checks unknown if the run has failed because its emulated machine lacked files.
+pub(in crate::verdicts) fn excuse_missing_files(checks: &mut [Check]) {
+    if !checks.iter().any(|check| check.reason() == Some(Reason::MissingFiles)) {
+        return;
+    }
+    for check in checks.iter_mut().filter(|check| can_fail_from_missing_file(check)) {
+        if check.verdict == Verdict::Invalid {
+            withdraw(check, "the machine lacked files", None);
+        }
+    }
+}
+
 fn withdraw(check: &mut Check, why: &str, hint: Option<&str>) {
     check.verdict = Verdict::Unknown;
     check.message = format!("{}; but {why}", check.message);
@@ -153,6 +171,22 @@ mod tests {
     use crate::verdicts::facts::Injection;
     use history::{Header, History, Order};
     use records::Observation;
+
+    #[test]
+    fn only_an_error_from_missing_files_excuses_a_crash() {
+        for (reason, crashes) in
+            [(Some(Reason::MissingFiles), Verdict::Unknown), (None, Verdict::Invalid)]
+        {
+            let mut checks = [
+                Check::of(CheckName::Crashes, Verdict::Invalid, ""),
+                Check::of(CheckName::Linearizable, Verdict::Invalid, ""),
+                Check::of(CheckName::Run, Verdict::Error, ""),
+            ];
+            checks[2].set_reason(reason);
+            excuse_missing_files(&mut checks);
+            assert_eq!(checks.map(|one| one.verdict), [crashes, Verdict::Invalid, Verdict::Error]);
+        }
+    }
 
     #[test]
     fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {

@@ -50,6 +50,7 @@ pub enum Reason {
     DifferentStates,
     EndedEarly,
     UnmatchedAnswers,
+    MissingFiles,
     #[serde(skip)]
     Broken(Rule),
 }

@@ -429,6 +429,7 @@ fn list_checks(
         crash_states::add(&mut checks, recorded, folder);
         let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
         checks.extend(earlier.filter(|c| c.is(CheckName::Run) && c.verdict == Verdict::Error));
+        limits::excuse_missing_files(&mut checks);
     }
     limits::excuse(&mut checks, facts, disks.as_deref());
     (checks, figures)
