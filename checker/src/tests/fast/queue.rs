@@ -10,7 +10,9 @@ use crate::specs::queue::{Op, Queue, Ret};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::replay::assert_order;
 use crate::tests::simulate::{Calls, simulate};
-use crate::{Answer, Call, Finding, Postcondition, Precondition, SequentialSpec, Spec};
+use crate::{
+    Answer, Budget, Call, Finding, Limits, Postcondition, Precondition, SequentialSpec, Spec,
+};
 use std::collections::VecDeque;
 
 type Plain = Queue<u64>;
@@ -230,6 +232,9 @@ fn an_unknown_dequeue_that_starts_too_late_explains_no_loss() {
     let overtaken = [enqueue(0, 1, 1), enqueue(2, 3, 2), dequeue(4, 5, Some(2))];
     let with = |unknown| [&overtaken[..], &[lost(unknown, Op::Dequeue)]].concat();
     assert_eq!(proof(&with(6)), [0, 1, 2]);
+    // If no order is asked for, the attempt to build one cannot reveal a wrong assignment.
+    let found = EMPTY.specialised(&with(6), false, &mut Budget::new(Limits::default(), &|| false));
+    assert!(matches!(found, Ok(Finding::Illegal { .. })), "{found:?}");
     let found = find(&EMPTY, &with(5));
     let Finding::Legal { order, .. } = found else { panic!("in time: {found:?}") };
     assert_order(&EMPTY, &with(5), &order);
