@@ -93,8 +93,9 @@ pub(in crate::verdicts) fn excuse_forced_stop(
 
 /// Returns whether a missing file can make this check fail. It is no excuse for a wrong answer.
 pub fn can_fail_from_missing_file(check: &Check) -> bool {
-    use CheckName::{Crashes, Programs, Recovery, Replicas, States};
-    matches!(check.known_name(), Some(Crashes | Programs | Recovery | Replicas | States))
+    use CheckName::{Crashes, Programs, Recovery, States};
+    matches!(check.known_name(), Some(Crashes | Programs | Recovery | States))
+        && check.reason() != Some(Reason::WrongData)
 }
 
 /// Makes such checks unknown if the run has failed because its emulated machine lacked files.

@@ -48,6 +48,7 @@ pub enum Reason {
     StuckShard,
     NotServed,
     DifferentStates,
+    WrongData,
     EndedEarly,
     UnmatchedAnswers,
     MissingFiles,

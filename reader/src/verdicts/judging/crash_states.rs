@@ -2,7 +2,7 @@
 
 use super::{CheckInput, CheckOptions, check_workload};
 use crate::verdicts::facts::Facts;
-use crate::verdicts::{Check, CheckName, Explanation, Verdict, Violation, explanation};
+use crate::verdicts::{Check, CheckName, Explanation, Reason, Verdict, Violation, explanation};
 use faults::disk::Confined;
 use history::History;
 use records::RunFolder;
@@ -118,6 +118,7 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
             (check.verdict, check.hints) = (Verdict::Unknown, vec![hint.to_owned()]);
         } else {
             check.verdict = Verdict::Invalid;
+            check.set_reason(is_answer.then_some(Reason::WrongData));
             let symptom = if is_answer { "a crash state has wrong data" } else { &failure.what };
             check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
             // A failure of the live run keeps the headline, because the report can show more of it.
@@ -169,6 +170,7 @@ fn violation(state: &CrashState, failure: &StateFailure, promise: String) -> Vio
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::can_fail_from_missing_file;
     use history::{Nanos, NodeId};
 
     fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
@@ -205,5 +207,15 @@ mod tests {
         assert_eq!(verdict(StateFailureKind::WrongAnswer, true), Verdict::Invalid);
         assert_eq!(verdict(StateFailureKind::WrongAnswer, false), Verdict::Unknown);
         assert_eq!(verdict(StateFailureKind::Exit, false), Verdict::Invalid);
+    }
+
+    #[test]
+    fn a_missing_file_can_explain_an_exit_but_no_wrong_data() {
+        let kinds = [StateFailureKind::Exit, StateFailureKind::WrongAnswer];
+        let excused = kinds.map(|kind| {
+            let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
+            can_fail_from_missing_file(&last_check(vec![TrialResult::Invalid(failure)], true))
+        });
+        assert_eq!(excused, [true, false]);
     }
 }
