@@ -163,7 +163,8 @@ fn a_mounted_disk_fails_fills_slows_and_hangs_as_it_is_told() {
 
         mounted.tell(DiskCommand::Fill).unwrap();
         assert_eq!(file.write_all_at(b"BEFORE", 0).ok(), Some(()));
-        let full = file.write_all_at(&[1; 9000], 0).unwrap_err();
+        // The kernel may split a write. If a first part fitted, the rest would be refused twice.
+        let full = file.write_all_at(&[1; 9000], 4096).unwrap_err();
         assert_eq!(full.raw_os_error(), Some(Errno::ENOSPC as i32));
         mounted.tell(DiskCommand::Heal).unwrap();
         file.write_all_at(&[1; 9000], 0).unwrap();
