@@ -8,7 +8,7 @@ use workloads::{JudgeOptions, by_name};
 fn the_histories_of_the_docs_are_legal() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/histories.md");
     let page = std::fs::read_to_string(path).expect("the page is there");
-    let blocks = page.split("```jsonl\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let blocks = page.split("```json\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut judged = Vec::new();
     for block in blocks {
         let history = read_jsonl(block.as_bytes()).expect("a history");
