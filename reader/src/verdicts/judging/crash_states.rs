@@ -123,14 +123,7 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
             check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
             // A failure of the live run keeps the headline, because the report can show more of it.
             if checks.iter().all(|other| other.verdict != Verdict::Invalid) {
-                let promise = explanation::promise(&check, None);
-                check.violations.push(violation(state, failure, promise));
-                let fault = format!(
-                    "A power loss of {} {}, simulated on a copy of its files.",
-                    state.node,
-                    state.moment.describe()
-                );
-                explanation::Origin::of_fault(fault).store(&mut check);
+                explain(&mut check, state, failure);
             }
         }
     } else if let Some(why) = unconfirmed {
@@ -140,6 +133,14 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
     }
     check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
     checks.push(check);
+}
+
+fn explain(check: &mut Check, state: &CrashState, failure: &StateFailure) {
+    let promise = explanation::promise(check, None);
+    check.violations.push(violation(state, failure, promise));
+    let (node, moment) = (state.node, state.moment.describe());
+    let fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
+    explanation::Origin::of_fault(fault).store(check);
 }
 
 fn violation(state: &CrashState, failure: &StateFailure, promise: String) -> Violation {
