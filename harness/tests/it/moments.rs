@@ -4,7 +4,8 @@ use crate::command::{Place, code_blocks};
 use crate::skip::{has_disks, say};
 use serde_json::Value;
 
-const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/crash-points/store.toml");
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
+const STORE: &str = "crash-points/store.toml";
 
 pub(crate) fn place() -> Option<Place> {
     let has_python = std::process::Command::new("python3").arg("-V").output().is_ok();
@@ -21,6 +22,13 @@ fn json(place: &Place, file: &str) -> Value {
 #[test]
 fn a_torn_record_is_found_remembered_and_replayed() {
     let Some(place) = place() else { return };
+    // Each record fills a page, so any write can tear, however few writes the node makes between two restarts.
+    for name in
+        [STORE, "crash-points/server.py", "crash-points/log_store.py", "systems/tiny_client.py"]
+    {
+        let text = std::fs::read_to_string(format!("{EXAMPLES}/{name}")).unwrap();
+        place.file(name, text.replace("dumps([key, value])", "dumps([key, value]).rjust(4095)"));
+    }
     // In a longer run, a crash state could fail before any strike.
     let walk = format!("run --system {STORE} --faults power-loss --clients 2 --seed 1 --time 29s");
     let find = |words: &str| {
@@ -47,7 +55,8 @@ fn a_torn_record_is_found_remembered_and_replayed() {
 fn a_named_moment_is_struck_or_the_run_is_unknown() {
     let Some(place) = place() else { return };
     let schedule = code_blocks(include_str!("../../../docs/test/moments.md"), "toml")[0];
-    let run = format!("run --system {STORE} --clients 2 --schedule moment.toml --fail-fast");
+    let run =
+        format!("run --system {EXAMPLES}/{STORE} --clients 2 --schedule moment.toml --fail-fast");
     place.file("moment.toml", schedule);
     let left = place.harness(&format!("{run} --seed 1 --time 60s -- mistake=rename-before-sync"));
     let sentence = "n1 lost power after the rename of `snap/state.tmp`, before the sync of `snap/`";
