@@ -43,7 +43,8 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
     place.file("my.toml", SCHEDULE);
     let mut told = Vec::new();
     for words in [
-        "--schedule my.toml --nodes 3 --min-time 1s --clients 6 --rate 200",
+        // A brief stall must neither start an election nor abort the transfer.
+        "--schedule my.toml --nodes 3 --election 1s --min-time 1s --clients 6 --rate 200",
         "--replay results/latest",
     ] {
         let left = place.valid(&format!("run --quiet --json {words}"));
