@@ -198,7 +198,7 @@ fn the_leader_of_etcd_is_replaced_by_a_new_member() {
     let place = Place::new();
     place.file(
         "my.toml",
-        "[[entry]]\nat = '300ms'\nfault = 'membership'\ntarget = 'leader'\nfor = '100ms'",
+        "[[entry]]\non = 'healthy'\nfault = 'membership'\ntarget = 'leader'\nfor = '100ms'",
     );
     place.valid("run --system etcd --nodes 3 --heartbeat 50ms --election 300ms --schedule my.toml --min-time 1s --rate 100");
     let receipts = place.read("results/latest/faults.jsonl");
