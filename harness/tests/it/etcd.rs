@@ -180,8 +180,9 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
     assert!(said.starts_with("n2 ended by itself at ") && said.contains("(SIGKILL): {"), "{said}");
     let cluster = place.read("results/latest/cluster.jsonl");
     let exit = cluster.lines().find(|line| line.contains("\"unexplained\"")).unwrap();
-    let own = value(&place, "deployment.json")["nodes"]["n2"]["addresses"]["client"].clone();
-    assert!(exit.contains(own.as_str().unwrap()), "the end of its log: {exit}");
+    let exit: Value = serde_json::from_str(exit).unwrap();
+    let last = exit["log"].as_array().unwrap().last().unwrap().as_str().unwrap();
+    assert!(place.read("results/latest/nodes/n2/log").contains(last), "the end of its log: {exit}");
     assert_eq!(plan["version"], "9.8.7");
     let warning = plan["warning"].as_str().unwrap();
     assert!(warning.starts_with("etcd 9.8.7 is not a version whose errors were reviewed"));
