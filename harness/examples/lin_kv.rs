@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
 
 /// With `--stray`, how many valid messages to write before each invalid line.
-const STRAY_EVERY: u64 = 100;
+const STRAY_EVERY: u64 = 10;
 
 fn main() -> io::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

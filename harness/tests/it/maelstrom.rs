@@ -165,10 +165,7 @@ fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
     let protocol = check(&verdict, "protocol");
     assert_eq!(protocol["verdict"], "invalid", "{verdict:#}");
     let message = protocol["message"].as_str().unwrap();
-    assert!(
-        message.contains("it is not a JSON object: `debug: 100 messages written`"),
-        "{message}"
-    );
+    assert!(message.contains("it is not a JSON object: `debug: 10 messages written`"), "{message}");
     assert!(protocol["broken"].as_u64() > Some(3), "{message}");
     // The harness kept reading after the first invalid line, so every node answered the final reads.
     for name in ["crashes", "coverage", "power"] {
