@@ -6,7 +6,7 @@
 
 use super::logs::logged_error;
 
-/// The maximum length of a message, in characters.
+/// A message is cut after this many characters, and `…` marks the cut.
 const MESSAGE_LIMIT: usize = 300;
 /// The maximum number of lines in a message. Rust's `assert_eq!` prints three.
 const MESSAGE_LINES: usize = 3;
@@ -67,7 +67,9 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
             logged.or(uncaught)?
         }
     };
-    let message = message.chars().take(MESSAGE_LIMIT).collect();
+    let mut characters = message.chars();
+    let mut message = String::from_iter(characters.by_ref().take(MESSAGE_LIMIT));
+    message.extend(characters.next().map(|_| '…'));
     Some(FatalError { message, first, last })
 }
 
@@ -351,6 +353,8 @@ mod tests {
     #[test]
     fn a_message_has_a_bound() {
         let output = format!("panic: {}", "x".repeat(9000));
-        assert_eq!(message(&output).unwrap().len(), MESSAGE_LIMIT);
+        let whole = &output[..MESSAGE_LIMIT];
+        assert_eq!(message(&output).unwrap(), format!("{whole}…"));
+        assert_eq!(message(whole).unwrap(), whole);
     }
 }
