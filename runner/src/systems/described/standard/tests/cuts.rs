@@ -8,14 +8,11 @@ use crate::systems::SharedSystem;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
-/// A silent cut costs a timeout, so only every such number of bytes gets one.
+/// Only every such number of bytes also gets a silent cut.
 const SILENT_STEP: usize = 23;
-/// The timeout under a silent cut. On a busy machine it may pass before the cut, which is just another case.
-const SILENT_LIMIT: Duration = Duration::from_millis(30);
 
 #[derive(Clone, Copy, Debug)]
 struct Cut {
@@ -92,14 +89,22 @@ impl Case {
                         .await;
             }
         });
-        let limit = if cut.is_silent { SILENT_LIMIT } else { PATIENCE };
-        let mut client = TestClient::with_limit(&self.system, self.workload, &nodes, limit);
+        let mut client = TestClient::new(&self.system, self.workload, &nodes);
         let perform = async move { client.perform(self.f, "k", self.value.clone()).await };
         let mut perform = Box::pin(perform);
-        // The relay's first message says that the client has connected. Under a short limit, it may never do so.
+        // The relay's first message says that the client has connected.
         let (outcome, passed) = tokio::select! {
             biased;
-            _ = passed.recv() => tokio::join!(perform, async { passed.recv().await.flatten() }),
+            _ = passed.recv() => tokio::join!(perform, async {
+                let passed = passed.recv().await.flatten();
+                if cut.is_silent {
+                    // Nothing more will reach the client, so skip to its deadline.
+                    tokio::time::pause();
+                    tokio::time::advance(PATIENCE).await;
+                    tokio::time::resume();
+                }
+                passed
+            }),
             outcome = &mut perform => (outcome, None),
         };
         relays.abort();

@@ -32,36 +32,26 @@ fn load(keys: &str, words: &[&str]) -> Result<SharedSystem, Failure> {
 struct TestClient {
     client: Box<dyn KvClient>,
     workload: &'static str,
-    limit: Duration,
 }
 
 impl TestClient {
     fn new(system: &SharedSystem, workload: &'static str, nodes: &[SocketAddr]) -> Self {
-        Self::with_limit(system, workload, nodes, PATIENCE)
-    }
-
-    fn with_limit(
-        system: &SharedSystem,
-        workload: &'static str,
-        nodes: &[SocketAddr],
-        limit: Duration,
-    ) -> Self {
         let settings = ClientSettings {
             route: Route::Node(NodeId(1)),
             addresses: (1..).map(NodeId).zip(nodes.iter().copied()).collect(),
-            attempt: limit,
+            attempt: PATIENCE,
             lease_reads: false,
             first: 0,
             workload,
         };
-        Self { client: system.client(&settings, &ClientObservers::discarding()), workload, limit }
+        Self { client: system.client(&settings, &ClientObservers::discarding()), workload }
     }
 
     /// Performs an operation, and returns its outcome, such as `ok 3` or `fail mismatch`.
     async fn perform(&mut self, f: &'static str, key: &str, value: Value) -> String {
         let (workload, call) =
             (workloads::by_name(self.workload), Invocation::on_key(f, key, value));
-        match workloads::perform(workload.unwrap(), &mut *self.client, &call, self.limit).await {
+        match workloads::perform(workload.unwrap(), &mut *self.client, &call, PATIENCE).await {
             Completion::Ok(value) => format!("ok {value}"),
             Completion::Fail { error } => format!("fail {error}"),
             Completion::Info { error } => format!("info {error}"),
