@@ -230,7 +230,7 @@ impl dyn System {
 /// Makes paused time pass in small steps, for a test whose own tasks talk over loopback without Nagle's algorithm.
 /// Otherwise, time jumps to the next timeout whenever the kernel delivers a packet late.
 #[cfg(test)]
-fn step_paused_time() {
+pub(crate) fn step_paused_time() {
     tokio::spawn(async {
         loop {
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -181,13 +181,13 @@ async fn forward(
 
 #[cfg(test)]
 mod tests {
-    use super::{ForwardTarget, Forwarders, MAX_CONNECTIONS};
+    use super::{CONNECT_LIMIT, ForwardTarget, Forwarders, MAX_CONNECTIONS};
     use faults::netns::{self, Namespaces};
     use history::NodeId;
     use nix::poll::{PollFd, PollFlags, ppoll};
     use nix::sys::socket::{Backlog, SockaddrIn, bind, listen};
     use std::io::{ErrorKind, Read, Write};
-    use std::net::{SocketAddr, SocketAddrV4, TcpListener, TcpStream};
+    use std::net::{Shutdown, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
     use std::os::fd::{AsFd, AsRawFd};
     use std::sync::Arc;
     use std::time::{Duration, Instant};
@@ -195,8 +195,6 @@ mod tests {
     const NODE: NodeId = NodeId(1);
     const PORT: u16 = 2379;
     const PATIENCE: Duration = Duration::from_secs(60);
-    /// How long to wait before concluding that no more connections will arrive.
-    const QUIET: Duration = Duration::from_millis(150);
 
     /// Creates a namespace, and a port that forwards connections into it. Returns `None` if
     /// namespaces are not available, after printing why.
@@ -229,19 +227,13 @@ mod tests {
         stream
     }
 
-    /// Accepts `count` connections.
-    fn arrivals(node: &TcpListener, count: usize) -> Vec<TcpStream> {
-        let accept = |number| {
-            assert!(is_called(node, PATIENCE), "only {number} of {count} calls came");
-            node.accept().unwrap().0
-        };
-        (0..count).map(accept).collect()
-    }
-
-    fn is_called(node: &TcpListener, within: Duration) -> bool {
-        ppoll(&mut [PollFd::new(node.as_fd(), PollFlags::POLLIN)], Some(within.into()), None)
-            .unwrap()
-            > 0
+    /// Accepts connections until the node has not been called for longer than any timeout of the port.
+    async fn arrivals(node: &tokio::net::TcpListener) -> Vec<TcpStream> {
+        let mut streams = Vec::new();
+        while let Ok(accepted) = tokio::time::timeout(2 * CONNECT_LIMIT, node.accept()).await {
+            streams.push(accepted.unwrap().0.into_std().unwrap());
+        }
+        streams
     }
 
     #[test]
@@ -249,7 +241,9 @@ mod tests {
         let Some((namespaces, forwarders, at)) = lab() else { return };
         let node = node(&namespaces);
         let mut caller = call(at);
-        let mut inside = arrivals(&node, 1).pop().unwrap();
+        let called = PollFd::new(node.as_fd(), PollFlags::POLLIN);
+        assert_eq!(ppoll(&mut [called], Some(PATIENCE.into()), None), Ok(1), "no call came");
+        let mut inside = node.accept().unwrap().0;
         inside.set_nonblocking(false).unwrap();
         inside.set_read_timeout(Some(PATIENCE)).unwrap();
         let mut heard = [0; 5];
@@ -275,19 +269,24 @@ mod tests {
         }
     }
 
-    #[test]
-    fn so_many_at_a_time_and_not_one_more() {
-        let Some((namespaces, _forwarders, at)) = lab() else { return };
-        let node = node(&namespaces);
-        let mut callers: Vec<TcpStream> = (0..MAX_CONNECTIONS + 6).map(|_| call(at)).collect();
-        let mut inside = arrivals(&node, MAX_CONNECTIONS);
-        assert!(!is_called(&node, QUIET));
+    #[tokio::test(start_paused = true)]
+    async fn so_many_at_a_time_and_not_one_more() {
+        crate::systems::step_paused_time();
+        let node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let new_socket = Arc::new(tokio::net::TcpSocket::new_v4);
+        let target = ForwardTarget::on_loopback(node.local_addr().unwrap(), new_socket).unwrap();
+        let at = target.listener.local_addr().unwrap();
+        tokio::spawn(super::serve(target));
+        // Dropping is not enough while a child that another test has just forked holds copies.
+        let close = |stream: &TcpStream| stream.shutdown(Shutdown::Write).unwrap();
+        let callers: Vec<TcpStream> = (0..MAX_CONNECTIONS + 6).map(|_| call(at)).collect();
+        let mut inside = arrivals(&node).await;
+        assert_eq!(inside.len(), MAX_CONNECTIONS);
         // Four callers close their connections, but the node never does, as if it were paused.
-        drop(callers.drain(..4));
-        inside.extend(arrivals(&node, 4));
-        assert!(!is_called(&node, QUIET), "two of the six keep waiting");
-        // The node closes the other connections.
-        inside.clear();
-        arrivals(&node, 2);
+        callers[..4].iter().for_each(close);
+        inside.extend(arrivals(&node).await);
+        assert_eq!(inside.len(), MAX_CONNECTIONS + 4, "two of the six keep waiting");
+        inside.iter().for_each(close);
+        assert_eq!(arrivals(&node).await.len(), 2);
     }
 }
