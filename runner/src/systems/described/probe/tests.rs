@@ -87,14 +87,20 @@ async fn a_command_that_ends_may_be_slow_and_may_print_several_lines() {
     script.until("is leader").await;
 }
 
-#[tokio::test]
+/// A missing program fails at once, so each start leaves an answer with the time of that start.
+#[tokio::test(start_paused = true)]
 async fn a_command_is_started_no_more_than_once_a_second() {
-    let (script, begin) = (Script::new(FOLLOWER), Instant::now());
-    for _ in 0..20 {
-        script.until("is follower").await;
-        tokio::time::sleep(Duration::from_millis(5)).await;
+    let (mut script, begin) = (Script::new(""), Instant::now());
+    let mut starts: Vec<Duration> = Vec::new();
+    script.command.program = PathBuf::from("/absent/probe");
+    for _ in 0..25 {
+        script.until("").await;
+        tokio::time::sleep(TICK).await;
+        let last = script.answers.of(&script.command);
+        starts.extend(last.lock().answer.as_ref().map(|(_, at)| *at - begin));
     }
-    assert!(script.starts() <= 1 + begin.elapsed().as_secs(), "{}", script.starts());
+    starts.dedup();
+    assert_eq!(Vec::from_iter(starts.iter().map(Duration::as_secs)), [0, 1, 2]);
 }
 
 #[tokio::test]
