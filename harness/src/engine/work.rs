@@ -146,8 +146,13 @@ fn spawn_nemesis(
         .with_moments(moments.map(|moments| Arc::clone(&moments.log)))
         .with_timed_faults(run.plan.timed_faults().to_vec());
     let has_rounds = !(rounds.is_empty() && run.plan.timed_faults().is_empty());
-    let mut stopped = stopped.clone();
+    let (mut stopped, wait) = (stopped.clone(), extension::schedule_wait(run.plan));
     tokio::spawn(run.plan.system().own_classes().scope(async move {
+        tokio::select! {
+            biased;
+            () = hooks.await_first_writes(wait) => {}
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+        }
         let stop = async move {
             // An error means that the sender was dropped, which happens only when the run has ended.
             let _ = stopped.wait_for(|stopped| *stopped).await;

@@ -18,8 +18,18 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 const TURNS: u32 = 8;
 /// How long the last round may take to end before the files are read anyway.
 const ROUND_WAIT: Duration = Duration::from_secs(1);
+/// The limit of [`schedule_wait`].
+const SCHEDULE_WAIT: Duration = Duration::from_secs(10);
 /// A history with more events is not read early, because that would take the memory of the final check.
 const MAX_EVENTS: u64 = 1_000_000;
+
+/// Returns how long a written schedule may wait for the first writes. It is played only once, so no further turn could
+/// make up for faults that came before there was something to lose.
+pub(in crate::engine) fn schedule_wait(plan: &Plan) -> Duration {
+    let is_played_once = plan.rounds.is_empty() && !plan.schedule.entries.is_empty();
+    let waits = is_played_once && plan.pacing.min_time.is_some() && !plan.has_only_programs();
+    if waits { SCHEDULE_WAIT } else { Duration::ZERO }
+}
 
 /// Completes when the work that began at `start` should end.
 pub(in crate::engine) async fn await_end(run: &RunContext<'_>, start: Instant) {
@@ -28,7 +38,8 @@ pub(in crate::engine) async fn await_end(run: &RunContext<'_>, start: Instant) {
     sleep_until(planned.min(start + least)).await;
     // The plan allows for the longest waits of a written schedule.
     let mut activity = run.nemesis_hooks.activity.subscribe();
-    drop(timeout_at(planned, activity.wait_for(|one| *one == Activity::Ended)).await);
+    let ended = activity.wait_for(|one| *one == Activity::Ended);
+    drop(timeout_at(planned + schedule_wait(run.plan), ended).await);
     // At the bound, the verdict says what is missing.
     let _ = timeout(Plan::LONGEST_EXTENSION, go_on(run)).await;
 }

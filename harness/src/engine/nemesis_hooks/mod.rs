@@ -31,7 +31,7 @@ pub(super) const SLOW_POLL: Duration = Duration::from_millis(100);
 const FIRST_LOOK: Duration = Duration::from_millis(500);
 /// In a short run, each look takes only one of so many parts of the work phase.
 const LOOK_PARTS: u32 = 20;
-/// How many acknowledged writes the first round waits for.
+/// How many acknowledged writes the first fault waits for.
 const FIRST_WRITES: u64 = 3;
 /// The least time between two rounds if nothing shows that the cluster has recovered.
 const LEAST_REST: Duration = Duration::from_secs(1);
@@ -211,7 +211,7 @@ impl NemesisHooks {
             return tokio::time::sleep(if is_first { self.first_look() * 2 } else { rest }).await;
         }
         if is_first {
-            self.await_first_writes().await;
+            self.await_first_writes(self.work / 2).await;
         }
         self.state.lock().waiting_since = Some(self.recorder.now());
         // A round may have ended at once, without any fault.
@@ -225,9 +225,9 @@ impl NemesisHooks {
         }
     }
 
-    /// Waits until the system has something to lose, for at most half of the work.
-    async fn await_first_writes(&self) {
-        let (writes, end) = (|| self.acknowledged_writes(), Instant::now() + self.work / 2);
+    /// Waits until the system has something to lose, for at most `limit`.
+    pub(super) async fn await_first_writes(&self, limit: Duration) {
+        let (writes, end) = (|| self.acknowledged_writes(), Instant::now() + limit);
         let wanted = writes() + FIRST_WRITES;
         while writes() < wanted && Instant::now() < end {
             tokio::time::sleep(FAST_POLL).await;

@@ -1,4 +1,4 @@
-//! Tests rounds, which begin whenever the cluster is healthy, in simulated time.
+//! Tests written schedules, and rounds that begin whenever the cluster is healthy, in simulated time.
 
 use super::simulation::{Reply, Simulation};
 use records::moments;
@@ -28,15 +28,32 @@ fn a_system_without_leaders_becomes_healthy_too() {
     assert!(warnings.iter().any(|one| one.starts_with("no kill hit n1 or n3")), "{warnings:?}");
 }
 
-#[test]
-fn the_first_round_waits_until_there_is_something_to_lose() {
-    let system = Simulation::default().schedule(&repeating("kill")).replying(|call| {
+/// Returns a system that refuses writes for its first three seconds.
+fn slow_to_start(schedule: &str) -> Simulation {
+    Simulation::default().schedule(schedule).replying(|call| {
         let is_early = call.heals == 0 && call.since_heal.as_secs() < 3;
         let is_read = matches!(call.operation, KvOperation::Read { .. });
         if is_early && !is_read { Reply::Refuse("not-yet") } else { Reply::Serve }
-    });
-    let first = &system.run("--time 10s").lines("faults.jsonl")[0];
+    })
+}
+
+#[test]
+fn the_first_round_waits_until_there_is_something_to_lose() {
+    let first = &slow_to_start(&repeating("kill")).run("--time 10s").lines("faults.jsonl")[0];
     assert!(first["injected"].as_u64() > Some(3_000_000_000), "{first}");
+}
+
+#[test]
+fn a_schedule_with_times_waits_for_writes_unless_the_time_of_the_run_is_given() {
+    let entry =
+        |at| format!("[[entry]]\nat = '{at}'\nfault = 'pause'\ntarget = 'n2'\nfor = '50ms'\n");
+    let schedule = entry("100ms") + &entry("2s");
+    for (flag, seconds) in [("--min-time 1s", [3, 5]), ("--time 5s", [0, 2])] {
+        let run = slow_to_start(&schedule).run(&format!("{flag} --rate 200")).expect(Exit::Valid);
+        let receipts = run.lines("faults.jsonl");
+        let injected = receipts.iter().map(|one| one["injected"].as_u64().unwrap() / 1_000_000_000);
+        assert_eq!(Vec::from_iter(injected), seconds, "{flag}");
+    }
 }
 
 #[test]
