@@ -7,7 +7,7 @@
 use super::Playback;
 use super::untested::UntestedClasses;
 use crate::classes::registry;
-use crate::entry::{Entry, whole_milliseconds};
+use crate::entry::{Entry, Trigger, whole_milliseconds};
 use crate::environment::Environment;
 use crate::nemesis::scope::Scope;
 use crate::schedule::Schedule;
@@ -140,7 +140,7 @@ impl<'a> Pacer<'a> {
     }
 
     /// Like [`Self::next`], for a round with `class` after the planned time. Single faults are preferred, and last
-    /// longer with each turn.
+    /// longer with each turn. A class without an effect is played alone, because other faults may have prevented it.
     pub(super) fn further(&mut self, class: &str, left: Duration) -> Option<(Schedule, bool)> {
         self.unplayed.clear();
         let turn =
@@ -151,10 +151,19 @@ impl<'a> Pacer<'a> {
         rounds.sort_by_key(|round| round.schedule.entries.len());
         let (count, skipped) = (rounds.len(), turn as usize - 1);
         rounds.into_iter().cycle().skip(skipped).take(count).find_map(|round| {
+            let is_picked = round.schedule.entries.len() > 1
+                && round.name != Round::WRITTEN
+                && self.untested.contains(class);
             let is_measuring = round.name == Round::FAILOVER
+                && !is_picked
                 && self.can_measure
                 && self.known_failover().is_some();
             let mut schedule = self.fitted(round, false, is_measuring, left)?;
+            if is_picked {
+                let entry = schedule.entries.into_iter().find(|entry| entry.fault == class)?;
+                let trigger = Trigger::At { time: Duration::ZERO };
+                schedule.entries = vec![Entry { id: 1, trigger, same_as: None, ..entry }];
+            }
             if let ([entry], false) = (&mut schedule.entries[..], round.name == Round::WRITTEN) {
                 entry.duration = (entry.duration * turn).min(left);
             }
@@ -299,5 +308,36 @@ impl<'a> Pacer<'a> {
             Some(None) => {}
             None => self.can_measure = !self.measured.is_empty(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_further_round_has_no_other_fault_while_its_class_has_had_no_effect() {
+        let entry = |id, fault: &str, same_as| Entry {
+            id,
+            fault: fault.to_owned(),
+            trigger: Trigger::At { time: Duration::from_millis(id) },
+            duration: Duration::from_millis(100),
+            target: Target::Follower,
+            same_as,
+            shape: None,
+            heal: None,
+            how: serde_json::Value::Null,
+            seed: id,
+        };
+        let entries = vec![entry(1, "pause", None), entry(2, "transfer", Some(1))];
+        let rounds = [Round { name: "race".to_owned(), schedule: Schedule { entries } }];
+        let left = Duration::from_secs(30);
+        let settings = Settings::new(&["pause", "transfer"], 3, left, 1);
+        let mut pacer = Pacer::new(&rounds, &settings, Playback::default(), false);
+        let trigger = Trigger::At { time: Duration::ZERO };
+        let alone = Entry { id: 1, trigger, ..entry(2, "transfer", None) };
+        assert_eq!(pacer.further("transfer", left).unwrap().0.entries, [alone]);
+        pacer.untested = UntestedClasses::new(&[]);
+        assert_eq!(pacer.further("transfer", left).unwrap().0, rounds[0].schedule);
     }
 }
