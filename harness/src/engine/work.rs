@@ -145,7 +145,7 @@ fn spawn_nemesis(
         .with_quiet(run.collector.quiet.flag())
         .with_moments(moments.map(|moments| Arc::clone(&moments.log)))
         .with_timed_faults(run.plan.timed_faults().to_vec());
-    let has_rounds = !(rounds.is_empty() && run.plan.timed_faults().is_empty());
+    let has_rounds = extension::has_rounds(run.plan);
     let (mut stopped, wait) = (stopped.clone(), extension::schedule_wait(run.plan));
     tokio::spawn(run.plan.system().own_classes().scope(async move {
         tokio::select! {

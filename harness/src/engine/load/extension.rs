@@ -23,10 +23,15 @@ const SCHEDULE_WAIT: Duration = Duration::from_secs(10);
 /// A history with more events is not read early, because that would take the memory of the final check.
 const MAX_EVENTS: u64 = 1_000_000;
 
+/// Returns whether the faults are played in rounds, and not at the times of the schedule.
+pub(in crate::engine) fn has_rounds(plan: &Plan) -> bool {
+    !(plan.rounds.is_empty() && plan.timed_faults().is_empty())
+}
+
 /// Returns how long a written schedule may wait for the first writes. It is played only once, so no further turn could
 /// make up for faults that came before there was something to lose.
 pub(in crate::engine) fn schedule_wait(plan: &Plan) -> Duration {
-    let is_played_once = plan.rounds.is_empty() && !plan.schedule.entries.is_empty();
+    let is_played_once = !has_rounds(plan) && !plan.schedule.entries.is_empty();
     let waits = is_played_once && plan.pacing.min_time.is_some() && !plan.has_only_programs();
     if waits { SCHEDULE_WAIT } else { Duration::ZERO }
 }

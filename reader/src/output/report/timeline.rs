@@ -75,11 +75,11 @@ fn from_foreign_event(event: &Event, clock: Clock) -> FaultBand {
     FaultBand { fault: "nemesis".to_owned(), detail, end: Some(band.start), ..band }
 }
 
-/// Returns the planned target and time of a fault. Times count from the start of the work phase.
+/// Returns the planned target and time of a fault. Times count from the start of its schedule or round.
 fn planned(receipt: &Receipt, when: Trigger) -> String {
     let target = receipt.target;
     match when {
-        Trigger::At { time } => format!("{target}, {} into the work", short(time)),
+        Trigger::At { time } => format!("{target}, {} into its schedule", short(time)),
         Trigger::OnLeaderChange { armed, after, latest } => {
             let (armed, after, latest) = (short(armed), short(after), short(latest));
             format!("{target}, {after} after a leader change between {armed} and {latest}")
