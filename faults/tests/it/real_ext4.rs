@@ -22,8 +22,9 @@ use std::process::Command;
 /// The first two files exist at the start, and so does the directory `d`.
 const FILES: [&str; 4] = ["a", "d/b", "c", "e/f"];
 const DIRECTORIES: [&str; 3] = ["", "d", "e"];
-/// How many power losses of the model to try for one real outcome.
-const ATTEMPTS: u64 = 3_000_000;
+/// How many power losses of the model to try for one real outcome. Under POSIX, each file loses its data on its own, so
+/// one outcome of three files can be as rare as one in millions.
+const ATTEMPTS: u64 = 50_000_000;
 
 /// An operation. Each one opens and closes its file.
 #[derive(Clone, Copy, Debug)]
