@@ -46,14 +46,15 @@
 //!
 //! None of the above holds if an item is enqueued twice, because a dequeue then has several
 //! possible enqueues. Such histories, drains, and queues that are not empty initially are handled
-//! by two other algorithms. `counting` finds violations that do not depend on which of the equal
-//! items was taken. `matching` looks for a legal order, which is replayed before it is reported. If
-//! neither succeeds, the algorithm declines.
+//! by other algorithms. `counting` finds violations that do not depend on which of the equal items
+//! was taken. `drains` and `matching` look for a legal order, which is replayed before it is
+//! reported. If none succeeds, the algorithm declines.
 //!
 //! The algorithm takes a few sorts and passes over the calls: O(n log n) time and linear memory.
 //! With equal items, the time of `matching` also depends on how many calls are open at once.
 
 mod counting;
+mod drains;
 mod emptiness;
 mod empty_answers;
 mod losses;
@@ -87,8 +88,8 @@ const BYTES_PER_CALL_WITH_EQUAL_ITEMS: u64 = 400;
 const MOST_STEPS: u64 = 500_000_000;
 
 /// The reason to leave a history to the general search.
-const NO_ORDER_FOUND: &str = "equal items were enqueued more than once, and no order was found for \
-    them; a queue whose items are all different is decided exactly";
+const NO_ORDER_FOUND: &str = "no order was found, and equal items, initial items or drains keep the \
+    queue from being decided exactly";
 
 /// The index of a call, with its start and end.
 #[derive(Clone, Copy, Debug)]
@@ -214,14 +215,20 @@ fn equal_items<T: Value>(
     if let Some(found) = counting::find(&operations, budget)? {
         return Ok(Finding::Illegal { by: NAME, calls: found.calls });
     }
+    let legal =
+        |order| Finding::Legal { by: NAME, order: if certify { order } else { Vec::new() } };
+    if operations.has_drains()
+        && let Some(order) = drains::order(&operations, budget)?
+        && operations.is_legal(&order)
+    {
+        return Ok(legal(order));
+    }
     let moments = operations.drain_moments();
     let timeline = Timeline::new(&operations, &DrainTiming::At(&moments));
     let order =
         budget.at_most(MOST_STEPS, |budget| matching::order(&operations, &timeline, budget));
     Ok(match order {
-        Ok(Some(order)) if operations.is_legal(&order) => {
-            Finding::Legal { by: NAME, order: if certify { order } else { Vec::new() } }
-        }
+        Ok(Some(order)) if operations.is_legal(&order) => legal(order),
         // If the whole budget is spent, the general search reports that. The decline message tells
         // the user what would help.
         Ok(_) | Err(Halt::Steps | Halt::Stopped) => Finding::Declined(NO_ORDER_FOUND),

@@ -27,7 +27,7 @@ const LOAD: &str = "load";
 pub enum Trigger {
     /// At a fixed time.
     At {
-        /// The time since the start of the work phase.
+        /// The time since the start of the schedule.
         #[serde(rename = "ms", with = "crate::entry::milliseconds")]
         time: Duration,
     },

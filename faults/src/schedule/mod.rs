@@ -2,7 +2,7 @@
 //! It contains no ports, process ids or clock readings, so a seed always gives the same schedule. The
 //! schedule is part of `plan.json`.
 //!
-//! Times are measured from the start of the work phase. Targets are symbolic: [`crate::nemesis`] resolves
+//! Times are measured from the start of the schedule. Targets are symbolic: [`crate::nemesis`] resolves
 //! them to nodes at each injection, and a replay resolves them again.
 //!
 //! Read `settings` and `rounds` first. `rounds` draws all random faults, many of them from `recipes`. The rest serves

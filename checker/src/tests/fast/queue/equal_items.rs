@@ -72,6 +72,18 @@ fn a_drain_answers_all_items_in_their_order() {
     assert_legal(&[], &with(&[drain(4, 9, &[1, 2]), enqueue(5, 6, 3), dequeue(10, 11, Some(3))]));
 }
 
+/// Item 2 could also have been first, but then item 1 would leave in the middle of the drain.
+#[test]
+fn an_item_that_a_drain_did_not_find_was_taken_before_the_drain() {
+    let calls = [enqueue(0, 2, 1), enqueue(1, 3, 2), lost(4, Op::Dequeue), drain(6, 7, &[2])];
+    assert_legal(&[], &calls);
+}
+
+#[test]
+fn of_two_overlapping_drains_the_later_one_may_take_the_items() {
+    assert_legal(&[], &[enqueue(0, 1, 1), drain(2, 9, &[]), drain(4, 5, &[1])]);
+}
+
 /// The parameters of a large history.
 #[derive(Clone, Copy)]
 struct Large {
@@ -162,5 +174,5 @@ fn an_undecided_queue_says_why_it_was_searched() {
     let limits = Limits { steps: 50_000, ..Limits::default() };
     let judgement = linearizable(&EMPTY, large(of, 1), &Options { limits, ..options() });
     let declined = judgement.unknown[0].declined.expect("there is a reason");
-    assert!(declined.contains("items are all different"), "{declined}");
+    assert!(declined.contains("equal items"), "{declined}");
 }

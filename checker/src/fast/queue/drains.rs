@@ -1,0 +1,74 @@
+//! Finds a legal order of a history with drains, by turning it into one of plain dequeues.
+//!
+//! A drain becomes a dequeue of each of its items, and one that finds the queue empty. An item that
+//! no known call took must be gone before the next drain *begins* to take items, because a drain is
+//! atomic. So it gets a dequeue of unknown outcome, which then has that item as its answer and that
+//! instant as its end. The item whose enqueue ended first gets the dequeue that started first.
+//!
+//! The instant of each drain is a guess, so a failure proves nothing.
+
+use super::different_items;
+use super::timeline::{DrainTiming, NO_CALL, NO_END, Operations, Step, StepKind, Timeline};
+use crate::specs::queue::{Op, Queue, Ret};
+use crate::{Answer, Budget, Call, Finding, Halt};
+
+/// Returns the indices of the calls in an order that the caller must replay, or `None` if none was
+/// found. That is always so if an item is enqueued twice.
+pub(super) fn order(
+    operations: &Operations,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Vec<u32>>, Halt> {
+    let mut moments = operations.drain_moments();
+    // A drain without items is a dequeue that found the queue empty, at any time of its call.
+    moments.retain(|place, _| !operations.drained_by(*place).is_empty());
+    let mut steps = Timeline::new(operations, &DrainTiming::At(&moments)).steps;
+    budget.spend(steps.len() as u64)?;
+    steps.retain(|step| step.kind != StepKind::UnknownDrain);
+    steps.sort_unstable_by_key(|step| step.start);
+    let is_drain = |step: &&Step| moments.contains_key(&step.place);
+    let drain_starts = Vec::from_iter(steps.iter().filter(is_drain).map(|step| step.start));
+    assign_lost_items(&mut steps, operations.items, &drain_starts);
+
+    let calls = Vec::from_iter((0..).zip(&steps).map(|(index, step)| plain_call(index, step)));
+    let Finding::Legal { order, .. } = different_items(&calls, true, budget)? else {
+        return Ok(None);
+    };
+    // A drain stands where it takes its last item.
+    let stands_for_call = |step: &&Step| {
+        let last_item = || operations.drained_by(step.place).last();
+        step.place != NO_CALL && last_item().is_none_or(|item| step.kind == StepKind::Take(*item))
+    };
+    let ordered = order.iter().map(|index| &steps[*index as usize]);
+    Ok(Some(ordered.filter(stands_for_call).map(|step| step.place).collect()))
+}
+
+/// Lets dequeues of unknown outcome take the items that a later drain did not find.
+fn assign_lost_items(steps: &mut [Step], items: usize, drain_starts: &[u32]) {
+    let mut is_taken = vec![false; items];
+    for step in &*steps {
+        if let StepKind::Take(item) = step.kind {
+            is_taken[item as usize] = true;
+        }
+    }
+    let mut lost = Vec::from_iter(steps.iter().filter_map(|step| match step.kind {
+        StepKind::Put(item) if !is_taken[item as usize] => Some((step.end, item)),
+        _ => None,
+    }));
+    lost.sort_unstable();
+    let unknown = steps.iter_mut().filter(|step| step.kind == StepKind::UnknownTake);
+    for ((enqueued, item), step) in lost.into_iter().zip(unknown) {
+        let next = drain_starts.partition_point(|start| *start < enqueued.max(step.start));
+        let Some(drain_start) = drain_starts.get(next) else { return };
+        (step.kind, step.end) = (StepKind::Take(item), drain_start - 1);
+    }
+}
+
+fn plain_call(index: u64, step: &Step) -> Call<Queue<u64>> {
+    let (op, ret) = match step.kind {
+        StepKind::Put(item) => (Op::Enqueue(item.into()), Ret::Done),
+        StepKind::Take(item) => (Op::Dequeue, Ret::Item(Some(item.into()))),
+        _ => (Op::Dequeue, Ret::Item(None)),
+    };
+    let answer = (step.end != NO_END).then_some(Answer { end: step.end.into(), ret });
+    Call { index, process: index, start: step.start.into(), op, answer }
+}
