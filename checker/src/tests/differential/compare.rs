@@ -143,7 +143,9 @@ fn check_by_search<S: Spec>(initial: &S, calls: &[Call<S>], shapes: bool) -> Opt
         true => Problem::new(&key_history, &all, u64::MAX),
         false => Problem::without_shapes(&key_history, &all),
     };
-    let mut budget = Budget::new(Limits { steps: MOST_STEPS, ..Limits::default() }, &|| false);
+    // A small history must be decided, and eight open calls alone have over 100,000 partial orders.
+    let steps = if calls.len() > MOST_CALLS_FOR_ALL_ORDERS { MOST_STEPS } else { 100 * MOST_STEPS };
+    let mut budget = Budget::new(Limits { steps, ..Limits::default() }, &|| false);
     match search(&key_history, &problem, Rules::ALL, &mut budget).0 {
         SearchOutcome::Legal(order) => {
             assert_order(initial, &key_history.calls, &order);
