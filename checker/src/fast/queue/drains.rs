@@ -1,9 +1,10 @@
 //! Finds a legal order of a history with drains, by turning it into one of plain dequeues.
 //!
-//! A drain becomes a dequeue of each of its items, and one that finds the queue empty. An item that
-//! no known call took must be gone before the next drain *begins* to take items, because a drain is
-//! atomic. So it gets a dequeue of unknown outcome, which then has that item as its answer and that
-//! instant as its end. The item whose enqueue ended first gets the dequeue that started first.
+//! A drain becomes a dequeue of each of its items, and one that finds the queue empty. A drain is
+//! atomic, so an item that no known call took must leave the queue before the next drain takes its
+//! first item. Each such item is assigned to a dequeue of unknown outcome, and that dequeue ends just
+//! before the drain. Items are assigned in the order in which their enqueues ended, and dequeues in
+//! the order in which they started.
 //!
 //! The instant of each drain is a guess, so a failure proves nothing.
 
