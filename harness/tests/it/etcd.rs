@@ -8,8 +8,13 @@ use serde_json::Value;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-const WITH_FAULTS: &str =
-    "run --system etcd --nodes 3 --faults kill,pause,partition --min-time 3s --rate 200 --seed 5";
+const RUN: &str = "run --system etcd --nodes 3 --min-time 3s --rate 200 --seed 5";
+/// A drawn partition may hold only idle links. This one outlasts an election timeout while all members run.
+const SCHEDULE: &str = "entry = [
+    { at = '0s', fault = 'partition', target = 'follower', for = '3s' },
+    { at = '3500ms', fault = 'pause', target = 'follower', for = '1s' },
+    { at = '5s', fault = 'kill', target = 'follower', for = '500ms' },
+]";
 
 /// Returns whether etcd is installed. If not, prints that the test is skipped.
 fn there_is_etcd() -> bool {
@@ -49,7 +54,7 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
         return;
     }
     let place = Place::new();
-    place.valid(WITH_FAULTS);
+    place.valid(&format!("{RUN} --faults kill,pause,partition"));
     let (verdict, plan) = (value(&place, "verdict.json"), value(&place, "plan.json"));
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
         assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
@@ -122,7 +127,9 @@ fn etcd_survives_where_namespaces_are_forbidden() {
         return;
     }
     let place = Place::new();
-    let left = place.valid_by("results", || place.harness_without_namespaces(WITH_FAULTS));
+    place.file("my.toml", SCHEDULE);
+    let words = format!("{RUN} --schedule my.toml");
+    let left = place.valid_by("results", || place.harness_without_namespaces(&words));
     let (verdict, plan) = (value(&place, "verdict.json"), value(&place, "plan.json"));
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
         assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
