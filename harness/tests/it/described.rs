@@ -45,6 +45,30 @@ pub(crate) fn left_behind(place: &Place) -> Vec<String> {
     lines.filter(|line| line.contains(path)).collect()
 }
 
+/// States a `sometimes` assertion that holds once the history meets a condition.
+const AWAIT_WORK: &str = r#"import json, os, pathlib, threading, time
+def state_work(holds):
+    assertion = {"assert_type": "sometimes", "condition": holds, "message": "the test has enough work"}
+    with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "a") as file:
+        print(json.dumps({"antithesis_assert": assertion}), file=file)
+def await_work(history=pathlib.Path(__file__).parent / "results/latest/history.jsonl"):
+    events = []
+    def ok(*functions):
+        return [(e["key"], e.get("value")) for e in events if e["type"] == "ok" and e["f"] in functions]
+    while not (CONDITION):
+        time.sleep(0.3)
+        if history.exists():
+            events = [json.loads(line) for line in history.read_bytes().split(b"\n")[1:-1]]
+    state_work(True)
+state_work(False)
+threading.Thread(target=await_work, daemon=True).start()
+"#;
+
+/// Makes a run with `--min-time` go on until `condition` is true, which the program `node` evaluates in Python.
+fn work_until(place: &Place, node: &str, condition: &str) {
+    place.file(node, AWAIT_WORK.replace("CONDITION", condition) + &place.read(node));
+}
+
 fn check<'a>(verdict: &'a Value, name: &str) -> &'a Value {
     let checks = verdict["checks"].as_array().unwrap();
     checks.iter().find(|check| check["name"] == name).unwrap_or_else(|| panic!("{verdict}"))
@@ -131,7 +155,7 @@ fn the_page_shows_the_example_as_it_is() {
 #[test]
 fn a_file_alone_runs_transactions_on_a_single_server() {
     let Some(place) = place_to_run() else { return };
-    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1");
+    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1 --faults kill,vacuum");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     assert_eq!(check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
     assert!(check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
@@ -141,6 +165,7 @@ fn a_file_alone_runs_transactions_on_a_single_server() {
 #[test]
 fn a_system_of_a_file_is_run_broken_and_judged() {
     let Some(place) = place_to_run() else { return };
+    work_until(&place, "tiny_node.py", "len(ok('read', 'write', 'cas')) > 50");
     place.valid(
         "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults partition,kill",
     );
@@ -210,6 +235,12 @@ fn invoked(place: &Place) -> BTreeMap<String, usize> {
 #[test]
 fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     let Some(place) = place_to_run() else { return };
+    // `power` warns if most operations end with an error.
+    work_until(
+        &place,
+        "get_set_node.py",
+        "len(ok('write')) > 20 and len(ok('read', 'write')) > len(events) / 6",
+    );
     let left = place.valid(
         "run --system get-set.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults kill,pause",
     );
@@ -239,6 +270,7 @@ fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
 #[test]
 fn a_client_that_allows_reuse_is_started_once_for_each_node_and_worker() {
     let Some(place) = place_to_run() else { return };
+    work_until(&place, "tiny_node.py", "str(events).count('doubt') > 5");
     let start = r#"open(sys.argv[0] + ".starts", "a").write("x")
 print('{"type":"ready","reuse":true}', flush=True)
 connection = None
@@ -250,7 +282,7 @@ connection = None
     let client = place.read("tiny_client.py").replacen("connection = None\n", start, 1);
     place.file("tiny_client.py", client.replace("    print(json.dumps(answer)", answer));
     let left = place.harness(
-        "run --system tiny.toml --nodes 2 --clients 4 --rate 60 --min-time 3s --seed 1 --faults none",
+        "run --system tiny.toml --nodes 2 --clients 4 --rate 60 --min-time 1s --attempt 20s --seed 1 --faults none",
     );
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
     assert!(place.read("results/latest/history.jsonl").matches("doubt").count() > 5);
@@ -263,13 +295,15 @@ connection = None
 #[test]
 fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
     let Some(place) = place_to_run() else { return };
+    // Some client must reach its fifth answer.
+    work_until(&place, "tiny_node.py", "len(ok('read', 'write', 'cas')) > 40");
     let tiny = place.read("tiny.toml");
     let good = "client = [\"python3\", \"{here}/tiny_client.py\"]";
     let bad = "client = \"python3 -u $HARNESS_HERE/tiny_client.py | sed -u '5s/.*/oops/'\"";
     assert!(tiny.contains(good));
     place.file("bad.toml", tiny.replace(good, bad));
     let left = place.harness(
-        "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 2s --seed 1 --faults none",
+        "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --attempt 20s --seed 1 --faults none",
     );
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
@@ -485,6 +519,9 @@ fn a_fault_that_the_file_excludes_is_refused() {
 #[test]
 fn a_broker_that_delivers_twice_keeps_only_its_own_promise() {
     let Some(place) = place_to_run() else { return };
+    let has_both = "any(value for _, value in ok('abandon')) \
+        and len(got := [one for one in ok('dequeue') if one[1]]) > len(set(got))";
+    work_until(&place, "broker_node.py", has_both);
     place.valid("run --system broker.toml --nodes 3 --clients 6 --rate 100 --min-time 5s --seed 1 --faults partition --fail-fast");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     let delivery = check(&verdict, "delivery");
