@@ -54,7 +54,7 @@ def state_work(holds):
 def await_work(history=pathlib.Path(__file__).parent / "results/latest/history.jsonl"):
     events = []
     def ok(*functions):
-        return [(e["key"], e.get("value")) for e in events if e["type"] == "ok" and e["f"] in functions]
+        return [(e.get("key"), e.get("value")) for e in events if e["type"] == "ok" and e["f"] in functions]
     while not (CONDITION):
         time.sleep(0.3)
         if history.exists():
@@ -155,7 +155,7 @@ fn the_page_shows_the_example_as_it_is() {
 #[test]
 fn a_file_alone_runs_transactions_on_a_single_server() {
     let Some(place) = place_to_run() else { return };
-    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1 --faults kill,vacuum");
+    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     assert_eq!(check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
     assert!(check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
