@@ -146,6 +146,14 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
 }
 
 #[test]
+fn a_run_without_faults_passes_only_if_its_work_began() {
+    let run = Run { injections: Vec::new(), ..Run::new() };
+    let deployed = run.seen(0, Observed::Phase { phase: Phase::Deploy });
+    assert_eq!(deployed.result(), "unknown -");
+    assert_eq!(deployed.seen(1, Observed::Phase { phase: Phase::Work }).result(), "valid -");
+}
+
+#[test]
 fn other_failures_of_a_key_accuse_nobody() {
     let failing = |seconds| Run::new().with(seconds, "read a info timeout");
     let operations = vec![(1, "delete a ok"), (9, "write b ok"), (9, "read b ok 1")];
