@@ -27,8 +27,6 @@ struct ClientPool {
     idle: Mutex<IdleClients>,
 }
 
-impl ClientPool {}
-
 impl Clients for ClientPool {
     fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
         let idle = self.idle.lock().get_mut(&node).and_then(Vec::pop);
