@@ -44,17 +44,11 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
     let mut told = Vec::new();
     for words in [
         // A brief stall must neither start an election nor abort the transfer.
-        "--schedule my.toml --nodes 3 --election 1s --min-time 1s --clients 6 --rate 200 --prove",
+        "--schedule my.toml --nodes 3 --election 1s --min-time 1s --clients 6 --rate 200",
         "--replay results/latest",
     ] {
         let left = place.valid(&format!("run --quiet --json {words}"));
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
-        if words.ends_with("--prove") {
-            let mut checks = document["checks"].as_array().unwrap().iter();
-            let planted = checks.find(|one| one["name"] == "planted").unwrap();
-            assert!(planted["caught"].as_u64() > Some(0), "{planted}");
-            assert_eq!(place.harness("shrink results/latest").code, 254);
-        }
         let receipts = receipts(&place);
         assert_eq!(receipts.len(), 3, "{receipts:?}");
         for receipt in &receipts {

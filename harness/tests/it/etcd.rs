@@ -76,26 +76,34 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
 }
 
 #[test]
-fn etcd_serves_transactions_ranges_locks_and_watches_across_compactions() {
+fn etcd_serves_transactions_ranges_locks_and_watches() {
     if !there_is_etcd() {
         return;
     }
-    // A lock must change hands and a watch must meet a compaction, which takes longer.
-    side_by_side([("append", 1), ("set", 1), ("lock", 4), ("watch", 3)], |(workload, seconds)| {
-        let flags =
-            if workload == "watch" { "-- --auto-compaction-retention=1s" } else { "--keys 2" };
+    // A lock must change hands, which takes longer.
+    side_by_side([("append", 1), ("set", 1), ("lock", 4), ("watch", 1)], |(workload, seconds)| {
         let place = Place::new();
         place.valid(&format!(
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
-             --faults none --min-time {seconds}s --clients 4 --attempt 20s --seed 1 {flags}"
+             --faults none --min-time {seconds}s --clients 4 --keys 2 --attempt 20s --seed 1"
         ));
         assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
-        if workload == "watch" {
-            let history = place.read("results/latest/history.jsonl");
-            let last: Value = serde_json::from_str(history.lines().last().unwrap()).unwrap();
-            assert!(last["value"]["from"].as_u64() > Some(1), "nothing was compacted: {last}");
-        }
     });
+}
+
+#[test]
+fn watches_are_decided_although_etcd_compacts_its_history() {
+    if !there_is_etcd() {
+        return;
+    }
+    let place = Place::new();
+    place.valid(
+        "run --system etcd --workload watch --nodes 1 --heartbeat 20ms --election 100ms --faults none \
+         --min-time 3s --clients 4 --attempt 20s --seed 1 -- --auto-compaction-retention=1s",
+    );
+    let history = place.read("results/latest/history.jsonl");
+    let last: Value = serde_json::from_str(history.lines().last().unwrap()).unwrap();
+    assert!(last["value"]["from"].as_u64() > Some(1), "nothing was compacted: {last}");
 }
 
 #[test]

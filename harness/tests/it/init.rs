@@ -30,16 +30,11 @@ fn the_python_client_runs_and_is_never_overwritten() {
 }
 
 #[test]
-fn each_protocol_has_a_start_that_runs_and_a_password_is_in_no_record() {
+fn each_protocol_has_a_start_that_runs() {
     let Some(place) = place_to_run() else { return };
     let has_postgres = cfg!(feature = "postgres");
-    for name in has_postgres.then_some("postgres").into_iter().chain(["redis", "etcd", "http"]) {
+    for name in ["http", "redis", "etcd"].into_iter().chain(has_postgres.then_some("postgres")) {
         assert_eq!(place.harness(&format!("init {name} --client {name}")).code, 0);
-        if name == "http" {
-            // The stand-in logs each path. Its run is the latest one.
-            let file = place.read("http/http.toml").replace("/kv/", "/{password}/");
-            place.file("http/http.toml", file + "client.password = 'open-sesame'\n");
-        }
         let words = "--faults none --clients 3 --rate 200 --min-time 500ms --attempt 20s";
         let left = place.harness(&format!("run --system {name}/{name}.toml {words}"));
         if left.code == 254 && left.stderr.contains("install the package") {
@@ -48,6 +43,16 @@ fn each_protocol_has_a_start_that_runs_and_a_password_is_in_no_record() {
         }
         assert_eq!(left.code, 0, "{name}: {} {}", left.stdout, left.stderr);
     }
+}
+
+#[test]
+fn a_password_is_in_no_record_of_a_run() {
+    let Some(place) = place_to_run() else { return };
+    assert_eq!(place.harness("init new --client http").code, 0);
+    // The stand-in logs each path.
+    let file = place.read("new/http.toml").replace("/kv/", "/{password}/");
+    place.file("new/http.toml", file + "client.password = 'open-sesame'\n");
+    place.valid("run --system new/http.toml --faults none --rate 100 --min-time 200ms");
     assert!(place.read("results/latest/nodes/n1/log").contains("/[masked password]/"));
     let mut search = std::process::Command::new("grep");
     let found = search.args(["-rl", "open-sesame", "results"]).current_dir(place.directory.path());

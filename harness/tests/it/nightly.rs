@@ -103,13 +103,19 @@ fn the_command_that_shrink_prints_fails_again() {
 }
 
 #[test]
-fn a_schedule_must_name_an_existing_node() {
+fn a_schedule_must_name_an_existing_node_and_its_pass_is_proved() {
     let place = Place::new();
-    place.file(
-        "s.toml",
-        "entry = [{ on = 'healthy', fault = 'pause', target = 'n4', for = '50ms' }]",
-    );
-    assert!(place.harness("run --schedule s.toml --nodes 3").stderr.contains("there is no n4"));
+    let schedule = |node| {
+        format!("entry = [{{ on = 'healthy', fault = 'pause', target = '{node}', for = '50ms' }}]")
+    };
+    let run = "run --schedule s.toml --nodes 3 --rate 200";
+    place.file("s.toml", schedule("n4"));
+    assert!(place.harness(run).stderr.contains("there is no n4"));
+    place.file("s.toml", schedule("n2"));
+    let verdict = document(&place.valid(&format!("{run} --min-time 1s --prove --json")));
+    let planted = verdict["checks"].as_array().unwrap().iter().find(|one| one["name"] == "planted");
+    assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
+    assert_eq!(place.harness("shrink results/latest").code, 254);
 }
 
 #[test]

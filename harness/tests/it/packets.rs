@@ -13,7 +13,7 @@ fn json(place: &Place, file: &str) -> Value {
 }
 
 #[test]
-fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut_and_its_client_confined() {
+fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
     let Some(place) = place_to_run() else { return };
     let entry = |at, fault, how| {
         format!(
@@ -27,7 +27,6 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut_and_its_client_
         entry(2500, "partition", ""),
     ];
     place.file("faults.toml", entries.concat());
-    let ports = call_loopback(&place);
     place.valid(
         "run --system udp.toml --schedule faults.toml --clients 6 --rate 200 --min-time 1s --seed 1 --capture",
     );
@@ -37,10 +36,6 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut_and_its_client_
     assert!(packets["held"].as_u64() > Some(0) && packets["turned_back"] == 0, "{packets}");
     assert_eq!(left_behind(&place), Vec::<String>::new());
     assert!(place.read("results/latest/report.html").contains(r#""from":"n1","held":["#));
-    let log = place.read("results/latest/clients.log");
-    for (port, answer) in ports.iter().zip(["b'hi'", "111"]) {
-        assert!(log.contains(&format!("{} {answer}", port.local_addr().unwrap().port())), "{log}");
-    }
     assert_tshark_reads_the_capture(&place);
 }
 
@@ -71,8 +66,10 @@ fn assert_tshark_reads_the_capture(place: &Place) {
     assert!(text.lines().all(|line| line.ends_with('\t')), "a packet is malformed: {text}");
 }
 
-/// Makes the client try two ports of this machine's loopback before it works. The file allows only the first.
-fn call_loopback(place: &Place) -> [TcpListener; 2] {
+/// The client tries a port of this machine's loopback before it works.
+#[test]
+fn a_client_reaches_only_what_the_file_allows() {
+    let Some(place) = place_to_run() else { return };
     let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [allowed, other] = [0, 1].map(|at| ports[at].local_addr().unwrap().port());
     let calls = format!(
@@ -86,7 +83,12 @@ fn call_loopback(place: &Place) -> [TcpListener; 2] {
     std::thread::spawn(move || {
         service.incoming().flatten().for_each(|mut one| drop(one.write(b"hi")))
     });
-    ports
+    place.valid("run --system udp.toml --faults none --clients 2 --rate 200 --min-time 100ms");
+    let log = place.read("results/latest/clients.log");
+    assert!(
+        log.contains(&format!("{allowed} b'hi'")) && log.contains(&format!("{other} 111")),
+        "{log}"
+    );
 }
 
 /// The node needs a reboot to remove its lock, and its probe never ends by itself.

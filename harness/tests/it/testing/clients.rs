@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 
 include!("tickets.rs");
 
-pub(super) struct AsyncConnection(BufReader<TcpStream>);
+struct AsyncConnection(BufReader<TcpStream>);
 
 impl AsyncClient for AsyncConnection {
     async fn invoke(&mut self, op: &Invocation) -> Result<Answer> {
@@ -29,8 +29,12 @@ impl AsyncClient for AsyncConnection {
     }
 }
 
-pub(super) async fn connect_async(address: std::net::SocketAddr) -> Result<AsyncConnection> {
-    Ok(AsyncConnection(BufReader::new(TcpStream::connect(address).await?)))
+#[tokio::test(flavor = "current_thread")]
+async fn an_async_client_runs_inside_a_runtime() {
+    let connect = async |address: std::net::SocketAddr| {
+        Ok(AsyncConnection(BufReader::new(TcpStream::connect(address).await?)))
+    };
+    store().async_client(connect).run().assert_valid();
 }
 
 struct Function<F>(F);

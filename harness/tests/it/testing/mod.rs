@@ -128,14 +128,13 @@ impl System for Store {
     }
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn a_system_in_rust_runs_inside_a_runtime_and_is_judged_as_cautiously_as_a_file() {
+#[test]
+fn a_system_in_rust_is_judged_as_cautiously_as_a_file() {
     // The name of a built-in system must not lend it that system's checks.
     let mut profile = Profile::new("etcd", "one node");
     profile.nodes.addressing =
         Addressing::OneAddress { peers: vec![7000], client: 7000, unshared: None };
-    let outcome =
-        short(Test::new(Store(profile))).nodes(1).async_client(clients::connect_async).run();
+    let outcome = short(Test::new(Store(profile))).nodes(1).client(connect).run();
     assert!(check(&outcome, "clients").is_some() && check(&outcome, "revisions").is_none());
     outcome.assert_valid();
 }
