@@ -63,12 +63,13 @@ fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
     simulation.check_bug_is_simulated()?;
     let layers = simulation.complete(layers)?;
     let mut sum = Totals { has_shards: layers.shards.is_some(), ..Totals::default() };
-    let progress = Progress::start(args.output.quiet, sum.progress(&simulation));
     let episodes = simulation.episodes_with(layers)?;
+    let (planned, _) = episodes.size_hint();
+    let progress = Progress::start(args.output.quiet, sum.progress(&simulation, planned));
     for episode in episodes {
         let episode = episode?;
         sum.add(&episode)?;
-        progress.show(sum.progress(&simulation));
+        progress.show(sum.progress(&simulation, planned));
         if sum.failed() {
             progress.show(busy("Shrinking", "what led to the violation"));
             sum.smallest = shrink(&episode, |history| {
@@ -165,9 +166,11 @@ impl Totals {
         Ok(())
     }
 
-    fn progress(&self, simulation: &Simulation) -> Event {
-        let total = Duration::from_secs(simulation.seconds);
-        Event::Simulated { simulated: self.simulated, total, clusters: self.judged.0 }
+    /// Counts the share of the `planned` episodes, because `--seconds` leaves out the recovery at the end of each.
+    fn progress(&self, simulation: &Simulation, planned: usize) -> Event {
+        let (total, clusters) = (Duration::from_secs(simulation.seconds), self.judged.0);
+        let simulated = total.mul_f64(clusters as f64 / planned.max(1) as f64);
+        Event::Simulated { simulated, total, clusters }
     }
 
     fn failed(&self) -> bool {
@@ -274,6 +277,21 @@ mod tests {
         let document = document_of(sum);
         assert_eq!(document.checks[0].verdict, Verdict::Unknown, "{:?}", document.checks[0]);
         assert_eq!(Exit::from(document.verdict), Exit::Unknown);
+    }
+
+    #[test]
+    fn the_progress_ends_at_the_given_seconds() {
+        let simulation = Simulation { seconds: 62, ..simulation() };
+        let episodes = simulation.episodes_with(Layers::default()).unwrap();
+        let (planned, mut sum) = (episodes.size_hint().0, Totals::default());
+        let shown = episodes.map(|episode| {
+            sum.add(&episode.unwrap()).unwrap();
+            match sum.progress(&simulation, planned) {
+                Event::Simulated { simulated, .. } => simulated.as_secs(),
+                other => panic!("{other:?}"),
+            }
+        });
+        assert_eq!(Vec::from_iter(shown), [31, 62]);
     }
 
     #[test]
