@@ -202,6 +202,24 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     assert_eq!(check(&again, "clients"), check(&verdict, "clients"));
 }
 
+/// The probe of each node prints a digest that depends on the node.
+#[test]
+fn nodes_with_different_digests_have_diverged() {
+    let Some(place) = place_to_run() else { return };
+    let probe = r#"printf '{"role":"leader","term":1,"applied":7,"digest":"%s"}' $HARNESS_NODE"#;
+    let tiny = place.read("tiny.toml");
+    place
+        .file("diverged.toml", tiny.replace("ports =", &format!("probe = '''{probe}'''\nports =")));
+    let words =
+        "run --system diverged.toml --nodes 2 --clients 4 --rate 60 --min-time 1s --faults none";
+    let left = place.harness(words);
+    assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
+    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let replicas = check(&verdict, "replicas");
+    let message = "n2 has applied the same entries as n1 (up to index 7), but holds other data";
+    assert_eq!(replicas["message"], message);
+}
+
 /// Returns how many operations of each function the clients invoked.
 fn invoked(place: &Place) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();

@@ -1,6 +1,20 @@
-//! Tests a series of runs with consecutive seeds.
+//! The same seed gives the same plan.
 
 use crate::command::Place;
+
+#[test]
+fn the_same_seed_twice_gives_the_same_bytes() {
+    let place = Place::new();
+    let words = "run --quiet --seed 7 --time 1m --nodes 3 --clients 4 --faults partition";
+    let mut plans = Vec::new();
+    for results in ["one", "two"] {
+        // The provisional verdict is written after the plan.
+        let has_plan = || !place.read_so_far(&format!("{results}/latest/verdict.json")).is_empty();
+        place.harness_until(&format!("{words} --results {results}"), has_plan);
+        plans.push(place.read(&format!("{results}/latest/plan.json")));
+    }
+    assert_eq!(plans[0], plans[1]);
+}
 
 #[test]
 fn a_series_prints_one_line_a_run_and_a_summary() {

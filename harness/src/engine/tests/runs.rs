@@ -81,26 +81,6 @@ fn a_correct_cluster_is_valid_and_a_seed_gives_the_same_history() {
 }
 
 #[test]
-fn the_same_seed_twice_gives_the_same_bytes() {
-    let [once, again] = [(); 2].map(|()| {
-        let system = Simulation::default().at(SECOND, Cluster::interrupt);
-        let run = system.run("--seed 7 --time 1m --clients 4 --faults partition");
-        std::fs::read_to_string(run.folder.root().join("plan.json")).unwrap()
-    });
-    assert_eq!(once, again);
-}
-
-#[test]
-fn nodes_with_different_digests_have_diverged() {
-    let system = Simulation::default()
-        .at(SECOND, |cluster| cluster.freeze_copy(NodeId(1), 700, 1))
-        .at(SECOND, |cluster| cluster.freeze_copy(N2, 700, 2));
-    let run = system.run("--nodes 2 --faults none --time 3s").expect(Exit::Invalid);
-    let message = "n2 has applied the same entries as n1 (up to index 700), but holds other data";
-    assert_eq!(run.check("replicas").message, message);
-}
-
-#[test]
 fn one_client_does_everything() {
     let run = Simulation::default().run("--faults none --nodes 1 --clients 1 --time 5s");
     assert_eq!(run.expect(Exit::Valid).check("power").verdict, Verdict::Valid);

@@ -156,13 +156,6 @@ impl Cluster {
         self.lock().node(node).is_lagging = is_lagging;
     }
 
-    /// Gives a node's own copy this index and a single value, and stops its updates.
-    pub(crate) fn freeze_copy(&self, node: NodeId, index: u64, value: i64) {
-        self.set_lagging(node, true);
-        self.lock().node(node).copy =
-            Arc::new(Replica { index, values: [("k".to_owned(), value)].into() });
-    }
-
     /// Lets a node write `log` and exit with the code 1.
     pub(crate) fn crash(&self, node: NodeId, log: &str) {
         std::fs::write(&self.lock().node(node).log, log).unwrap();
