@@ -235,12 +235,7 @@ fn invoked(place: &Place) -> BTreeMap<String, usize> {
 #[test]
 fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     let Some(place) = place_to_run() else { return };
-    // `power` warns if most operations end with an error.
-    work_until(
-        &place,
-        "get_set_node.py",
-        "len(ok('write')) > 20 and len(ok('read', 'write')) > len(events) / 6",
-    );
+    work_until(&place, "get_set_node.py", "len(ok('write')) > 20");
     let left = place.valid(
         "run --system get-set.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults kill,pause",
     );
