@@ -147,6 +147,11 @@ impl<'a> Facts<'a> {
         })
     }
 
+    /// Returns whether this is a run that ended before its work began.
+    pub(super) fn has_no_work(&self) -> bool {
+        self.phase(Phase::Deploy).is_some() && self.phase(Phase::Work).is_none()
+    }
+
     /// Returns whether a run of a system file was recorded by a release that made no first write before the work. Such
     /// a release named the node of the previous answer in an invocation, and gave a restart only the usual limit.
     pub(super) fn lacks_opening(&self) -> bool {

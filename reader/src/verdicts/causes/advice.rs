@@ -45,7 +45,7 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
     hints.into_iter().flatten().map(str::to_owned).collect()
 }
 
-/// Removes the advice to run for longer if the system did not recover, because no further fault would be injected.
+/// Removes the advice to run for longer if the system did not start or recover, because no further fault would be injected.
 /// `is_stalled` says whether the rounds waited for a recovery in vain.
 pub(in crate::verdicts) fn drop_useless_time(
     checks: &mut [Check],
@@ -53,7 +53,8 @@ pub(in crate::verdicts) fn drop_useless_time(
     is_stalled: bool,
 ) {
     let is_late = checks.iter().any(|one| one.is(CheckName::Recovery) && one.reason().is_some());
-    if !is_stalled && !is_late && facts.injections.iter().all(|one| one.end.is_some()) {
+    let is_healed = facts.injections.iter().all(|one| one.end.is_some());
+    if !is_stalled && !is_late && is_healed && !facts.has_no_work() {
         return;
     }
     for check in checks {

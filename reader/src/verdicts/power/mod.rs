@@ -123,7 +123,7 @@ pub(super) fn shortfall(facts: &Facts<'_>) -> Option<Shortfall> {
 /// the final reads, meet neither faults nor each other.
 fn operations_of_work<'a>(facts: &Facts<'a>) -> Vec<&'a Operation> {
     let (start, end) = (facts.phase(Phase::Work), facts.phase(Phase::Heal));
-    let has_begun = start.is_some() || facts.phase(Phase::Deploy).is_none();
+    let has_begun = !facts.has_no_work();
     let is_of_work = |operation: &&Operation| {
         start.is_none_or(|start| operation.invoked >= start)
             && end.is_none_or(|end| operation.invoked < end)

@@ -83,7 +83,7 @@ fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> V
 /// Judges a run without delays.
 fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> Check {
     let check = |verdict, message: String| Check::of(CheckName::Recovery, verdict, message);
-    if facts.phase(Phase::Deploy).is_some() && facts.phase(Phase::Work).is_none() {
+    if facts.has_no_work() {
         return check(Verdict::Unknown, "the run ended before its work began".to_owned());
     }
     if facts.injections.is_empty() {

@@ -3,7 +3,7 @@
 use super::{claim, recovery_of, replay::replay};
 use crate::verdicts::causes::advice::drop_useless_time;
 use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::{Check, coverage::coverage};
+use crate::verdicts::{Check, coverage::coverage, power::power};
 use history::{Event, Header, History, Nanos, NodeId, Order};
 use records::event::Phase;
 use records::recovery::{Loss, RecoveryState, WaitRecord};
@@ -307,6 +307,16 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
     let stuck = Run { is_claimed: false, ..Run::new().with(10..21, "read a info timeout") };
     let unhealed = Run { injections: vec![fault("kill", 5, None)], ..Run::new() };
     assert_eq!([hints(Run::new()), hints(stuck), hints(unhealed)], [1, 0, 0]);
+}
+
+#[test]
+fn more_time_is_not_advised_for_a_system_that_does_not_start() {
+    Run::new().seen(0, Observed::Phase { phase: Phase::Deploy }).judge(|facts| {
+        let mut checks = [power(facts, 0)];
+        assert!(format!("{checks:?}").contains("--time"), "{checks:?}");
+        drop_useless_time(&mut checks, facts, false);
+        assert!(!format!("{checks:?}").contains("--time"), "{checks:?}");
+    });
 }
 
 #[test]
