@@ -10,6 +10,9 @@ use std::time::Duration;
 
 /// The classes that silence a node. A paused node also returns with its old beliefs and all its timers overdue.
 const CLASSES: [(u64, &str); 3] = [(55, "pause"), (30, "partition"), (15, "kill")];
+/// A node whose disk hangs is only partly silent: its timers and its other threads go on. A hang that ends
+/// before the failover is no more than a slow disk.
+const STALL: (u64, &str) = (60, "disk-hang");
 /// The lengths of faults, in percent of the failover time. The node returns before, during or after an election, or
 /// after its sessions and leases have expired too.
 const LENGTHS: [(u32, u32); 5] = [(25, 60), (60, 100), (100, 150), (150, 250), (250, 500)];
@@ -22,12 +25,13 @@ pub(super) struct TimeoutSweep(Vec<(u32, u32)>);
 
 impl TimeoutSweep {
     pub(super) fn draw(&mut self, composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
-        let mut entry = composer.entry(&CLASSES, None)?;
         if self.0.is_empty() {
             self.0 = LENGTHS.to_vec();
             composer.random.shuffle(&mut self.0);
         }
         let ((least, most), percent) = (self.0.pop()?, composer.failover / 100);
+        let classes = Vec::from_iter(CLASSES.into_iter().chain((least >= 100).then_some(STALL)));
+        let mut entry = composer.entry(&classes, None)?;
         let length = composer.random.between(percent * least, percent * most).max(BRIEF);
         entry.duration = whole_milliseconds(length.min(composer.settings.work / LONGEST_PART));
         let mix = if composer.random.chance(50) { LoadMix::Contention } else { LoadMix::Growth };
