@@ -44,6 +44,11 @@ pub struct CrashState {
     pub survived: String,
 }
 
+impl CrashState {
+    /// The form in which all unsynced data survives.
+    pub const WHOLE: usize = 1;
+}
+
 /// How a server did on a crash state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

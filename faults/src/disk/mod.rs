@@ -269,6 +269,8 @@ pub enum StateCommand {
     Stop,
     /// Make the most wanted snapshot the current one.
     Next,
+    /// Like [`Self::Next`], unless that snapshot only repeats a moment that was tried.
+    NextNew,
     /// Keep the current snapshot as the baseline.
     KeepBaseline,
     /// Prefer other moments, because this one was tried on some node.

@@ -64,6 +64,12 @@ impl Moment {
         matches!(self, Self::Between(Some(after), _) if !matches!(first_word(after).0, "write" | "sync"))
     }
 
+    /// Returns whether the node is about to sync, so that the most is unsynced.
+    #[must_use]
+    pub fn precedes_sync(&self) -> bool {
+        matches!(self, Self::Between(_, before) if first_word(before).0 == "sync")
+    }
+
     /// Moves a moment after a disk operation to just before the next sync.
     pub(crate) fn extend_to_sync(&mut self) {
         if let Self::Between(Some(_), before) = self {

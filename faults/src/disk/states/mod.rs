@@ -96,7 +96,8 @@ impl Snapshots {
         match command {
             StateCommand::Start(seed) => self.random = Some(Random::new(seed, 0)),
             StateCommand::Stop => *self = Self::default(),
-            StateCommand::Next => return self.take_best().unwrap_or_default(),
+            StateCommand::Next => return self.take_best(true).unwrap_or_default(),
+            StateCommand::NextNew => return self.take_best(false).unwrap_or_default(),
             StateCommand::KeepBaseline => self.baseline.clone_from(&self.current),
             StateCommand::Tried(moment) => {
                 self.tried.extend((self.tried.len() < SITUATION_LIMIT).then_some(moment));
@@ -123,14 +124,15 @@ impl Snapshots {
         StateReply::Nothing
     }
 
-    fn take_best(&mut self) -> Option<StateReply> {
+    fn take_best(&mut self, may_repeat: bool) -> Option<StateReply> {
         // Every operation looks rare when it first comes.
         let ranks = Vec::from_iter(self.waiting.keys().map(|situation| self.rank(situation)));
         self.waiting.values_mut().zip(ranks).for_each(|(waiting, rank)| waiting.rank = rank);
-        let best = self.waiting.iter().min_by_key(|(_, waiting)| waiting.rank)?.0.clone();
+        let wanted = self.waiting.iter().filter(|(_, one)| may_repeat || !one.rank.is_tried);
+        let best = wanted.min_by_key(|(_, waiting)| waiting.rank)?.0.clone();
         let WaitingSnapshot { tree, time, .. } = self.waiting.remove(&best)?;
         self.current = Some(Arc::new(Snapshot::new(tree, self.random.as_mut()?.draw())));
-        let is_first_sync = verb(&best.0) == Some("sync") && matches!(best.1, Some((_, 0)));
+        let is_first_sync = best.0.precedes_sync() && matches!(best.1, Some((_, 0)));
         *self.turns.entry(best.clone()).or_default() +=
             if is_first_sync { 1 } else { FIRST_SYNC_WEIGHT };
         Some(StateReply::Current(best.0, time))
@@ -150,7 +152,7 @@ impl Snapshots {
             is_tried: self.tried.contains(moment) && !is_new,
             turns,
             rarest: counts.into_iter().flatten().min().unwrap_or(0),
-            precedes_no_sync: verb(moment) != Some("sync"),
+            precedes_no_sync: !moment.precedes_sync(),
         }
     }
 

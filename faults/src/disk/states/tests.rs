@@ -61,6 +61,8 @@ fn a_rare_moment_comes_first_and_few_snapshots_wait() {
     assert_eq!(snapshots.waiting.len() as u64, SNAPSHOT_LIMIT);
     let next = snapshots.execute(StateCommand::Next);
     assert!(matches!(&next, StateReply::Current(first, _) if *first == moment(777)), "{next:?}");
+    assert_eq!(snapshots.execute(StateCommand::NextNew), StateReply::Nothing);
+    assert_ne!(snapshots.execute(StateCommand::Next), StateReply::Nothing);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::{CheckInput, CheckOptions, check_workload};
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Reason, Verdict, Violation, explanation};
+use faults::Moment;
 use faults::disk::Confined;
 use history::History;
 use records::RunFolder;
@@ -139,7 +140,10 @@ fn explain(check: &mut Check, state: &CrashState, failure: &StateFailure) {
     let promise = explanation::promise(check, None);
     check.violations.push(violation(state, failure, promise));
     let (node, moment) = (state.node, state.moment.describe());
-    let fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
+    let mut fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
+    if state.form == CrashState::WHOLE && matches!(state.moment, Moment::Between(..)) {
+        fault += " No write was lost, so a plain kill at that moment is likely to do the same.";
+    }
     explanation::Origin::of_fault(fault).store(check);
 }
 
@@ -175,7 +179,7 @@ mod tests {
     use history::{Nanos, NodeId};
 
     fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
-        let (moment, survived) = (faults::Moment::DuringWrite("a".to_owned()), String::new());
+        let (moment, survived) = (Moment::DuringWrite("a".to_owned()), String::new());
         let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form: 0, survived };
         let records =
             results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
@@ -208,6 +212,21 @@ mod tests {
         assert_eq!(verdict(StateFailureKind::WrongAnswer, true), Verdict::Invalid);
         assert_eq!(verdict(StateFailureKind::WrongAnswer, false), Verdict::Unknown);
         assert_eq!(verdict(StateFailureKind::Exit, false), Verdict::Invalid);
+    }
+
+    #[test]
+    fn a_kill_is_suspected_only_if_no_write_was_lost_or_torn() {
+        let suspects_kill = |moment: &str, form| {
+            let (moment, survived) = (moment.to_owned().try_into().unwrap(), String::new());
+            let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form, survived };
+            let (kind, what, details) = (StateFailureKind::Exit, String::new(), Vec::new());
+            let mut check = Check::of(CheckName::States, Verdict::Invalid, "");
+            explain(&mut check, &state, &StateFailure { kind, what, details });
+            explanation::Origin::lines(&[check])[0].1.contains("a plain kill")
+        };
+        assert!(suspects_kill("before sync a", CrashState::WHOLE));
+        assert!(!suspects_kill("before sync a", 0));
+        assert!(!suspects_kill("during write a", CrashState::WHOLE));
     }
 
     #[test]

@@ -20,6 +20,7 @@ use records::crash_states::{CrashState, StateFailure, StateFailureKind, StateRec
 use runner::deployment::{READY_LIMIT, Sandbox};
 use runner::recording::ring;
 use runner::systems::NodeSpec;
+use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Error, Result};
@@ -126,15 +127,28 @@ impl<'a> Search<'a> {
     fn take_turns(&mut self, mut nodes: Vec<NodeId>) -> Result<()> {
         let seed = self.random.draw();
         self.tell_all(&nodes, &StateCommand::Start(seed))?;
+        // No moment is repeated until all nodes in a row have had nothing new.
+        let (mut empty_turns, mut syncing) = (0, BTreeSet::new());
         while let Some(&node) = nodes.first().filter(|_| !self.is_over()) {
             nodes.rotate_left(1);
             let began = Instant::now();
-            let mut rest = PAUSE;
-            if let Some(case) = self.next_case(node)? {
+            let is_new = empty_turns < nodes.len();
+            let (command, mut rest) = match is_new {
+                true => (StateCommand::NextNew, Duration::ZERO),
+                false => (StateCommand::Next, PAUSE),
+            };
+            empty_turns += 1;
+            if let Some(case) = self.next_case(node, command)? {
+                empty_turns = 0;
                 self.tell_all(&nodes, &StateCommand::Tried(case.state.moment.clone()))?;
                 *self.vain_snapshots.entry(node).or_default() += 1;
-                self.try_snapshot(case)?;
                 let is_single = self.settings.plan.nodes == 1;
+                let precedes_sync = case.state.moment.precedes_sync();
+                syncing.extend(precedes_sync.then_some(node));
+                // Beside a cluster there is time for few trials. A power loss before the next sync can leave most of
+                // the torn states of this moment too, so they can wait until it is repeated.
+                let is_brief = is_new && !is_single && !precedes_sync && syncing.contains(&node);
+                self.try_snapshot(case, is_brief)?;
                 rest = if is_single { Duration::ZERO } else { began.elapsed() / REST_PARTS };
             }
             if self.vain_snapshots.get(&node) >= Some(&VAIN_LIMIT) {
@@ -153,8 +167,8 @@ impl<'a> Search<'a> {
     }
 
     /// Takes the next snapshot of a node, and returns its first state.
-    fn next_case(&mut self, node: NodeId) -> Result<Option<Case>> {
-        let StateReply::Current(moment, time) = self.sandbox.tell(node, StateCommand::Next)? else {
+    fn next_case(&mut self, node: NodeId, command: StateCommand) -> Result<Option<Case>> {
+        let StateReply::Current(moment, time) = self.sandbox.tell(node, command)? else {
             return Ok(None);
         };
         let time = Nanos((time.as_nanos() as u64).saturating_sub(self.origin_ns));
@@ -181,14 +195,22 @@ impl<'a> Search<'a> {
         if is_timeless { reads } else { Vec::new() }
     }
 
-    fn try_snapshot(&mut self, mut case: Case) -> Result<()> {
+    /// Tries the states of a snapshot. A brief look begins with the whole state, and ends at the first that passes.
+    fn try_snapshot(&mut self, mut case: Case, is_brief: bool) -> Result<()> {
         let (node, mut passed, mut failed) = (case.state.node, None, None);
-        while passed.is_none() || failed.is_none() {
+        let extremes = if is_brief { [CrashState::WHOLE, 0] } else { [0, CrashState::WHOLE] };
+        for form in extremes.into_iter().chain(2..) {
+            if passed.is_some() && (is_brief || failed.is_some()) {
+                break;
+            }
+            case.state.form = form;
             let usual = self.slowest.get(&node).map(|took| LEAST_LIMIT.max(*took * SLOWNESS_LIMIT));
             let patience =
                 Patience { limit: usual.unwrap_or(self.full_limit()), rest: Duration::ZERO };
             let began = Instant::now();
             match self.attempt(&mut case, patience)?.filter(|_| !self.is_over()) {
+                // Nothing is unsynced, so there is only the first state.
+                None if is_brief && form == CrashState::WHOLE && !self.is_over() => {}
                 None => break,
                 Some(TrialResult::Invalid(failure)) => {
                     self.links.stage.send_replace(SearchStage::Confirming);
@@ -203,7 +225,6 @@ impl<'a> Search<'a> {
                     passed = Some(case.clone());
                 }
             }
-            case.state.form += 1;
         }
         let Some((mut case, failure, took)) = failed else { return Ok(()) };
         let result = self.confirm(&mut case, &failure, took, passed)?;
