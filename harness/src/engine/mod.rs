@@ -318,7 +318,9 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
         }
         opened = opening::open(run) => opened?,
     };
-    let comparisons = replicas::compare(run);
+    let nodes = Arc::new(run.deployment.clone());
+    let (view, journal) = (Arc::clone(&run.view), Arc::clone(&run.journal));
+    let comparisons = replicas::compare(&run.nodes, nodes, view, journal, run.plan.rate_per_second);
     let drivers = programs.drive(run);
     let moments = moments::RunMoments::load(run)?;
     let (ending, played) = work::work(run, &drivers, moments.as_ref()).await?;

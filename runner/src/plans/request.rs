@@ -84,7 +84,7 @@ pub struct Request {
     #[arg(conflicts_with = "time", default_value_if("time", ArgPredicate::IsPresent, None))]
     #[doc(hidden)]
     pub min_time: Option<Duration>,
-    /// How long clients work [default: 30s, and longer if too little was tested]
+    /// How long clients work; not with --min-time [default: 30s, and longer if too little was tested]
     #[arg(hide_default_value = true)]
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub time: Duration,

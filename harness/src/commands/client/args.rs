@@ -108,7 +108,7 @@ pub(super) enum ClientCommand {
     Bench(BenchArgs),
     /// Act as the client of a system file: perform the operations on standard input
     Answer,
-    /// Act as the probe of a system file: print the role of the first node, until Ctrl-C
+    /// Act as the probe of a system file: print the role and the digest of the first node, until Ctrl-C
     Role,
 }
 

@@ -22,6 +22,10 @@ const ATTEMPTS: u32 = 3;
 const ROLE_POLL: Duration = Duration::from_millis(10);
 /// How often `role` repeats an answer that has not changed.
 const ROLE_REPEAT: Duration = Duration::from_millis(500);
+/// How often `role` asks for a digest, which reads the whole state.
+const DIGEST_POLL: Duration = Duration::from_millis(200);
+/// Digests take at most one of so many parts of the time, because no change of role is seen meanwhile.
+const DIGEST_PARTS: u32 = 5;
 
 /// The first line of the client protocol.
 #[derive(Deserialize)]
@@ -92,15 +96,27 @@ async fn read_line<T: DeserializeOwned>() -> Result<Option<T>, Failure> {
     })
 }
 
-/// Prints the role and the term of the first node whenever they change.
+/// Prints the role, the term and the digest of the first node whenever they change.
 pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
     let address = *endpoints.addresses.first().ok_or_else(|| endpoints.failure("no node"))?;
     let mut probe = endpoints.system.probe(None, address);
     let (mut last, mut printed) = (Value::Null, Instant::now());
+    let (mut digest, mut due) = (None, Instant::now());
     loop {
-        let line = match probe.status(ROLE_REPEAT).await {
-            Ok(status) => json!({"role": status.role, "term": status.term}),
-            Err(_) => {
+        let asked = Instant::now();
+        if asked >= due {
+            // An earlier digest stays true of its index.
+            if let Ok(Some(mut state)) = probe.state(ROLE_REPEAT).await {
+                digest = state.digests.remove("data").map(|digest| (state.index, digest));
+            }
+            due = asked + DIGEST_POLL.max(asked.elapsed() * DIGEST_PARTS);
+        }
+        let line = match (probe.status(ROLE_REPEAT).await, &digest) {
+            (Ok(status), None) => json!({"role": status.role, "term": status.term}),
+            (Ok(status), Some((applied, digest))) => {
+                json!({"role": status.role, "term": status.term, "applied": applied, "digest": digest})
+            }
+            (Err(_), _) => {
                 probe = endpoints.system.probe(None, address);
                 json!({"role": "unknown"})
             }

@@ -187,7 +187,11 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
                 return Ok(());
             }
             let completion = session.perform(&read.invocation).await?;
-            if let Completion::Ok(answer) = completion {
+            if let Completion::Ok(mut answer) = completion {
+                // The elements of a set may come in any order.
+                if let Value::Array(elements) = &mut answer {
+                    elements.sort_by_key(Value::as_i64);
+                }
                 let differs = *read.first_answer.get_or_init(|| answer.clone()) != answer;
                 read.is_disputed.fetch_or(differs, Ordering::Relaxed);
                 read.ok.fetch_add(1, Ordering::Relaxed);

@@ -13,6 +13,7 @@ pub(super) mod solo;
 use super::context::RunContext;
 use super::opening;
 use super::promises::{self, Program};
+use super::replicas::Breaks;
 use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects};
 use reader::verdicts::coverage::needs_surviving_writes;
 use records::event::{Event, WorkProgress};
@@ -124,7 +125,10 @@ impl Load for ClientLoad {
         let serving = run.deployment.serving(run.nodes.clone());
         let (roles, context) = (roles(plan.clients, &serving), &run.worker_context);
         let prober = (!plan.recovery_unclaimed).then(|| context.clone());
-        run.nemesis_hooks.set_clients(roles.clone(), Arc::clone(&pace), prober);
+        let (nodes, journal) = (Arc::new(run.deployment.clone()), Arc::clone(&run.journal));
+        let breaks = Breaks::new(&run.observer.kinds[0], nodes, journal);
+        let breaks = breaks.filter(|_| plan.pacing.explores && plan.has_client_program());
+        run.nemesis_hooks.set_clients(roles.clone(), Arc::clone(&pace), prober, breaks);
         let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
             number,
             role,
@@ -178,6 +182,15 @@ impl Load for ClientLoad {
             let time = if must_converge { CONVERGENCE_TIME } else { run.workload.quiet() };
             tracing::debug!(?time, "waiting for the nodes to agree");
             tokio::time::sleep(time).await;
+            // For a Maelstrom program, that time is a part of the exercise. A server has its whole recovery limit.
+            let may_lag = run.workload.properties().is_eventual && run.plan.has_client_program();
+            if let Some(generator) = self.generator.get().filter(|_| may_lag) {
+                let mut reads =
+                    generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+                reads.iter_mut().for_each(|read| read.value = serde_json::Value::Null);
+                let left = limit.saturating_sub(time);
+                final_reads::await_agreement(&run.worker_context, &live, reads, left).await?;
+            }
             Ok(Duration::ZERO)
         })
     }

@@ -5,6 +5,7 @@ mod signs;
 
 use crate::engine::observer::groups::Groups;
 use crate::engine::observer::{ClusterView, KindView};
+use crate::engine::replicas::Breaks;
 use crate::engine::worker::{ClientRole, Pace, WorkerContext, suspects};
 use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
@@ -82,6 +83,7 @@ struct HookState {
     waiting_since: Option<Nanos>,
     clients: Vec<ClientRole>,
     pace: Option<Arc<Pace>>,
+    breaks: Option<Arc<Breaks>>,
     /// The means to try keys that may be stuck, if the system claims that none stays so.
     prober: Option<WorkerContext>,
     /// Whether several nodes of the main kind claimed to lead before the first round.
@@ -173,8 +175,10 @@ impl NemesisHooks {
         clients: Vec<ClientRole>,
         pace: Arc<Pace>,
         prober: Option<WorkerContext>,
+        breaks: Option<Breaks>,
     ) {
         let mut state = self.state.lock();
+        state.breaks = breaks.map(Arc::new);
         (state.clients, state.pace, state.prober) = (clients, Some(pace), prober);
     }
 
@@ -374,8 +378,16 @@ impl RunObserver for NemesisHooks {
             self.await_recovery().await;
             self.await_keys().await;
             self.groups.refocus();
-            let mut state = self.state.lock();
-            (state.waiting_since, state.rounds) = (None, state.rounds + 1);
+            let breaks = {
+                let mut state = self.state.lock();
+                (state.waiting_since, state.rounds) = (None, state.rounds + 1);
+                state.breaks.clone().zip(state.pace.clone())
+            };
+            if let Some((breaks, pace)) = breaks
+                && breaks.take(&pace).await
+            {
+                self.await_first_writes(FIRST_LOOK).await;
+            }
         })
     }
 

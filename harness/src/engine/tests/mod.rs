@@ -2,6 +2,7 @@
 
 mod coverage;
 mod recovery;
+mod replicas;
 mod runs;
 mod schedules;
 mod simulation;

@@ -50,6 +50,7 @@ pub(super) struct Behaviour {
     pub(super) reply: Option<Replies>,
     pub(super) restart_time: Duration,
     pub(super) loses_writes: bool,
+    pub(super) prints_digests: bool,
 }
 
 /// The data after so many writes.
@@ -68,6 +69,7 @@ pub(super) struct Node {
     pub(super) exit: Option<ExitStatus>,
     pub(super) is_paused: bool,
     pub(super) copy: Arc<Replica>,
+    pub(super) has_diverged: bool,
     is_lagging: bool,
     log: PathBuf,
 }
@@ -154,6 +156,11 @@ impl Cluster {
     /// Stops or resumes the updates of a node's own copy. The node goes on serving through the leader.
     pub(crate) fn set_lagging(&self, node: NodeId, is_lagging: bool) {
         self.lock().node(node).is_lagging = is_lagging;
+    }
+
+    /// Makes the digests of a node wrong, or right again.
+    pub(crate) fn set_diverged(&self, node: NodeId, has_diverged: bool) {
+        self.lock().node(node).has_diverged = has_diverged;
     }
 
     /// Lets a node write `log` and exit with the code 1.

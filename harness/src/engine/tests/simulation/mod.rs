@@ -91,6 +91,12 @@ impl Simulation {
         self
     }
 
+    /// Lets the probe of a file report digests.
+    pub(super) fn printing_digests(mut self) -> Self {
+        self.behaviour.prints_digests = true;
+        self
+    }
+
     pub(super) fn fail_fast(mut self) -> Self {
         self.options.fail_fast = true;
         self

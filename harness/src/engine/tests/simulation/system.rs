@@ -1,6 +1,6 @@
 //! The profile, the clients and the probes of a simulated cluster.
 
-use super::cluster::{Cluster, HEARTBEAT, Reply};
+use super::cluster::{Cluster, HEARTBEAT, Node, Reply};
 use faults::{Budget, Link};
 use history::NodeId;
 use runner::plans::Request;
@@ -9,11 +9,12 @@ use runner::systems::{
     ClientObservers, ClientSettings, NodeCommand, NodeSpec, NodeStatus, Probe, Profile, Recovery,
     ReplicaState, Role, Route, SharedSystem, System, is_file,
 };
+use serde_json::Value;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
+use workloads::{BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation};
 
 /// The classes of faults that the model reacts to.
 const CLASSES: [&str; 5] = ["partition", "slow", "kill", "crash", "pause"];
@@ -34,6 +35,7 @@ impl FakeSystem {
             profile.nodes.ready_limit = file.nodes.ready_limit;
             profile.nodes.has_leaders = file.nodes.has_leaders;
             profile.clients.operations.clone_from(&file.clients.operations);
+            profile.clients.workloads.clone_from(&file.clients.workloads);
             profile.faults = file.faults.clone();
             (profile.failover, profile.is_leaderless) = (file.failover, file.is_leaderless);
         } else {
@@ -139,6 +141,29 @@ impl KvClient for FakeClient {
         )
     }
 
+    /// Serves the workload `g-set`. A node reads its own copy, and has its own order of the elements.
+    fn request<'a>(
+        &'a mut self,
+        invocation: &'a Invocation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        Box::pin(async move {
+            let key = invocation.value.to_string();
+            if let Some(value) = invocation.value.as_i64() {
+                return self
+                    .call(&KvOperation::Write { key, value }, deadline)
+                    .await
+                    .map(|_| value.into());
+            }
+            self.call(&KvOperation::Read { key }, deadline).await?;
+            let node = self.asked.unwrap();
+            let mut elements =
+                Vec::from_iter(self.cluster.lock().node(node).copy.values.values().copied());
+            elements.sort_by_key(|element| element % i64::from(node.0));
+            Ok(elements.into())
+        })
+    }
+
     fn node(&self) -> Option<NodeId> {
         self.asked
     }
@@ -177,12 +202,12 @@ impl Probe for FakeProbe {
     }
 
     fn state(&mut self, _: Duration) -> BoxFuture<'_, Result<Option<ReplicaState>, String>> {
-        let copy = self.cluster.lock().node(self.node).copy.clone();
-        let digests = [("data".to_owned(), format!("{:?}", copy.values))].into();
-        self.answer(self.has_log.then_some(ReplicaState {
-            index: copy.index,
-            digests,
-            content: None,
-        }))
+        let mut state = self.cluster.lock();
+        let has_digests = self.has_log || state.behaviour.prints_digests;
+        let Node { copy, has_diverged, .. } = state.node(self.node);
+        let digests = [("data".to_owned(), format!("{:?} {has_diverged}", copy.values))].into();
+        let replica = ReplicaState { index: copy.index, digests, content: None };
+        drop(state);
+        self.answer(has_digests.then_some(replica))
     }
 }

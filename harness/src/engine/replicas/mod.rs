@@ -5,12 +5,16 @@
 //!
 //! * [`compare`] asks while clients work, if a node can be asked in advance for its state at a future index.
 //!   It must ask often, because a wrong value is soon overwritten.
+//! * [`Breaks`] stop the clients of any other system now and then, so that its nodes reach the same index.
 //! * [`observe`] asks after all clients have stopped. The nodes get some time to apply the last
 //!   entries.
 //!
 //! This module only records the answers; the check `replicas` judges them.
 
-use super::context::RunContext;
+mod breaks;
+
+pub(super) use breaks::Breaks;
+
 use crate::engine::observer::{ClusterView, Nodes};
 use history::NodeId;
 use parking_lot::Mutex;
@@ -43,12 +47,16 @@ const KEYS: usize = 10;
 type Answer = Result<Option<ReplicaState>, String>;
 
 /// Compares the replicas continuously, until the tasks are dropped.
-pub(super) fn compare(run: &RunContext<'_>) -> JoinSet<()> {
-    let step = u64::from(run.plan.rate_per_second) / STEP_PART + 1;
-    let nodes = Arc::new(run.deployment.clone());
-    let (view, journal) = (Arc::clone(&run.view), Arc::clone(&run.journal));
+pub(super) fn compare(
+    ids: &[NodeId],
+    nodes: Arc<dyn Nodes>,
+    view: Arc<ClusterView>,
+    journal: Arc<Journal>,
+    rate_per_second: u32,
+) -> JoinSet<()> {
+    let step = u64::from(rate_per_second) / STEP_PART + 1;
     let shared = Arc::new(Comparer { nodes, view, journal, step, recent: Mutex::default() });
-    run.nodes.iter().map(|id| Arc::clone(&shared).follow(*id)).collect()
+    ids.iter().map(|id| Arc::clone(&shared).follow(*id)).collect()
 }
 
 /// Asks each node for its state after every `step` entries. No node waits for another one, so a node that is down
