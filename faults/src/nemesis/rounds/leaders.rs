@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// The classes that silence a node. A paused node also returns with its old beliefs and all its timers overdue.
 const CLASSES: [(u64, &str); 3] = [(55, "pause"), (30, "partition"), (15, "kill")];
-/// A node whose disk hangs is only partly silent: its timers and its other threads go on. A hang that ends
+/// A hung disk blocks only the threads that use it, so the node's timers keep running. A hang that ends
 /// before the failover is no more than a slow disk.
 const STALL: (u64, &str) = (60, "disk-hang");
 /// The lengths of faults, in percent of the failover time. The node returns before, during or after an election, or

@@ -1,7 +1,7 @@
 //! Compares the replicas of a system file in *breaks*: between two rounds, while the clients are held back.
 //!
-//! A probe prints digests at indexes of its own choice, which meet only if nobody writes. The end of the run is too late
-//! for that, because the next snapshot or write repairs most differences.
+//! Probes print digests at different times, so their indexes are equal only while no client writes. One comparison at the
+//! end of the run is not enough, because the next snapshot or write repairs most differences.
 
 use super::{Answer, LIMIT, PAUSE, are_comparable, ask, compared, states};
 use crate::engine::observer::{ClusterView, KindView, Nodes};

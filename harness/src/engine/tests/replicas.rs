@@ -8,7 +8,7 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 const FLAGS: &str = "--faults all --time 70s";
 
-/// Returns a system whose n2 reports a wrong digest from the 20th second on, for this long.
+/// Returns a system in which n2 reports a wrong digest for `time`, starting 20 s into the run.
 fn diverging_for(time: Duration) -> Simulation {
     Simulation::of_file("probe = 'x'\nrecovery_limit = '2s'\ndoes_not_survive = ['crash']")
         .printing_digests()
