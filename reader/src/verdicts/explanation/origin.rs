@@ -183,7 +183,10 @@ impl Origin {
         let leaders = leaders_between(from, to, facts.observations);
         let is_near = |node: &NodeId| self.nodes.contains(node) || leaders.contains(node);
         let failing = self.failing_node(first);
-        let hits = |one: &Injection| failing.is_some_and(|node| one.targets().contains(&node));
+        // If only two replicas were compared, either may be the wrong one.
+        let is_tie = check.is(CheckName::Replicas) && self.nodes.len() == 2;
+        let suspected = if is_tie { self.nodes.clone() } else { Vec::from_iter(failing) };
+        let hits = |one: &Injection| suspected.iter().any(|node| one.targets().contains(node));
         let receipt = |fault: &Injection| receipts.iter().find(|one| one.id == fault.id);
         let moves_key = |one: &Injection| receipt(one).and_then(|one| self.moves_key(one));
         let touches = |one: &&Injection| {
@@ -207,7 +210,15 @@ impl Origin {
         });
         self.promote_writer(&mut named, conflict.and_then(|row| row.node));
         let suspects = named.iter().filter(|one| hits(one)).count();
+        // Either node of two contradicting revisions may be the wrong one, and a restart is what changes its count.
+        let crash = named.iter().copied().filter(|one| {
+            one.is_crash() && one.targets().iter().any(|node| self.nodes.contains(node))
+        });
+        let crash = crash.max_by_key(|one| one.start).filter(|_| check.is(CheckName::Revisions));
         named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
+        if let Some(crash) = crash.filter(|crash| named.iter().all(|one| one.id != crash.id)) {
+            named.insert(0, crash);
+        }
         let describe = |one: &Injection| self.describe(one, receipt(one), to);
         let before = earlier
             .clone()
@@ -217,7 +228,7 @@ impl Origin {
                 format!(
                     "{}. It was the last of {suspects} on {}",
                     describe(named[0]),
-                    self.nodes[0]
+                    listed(&suspected)
                 )
             }
             _ if !named.is_empty() => {

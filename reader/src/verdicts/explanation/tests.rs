@@ -334,6 +334,27 @@ fn the_fault_that_is_named_touched_the_nodes_and_the_time_of_the_proof() {
 }
 
 #[test]
+fn if_two_nodes_disagree_a_crash_of_either_is_named() {
+    use crate::verdicts::{Check, CheckName, Verdict};
+    let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+    let slow = Injection { id: 9, fault: "slow".to_owned(), ..kill(1, 20, 30) };
+    let injections = &[kill(2, 16, 17), kill(3, 18, 19), slow];
+    let starts = |name, nodes: &[u16], injections| {
+        let nodes = Vec::from_iter(nodes.iter().copied().map(NodeId));
+        let check = Check::of(name, Verdict::Invalid, "").at_nodes(&nodes);
+        let (mut origin, facts) = (Origin::default(), Facts { injections, ..Facts::of(&history) });
+        origin.name_faults(&check, Nanos(25_000_000), &facts, &[]);
+        json!(origin)["starts"].clone()
+    };
+    assert_eq!(
+        starts(CheckName::Revisions, &[1, 2], &injections[..]),
+        json!([16_000_000, 20_000_000])
+    );
+    assert_eq!(starts(CheckName::Replicas, &[2, 3], &injections[..]), json!([18_000_000]));
+    assert_eq!(starts(CheckName::Replicas, &[2, 3, 4], &injections[..]), json!([16_000_000]));
+}
+
+#[test]
 fn a_lost_write_is_blamed_on_the_first_fault_of_its_node() {
     let polls = [(0, "n2", "leader", 1)];
     let document = judged("kv", "read null; write 41; read null; n1:read null", &polls);
