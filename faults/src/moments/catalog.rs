@@ -13,6 +13,8 @@ const MOMENT_LIMIT: usize = 500;
 const RARITY: u128 = 50;
 /// A rare step gets so many strikes for each that a common one gets, which faults by the clock meet too.
 const RARE_STRIKES: u128 = 3;
+/// A moment that came so often is a part of the usual work.
+const USUAL: u64 = 50;
 
 /// A moment that a class should strike.
 pub(crate) struct WantedMoment {
@@ -144,6 +146,25 @@ impl Catalog {
         ranked.into_iter().map(|(_, wanted)| wanted).collect()
     }
 
+    /// Draws a file that nodes sync as a part of their usual work, and returns the moments at which they then turn to
+    /// another file. The file that is synced most tends to be a log. The others must agree with it, so they are preferred.
+    pub(crate) fn checkpoint(&self, random: &mut Random) -> Option<Vec<Moment>> {
+        let mut steps = BTreeMap::<String, (u64, Vec<Moment>)>::new();
+        for (moment, record) in &self.0 {
+            let (seen, turns) = steps.entry(moment.step()).or_default();
+            *seen = seen.saturating_add(record.seen);
+            let is_usual = moment.is_between_files() && record.seen >= USUAL;
+            turns.extend(is_usual.then(|| moment.clone()));
+        }
+        steps.retain(|step, (_, turns)| !turns.is_empty() && !step.ends_with('/'));
+        let most = steps.values().map(|(seen, _)| *seen).max()?;
+        steps.retain(|_, (seen, _)| u128::from(*seen) * RARITY > u128::from(most));
+        let weight = |seen| if seen == most { 1 } else { 8 };
+        random
+            .weighted(&Vec::from_iter(steps.values().map(|(seen, turns)| (weight(*seen), turns))))
+            .cloned()
+    }
+
     /// Adds what a run has counted, whose catalog grew from `before` to `after`. Other runs may have added theirs since.
     pub fn add_difference(&mut self, before: &Self, after: &Self) {
         let add =
@@ -199,6 +220,27 @@ mod tests {
         let wanted = catalog.most_wanted("kill", false, |_| true, &mut Random::new(1, 1));
         assert_eq!(Vec::from_iter(wanted.iter().map(|one| one.is_rare)), [true, false, true]);
         assert_eq!(Vec::from_iter(wanted.into_iter().map(|one| one.moment)), moments[..3]);
+    }
+
+    #[test]
+    fn a_checkpoint_is_a_usual_turn_from_a_file_other_than_the_log() {
+        let (mut catalog, mut random) = (Catalog::default(), Random::new(1, 1));
+        assert_eq!(catalog.checkpoint(&mut random), None);
+        let moments = [
+            ("after sync db, before write log", 900),
+            ("after sync log, before write db", 800),
+            ("after sync log, before write log", 9000),
+            ("after sync snap, before write log", 60),
+            ("after sync ./, before write log", 900),
+        ]
+        .map(|(text, seen)| {
+            let moment = Moment::try_from(text.to_owned()).unwrap();
+            catalog.update(&moment, |record| record.seen = seen);
+            moment
+        });
+        let drawn = Vec::from_iter((0..100).flat_map(|_| catalog.checkpoint(&mut random).unwrap()));
+        let counts = moments.map(|moment| drawn.iter().filter(|one| **one == moment).count());
+        assert!(matches!(counts, [80..100, 1..=20, 0, 0, 0]), "{counts:?}");
     }
 
     #[test]

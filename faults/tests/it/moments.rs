@@ -3,7 +3,7 @@
 use crate::fake_environment::FakeEnvironment;
 use faults::{
     Budget, Environment, LoadChange, LoadMix, MomentLog, Nemesis, Playback, Receipt, Round,
-    RoundOptions, Schedule, Settings,
+    RoundOptions, Schedule, Settings, Target, Trigger,
 };
 use history::NodeId;
 use serde_json::json;
@@ -175,6 +175,38 @@ async fn maintenance_and_elections_are_struck_only_within_the_claim() {
         assert!(count("compacting") > 10, "{}", count("compacting"));
         assert_eq!(count("campaigning") > 0, crash == 3);
         assert_eq!(environment.seen.lock().unwrap().most_down > 1, crash == 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outdated_node_meets_a_restarted_one_without_the_leader() {
+    let (_, receipts) = explore(3, Vec::new()).await;
+    let is_named = |one: &Receipt| one.fault == "kill" && matches!(one.target, Target::Node(_));
+    let swaps = Vec::from_iter(
+        receipts.split(|one| !is_named(one)).filter(|all| matches!(all.len(), 3 | 5)),
+    );
+    assert!([3, 5].iter().all(|kills| swaps.iter().any(|swap| swap.len() == *kills)));
+    for swap in swaps {
+        let [outdated, .., leader, witness] = swap else { unreachable!() };
+        assert!(swap.iter().all(|one| one.effective) && leader.nodes == [NodeId(1)], "{swap:?}");
+        let down = [outdated, witness, leader].map(|one| Some(one.injected));
+        let up = [outdated, witness, leader].map(|one| one.healed);
+        assert!([down, up].concat().is_sorted_by(|a, b| a < b), "{swap:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deposed_leader_returns_after_its_successor_is_struck_if_that_is_claimed() {
+    for crash in [1, 3] {
+        let (environment, _) = explore(crash, Vec::new()).await;
+        let rounds = environment.moments.unwrap().into_inner().unwrap().strikes;
+        let returns = Vec::from_iter(rounds.iter().filter_map(|round| {
+            let [cut, next] = &round.entries[..] else { return None };
+            let Trigger::OnLeaderChange { latest, .. } = next.trigger else { return None };
+            let is_late = cut.target == Target::LeaderMinority && latest < cut.latest_end();
+            is_late.then(|| cut.latest_end() < next.latest_end())
+        }));
+        assert_eq!([true, false].map(|competes| returns.contains(&competes)), [crash == 3; 2]);
     }
 }
 

@@ -6,10 +6,11 @@
 use super::Playback;
 use super::composer::{Composer, POWER_LOSS};
 use super::lags::Lags;
-use super::leaders::{TimeoutSweep, promote};
+use super::leaders::{TimeoutSweep, diverge, promote};
 use super::maintenance::Maintenance;
 use super::outcome::RoundOutcome;
 use super::pacer::Pacer;
+use super::quorums;
 use super::strikes::{self, Strikes};
 use crate::classes::registry;
 use crate::entry::{Entry, LoadMix};
@@ -31,19 +32,27 @@ const ARMED_PERCENT: u64 = 60;
 enum RoundSource {
     /// The rounds of the plan.
     Drawn,
+    /// Those with several faults, which would otherwise have to wait for the whole opening.
+    Sequence,
     Strike,
+    Checkpoint,
     ShortLag,
     LongLag,
     Maintenance,
     Timeout,
     Promotion,
+    Divergence,
+    Swap,
     /// Contention without any fault, as a round without entries.
     Stretch,
 }
 
 /// Returns the sources of a run with their shares. A single node that can lose power has little else to fear.
 fn shares(playback: Playback, is_single: bool, loses_power: bool) -> Vec<(RoundSource, u32)> {
-    use RoundSource::{Drawn, LongLag, Promotion, ShortLag, Stretch, Strike, Timeout};
+    use RoundSource::{
+        Checkpoint, Divergence, Drawn, LongLag, Promotion, Sequence, ShortLag, Stretch, Strike,
+        Swap, Timeout,
+    };
     let (walks, maintenance) = (is_single && loses_power, RoundSource::Maintenance);
     match (playback.explores, is_single) {
         (false, _) if walks => vec![(Strike, 90), (Drawn, 10)],
@@ -57,14 +66,18 @@ fn shares(playback: Playback, is_single: bool, loses_power: bool) -> Vec<(RoundS
             ]
         }
         (true, false) => vec![
-            (Drawn, 30),
-            (Strike, 17),
-            (ShortLag, 12),
-            (LongLag, 14),
-            (maintenance, 9),
-            (Timeout, 10),
-            (Promotion, 4),
-            (Stretch, 4),
+            (Drawn, 14),
+            (Sequence, 5),
+            (Strike, 10),
+            (Checkpoint, 18),
+            (ShortLag, 6),
+            (LongLag, 13),
+            (maintenance, 11),
+            (Timeout, 7),
+            (Divergence, 6),
+            (Swap, 5),
+            (Promotion, 2),
+            (Stretch, 3),
         ],
     }
 }
@@ -85,6 +98,8 @@ pub(super) struct Agenda<'a> {
     timeouts: TimeoutSweep,
     /// The crash of all nodes and its time, until it is played. Only an exploring run delays it.
     outage: Option<(&'a Schedule, Duration)>,
+    /// The shortest time that a killed node was down.
+    restart: Option<Duration>,
     /// The node that has last recovered or caught up, until it was to be promoted.
     returned: Option<NodeId>,
     /// Whether that node has returned from a long absence, so that its promotion comes next.
@@ -120,6 +135,7 @@ impl<'a> Agenda<'a> {
             maintenance,
             timeouts,
             outage,
+            restart: None,
             returned,
             owes_promotion: false,
             replayed,
@@ -180,6 +196,8 @@ impl<'a> Agenda<'a> {
             let (next, is_open) = if source == RoundSource::Drawn {
                 let has_opened = pacer.has_opened();
                 (pacer.next(left), has_opened)
+            } else if source == RoundSource::Sequence {
+                (pacer.next_sequence(left).map(|round| (round, false)), pacer.has_opened())
             } else {
                 let round = self.compose(source, log, left);
                 (round.map(|round| (round, false)), source == RoundSource::Timeout)
@@ -202,7 +220,7 @@ impl<'a> Agenda<'a> {
     ) -> Option<Schedule> {
         let (composer, catalog) = (&mut self.composer, &mut log.catalog);
         let mut entries = match source {
-            RoundSource::Drawn => None,
+            RoundSource::Drawn | RoundSource::Sequence => None,
             RoundSource::Strike if !(log.replayed.is_empty() || composer.playback.explores) => {
                 self.replayed += 1;
                 Some(log.replayed[(self.replayed - 1) % log.replayed.len()].entries.clone())
@@ -215,6 +233,10 @@ impl<'a> Agenda<'a> {
             RoundSource::Maintenance => self.maintenance.draw(composer, catalog),
             RoundSource::Timeout => self.timeouts.draw(composer),
             RoundSource::Promotion => promote(composer, self.returned.take()?),
+            RoundSource::Checkpoint => strikes::at_checkpoint(composer, catalog),
+            RoundSource::Divergence => diverge(composer),
+            RoundSource::Swap if self.outage.is_some() => None,
+            RoundSource::Swap => quorums::swap(composer, self.restart?),
             RoundSource::Stretch => {
                 composer.playback.heavy_load(LoadMix::Contention).map(|_| Vec::new())
             }
@@ -247,6 +269,7 @@ impl<'a> Agenda<'a> {
             return;
         };
         outcome.steps = std::mem::take(&mut log.recent_steps);
+        self.restart = outcome.downtimes().chain(self.restart).min();
         let Some((source, began)) = self.current.take() else { return };
         let (strike, work) = (outcome.strike(), self.composer.settings.work);
         let explores = self.composer.playback.explores;
@@ -256,15 +279,18 @@ impl<'a> Agenda<'a> {
         if strike.is_none() && is_needless {
             log.forget_aim();
         }
+        let known_classes = self.maintenance.known_classes();
         let mut record = log.exploration.take().unwrap_or_default();
+        let had_return = record.different_returns > 0;
         match source {
             RoundSource::Strike => self.strikes.learn(strike.as_ref().map(|one| &one.moment)),
             RoundSource::ShortLag => self.lags.learn(false, &outcome, work, &mut record),
             RoundSource::LongLag => self.lags.learn(true, &outcome, work, &mut record),
             RoundSource::Maintenance => self.maintenance.learn(&outcome, &mut record),
             RoundSource::Stretch => record.stretches += 1,
-            RoundSource::Drawn | RoundSource::Timeout | RoundSource::Promotion => {}
+            _ => {}
         }
+        let has_first_return = !had_return && record.different_returns > 0;
         log.exploration = explores.then_some(record);
         let is_long = source == RoundSource::LongLag;
         let recovers = |one: &&Receipt| {
@@ -274,7 +300,13 @@ impl<'a> Agenda<'a> {
             let last = outcome.receipts.iter().rfind(recovers);
             self.returned = last.and_then(|one| one.nodes.first().copied()).or(self.returned);
         }
-        let cost = if is_long && self.lags.is_exhausted { 400 } else { 100 };
+        // A round that first shows a rare state only prepares the strikes, which must still fit into the run.
+        let cost = match source {
+            RoundSource::Maintenance if self.maintenance.known_classes() > known_classes => 0,
+            RoundSource::LongLag if self.lags.is_exhausted => 400,
+            RoundSource::LongLag if has_first_return => 50,
+            _ => 100,
+        };
         self.owes_promotion = is_long;
         for share in &mut self.shares {
             if share.source == source {

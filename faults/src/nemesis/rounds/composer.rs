@@ -120,6 +120,19 @@ impl<'a> Composer<'a> {
         true
     }
 
+    /// Lets a crash wait for a [checkpoint](Catalog::checkpoint). Returns whether the system has any.
+    pub(super) fn aim_at_checkpoint(
+        &mut self,
+        crash: &mut Entry,
+        catalog: &Catalog,
+        within: Duration,
+    ) -> bool {
+        let Some(any_of) = catalog.checkpoint(&mut self.random) else { return false };
+        let at_once = any_of.len();
+        crash.set_aim(Some(&Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) }));
+        true
+    }
+
     /// Lets the clients work hard during an entry, as far as the user's settings allow.
     pub(super) fn add_load(&self, entry: &mut Entry, mix: LoadMix) {
         entry.set_load_change(self.playback.heavy_load(mix));

@@ -8,7 +8,7 @@ use super::outcome::RoundOutcome;
 use crate::classes::registry;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
 use crate::fault::Fault;
-use crate::moments::{Aim, Catalog, Exploration, Moment};
+use crate::moments::{Catalog, Exploration, Moment};
 use crate::network::link::Heal;
 use crate::target::Target;
 use std::collections::BTreeSet;
@@ -31,8 +31,6 @@ const CATCH_UP: Duration = Duration::from_millis(400);
 const ARMED: usize = 3;
 /// The longest wait for them.
 const RETURN: Duration = Duration::from_secs(5);
-/// A moment that came so often is a part of the usual work.
-const USUAL: u64 = 50;
 
 #[derive(Default)]
 pub(super) struct Lags {
@@ -165,12 +163,7 @@ fn strike_return(
             (crash.same_as, crash.target) = (None, Target::Leader);
         }
         // An absent node writes nothing, so its usual disk operations show that the catch-up has begun.
-        let usual =
-            catalog.iter().filter(|(moment, one)| moment.is_between_files() && one.seen >= USUAL);
-        let moment =
-            composer.random.weighted(&Vec::from_iter(usual.map(|(moment, _)| (1, moment))));
-        let within = whole_milliseconds(within);
-        crash.set_aim(moment.map(|moment| Aim::new(vec![moment.clone()], within)).as_ref());
+        composer.aim_at_checkpoint(&mut crash, catalog, within);
     }
     composer.add(round, crash);
 }

@@ -1,7 +1,8 @@
-//! Rounds about leadership: faults whose lengths lie around the system's timeouts, and the promotion of a node.
+//! Rounds about leadership: faults whose lengths lie around the system's timeouts, the promotion of a node, and
+//! leaders with different logs.
 
 use super::composer::{BRIEF, Composer, LEAD_IN, at};
-use crate::entry::{Entry, LoadMix, whole_milliseconds};
+use crate::entry::{Entry, LoadMix, Trigger, whole_milliseconds};
 use crate::nemesis::scope::Scope;
 use crate::network::link::Heal;
 use crate::target::Target;
@@ -17,7 +18,7 @@ const STALL: (u64, &str) = (60, "disk-hang");
 /// after its sessions and leases have expired too.
 const LENGTHS: [(u32, u32); 5] = [(25, 60), (60, 100), (100, 150), (150, 250), (250, 500)];
 /// No such fault takes more than one of so many parts of the run.
-const LONGEST_PART: u32 = 12;
+pub(super) const LONGEST_PART: u32 = 12;
 
 /// The lengths that are still to come. Each has its turn before any comes again.
 #[derive(Default)]
@@ -65,4 +66,29 @@ pub(super) fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<E
         composer.add(&mut round, Entry { id, target, heal, ..cut });
     }
     Some(round)
+}
+
+/// Returns a round in which a deposed leader returns with entries that no other node has, after its successor was
+/// deposed too. It either competes in the next election, or has missed that as well.
+pub(super) fn diverge(composer: &mut Composer<'_>) -> Option<Vec<Entry>> {
+    let mut cut = composer.entry(&[(1, "partition")], None)?;
+    Scope::of(&cut, composer.environment).leader()?;
+    let (competes, failover) = (composer.random.chance(50), composer.failover.max(LEAD_IN * 2));
+    let election = composer.random.between(failover, failover * 3 / 2);
+    // Some successors commit nothing, and others serve a few clients.
+    let after = composer.random.between(Duration::ZERO, LEAD_IN * 3 / 2).saturating_sub(BRIEF);
+    let mut depose =
+        composer.entry(&[(1, if competes { "partition" } else { "kill" })], Some(&cut))?;
+    depose.trigger =
+        Trigger::OnLeaderChange { armed: LEAD_IN, after, latest: LEAD_IN + election + after };
+    (cut.duration, depose.duration) = match competes {
+        true => (election + after + BRIEF, election * 2),
+        false => (election * 2 + after + LEAD_IN, BRIEF),
+    };
+    cut.heal = Some(Heal::Cut);
+    composer.add_load(&mut cut, LoadMix::Growth);
+    let mut round = composer.round(&cut, &[Target::LeaderMinority])?;
+    let is_short = election <= composer.settings.work / LONGEST_PART / 2;
+    (is_short && composer.add(&mut round, Entry { id: 2, target: Target::Leader, ..depose }))
+        .then_some(round)
 }

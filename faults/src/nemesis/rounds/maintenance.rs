@@ -63,6 +63,11 @@ impl Maintenance {
         Some(round)
     }
 
+    /// Returns how many classes have run undisturbed.
+    pub(super) fn known_classes(&self) -> usize {
+        self.known.len()
+    }
+
     pub(super) fn learn(&mut self, outcome: &RoundOutcome, record: &mut Exploration) {
         let [work, crashes @ ..] = &outcome.receipts[..] else { return };
         *record.maintenance.entry(work.fault.clone()).or_default() += crashes.len() as u64;

@@ -3,7 +3,7 @@
 //! Read `agenda` first: it decides where the next round comes from. `pacer` fits the drawn rounds to the system, and
 //! `untested` adds attempts for classes that have had no effect. `timed` has the faults that belong to a certain time.
 //! The other rounds follow from the `outcome` of earlier ones, and are made with the `composer`: `strikes` wait for a
-//! moment, and `lags`, `maintenance` and `leaders` drive the system into its rare states.
+//! moment, and `lags`, `maintenance`, `leaders` and `quorums` drive the system into its rare states.
 
 mod agenda;
 mod composer;
@@ -12,6 +12,7 @@ mod leaders;
 mod maintenance;
 mod outcome;
 mod pacer;
+mod quorums;
 mod strikes;
 mod timed;
 mod untested;

@@ -5,6 +5,7 @@ use crate::environment::{Receipt, Strike};
 use crate::schedule::rounds::restarts_nodes;
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 #[derive(Default)]
 pub(super) struct RoundOutcome {
@@ -25,6 +26,12 @@ impl RoundOutcome {
     pub(super) fn restarted(&self) -> Vec<NodeId> {
         let restarts = |one: &&Receipt| registry::by_name(&one.fault).is_some_and(restarts_nodes);
         self.receipts.iter().filter(restarts).flat_map(|one| one.nodes.clone()).collect()
+    }
+
+    /// Returns how long each kill has kept its nodes down.
+    pub(super) fn downtimes(&self) -> impl Iterator<Item = Duration> {
+        let kills = self.receipts.iter().filter(|one| one.effective && one.fault == "kill");
+        kills.filter_map(|one| one.healed?.0.checked_sub(one.injected.0).map(Duration::from_nanos))
     }
 
     /// Returns the steps that only the nodes of the first fault have made.

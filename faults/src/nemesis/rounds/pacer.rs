@@ -39,6 +39,8 @@ pub(super) struct Pacer<'a> {
     settings: &'a Settings,
     /// How many rounds were played or passed over.
     position: usize,
+    /// The same for the rounds with several faults, which an exploring run takes out of turn.
+    sequence_position: usize,
     /// The classes that no round has had yet.
     unplayed: BTreeSet<&'a str>,
     pub(super) untested: UntestedClasses<'a>,
@@ -72,6 +74,7 @@ impl<'a> Pacer<'a> {
             rounds,
             settings,
             position: 0,
+            sequence_position: 0,
             unplayed: rounds.iter().flat_map(|round| round.schedule.classes()).collect(),
             untested: UntestedClasses::new(rounds),
             playback,
@@ -186,7 +189,8 @@ impl<'a> Pacer<'a> {
         for _ in self.rounds {
             let round = &self.rounds[self.position % self.rounds.len()];
             self.position += 1;
-            if self.playback.explores && round.name == Round::OUTAGE {
+            let was_taken = is_sequence(round) && self.position <= self.sequence_position;
+            if was_taken || self.playback.explores && round.name == Round::OUTAGE {
                 continue;
             }
             let classes = round.schedule.classes();
@@ -205,6 +209,17 @@ impl<'a> Pacer<'a> {
             }
         }
         None
+    }
+
+    /// Returns the next round with several faults that ends within `left`.
+    pub(super) fn next_sequence(&mut self, left: Duration) -> Option<Schedule> {
+        let first = self.sequence_position.max(self.position);
+        (first..first + self.rounds.len()).find_map(|position| {
+            let round = &self.rounds[position % self.rounds.len()];
+            let schedule = is_sequence(round).then(|| self.fitted(round, false, false, left))??;
+            self.sequence_position = position + 1;
+            Some(schedule)
+        })
     }
 
     /// Returns the round's faults with their real times, or `None` if the round should be passed over.
@@ -311,9 +326,28 @@ impl<'a> Pacer<'a> {
     }
 }
 
+fn is_sequence(round: &Round) -> bool {
+    round.schedule.entries.len() > 1 && ![Round::OUTAGE, Round::WRITTEN].contains(&&*round.name)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RoundOptions;
+
+    #[test]
+    fn a_sequence_may_precede_the_opening_and_does_not_come_again() {
+        let left = Duration::from_secs(600);
+        let settings = Settings::new(&["kill", "partition"], 3, left, 1);
+        let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
+        let mut pacer = Pacer::new(&rounds, &settings, Playback::default(), false);
+        let early = [(); 2].map(|()| pacer.next_sequence(left).unwrap());
+        assert!(early[0] != early[1] && early.iter().all(|round| round.entries.len() > 1));
+        let others = rounds.iter().map(|round| &round.schedule).filter(|one| !early.contains(one));
+        for round in others.take(30) {
+            assert_eq!(pacer.next(left).unwrap().0, *round);
+        }
+    }
 
     #[test]
     fn a_further_round_has_no_other_fault_while_its_class_has_had_no_effect() {

@@ -118,6 +118,16 @@ impl Strikes {
     }
 }
 
+/// Returns a kill of busy followers at a checkpoint. A race between threads spoils only a few of a hundred checkpoints,
+/// so one strike at this moment proves little. Followers restart without an election, which leaves time for many.
+pub(super) fn at_checkpoint(composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
+    let mut kill = composer.entry(&[(1, "kill")], None)?;
+    composer.add_load(&mut kill, LoadMix::Growth);
+    let has_followers = composer.settings_of(&kill).nodes > 1;
+    (has_followers && composer.aim_at_checkpoint(&mut kill, catalog, WAIT)).then_some(())?;
+    composer.round(&kill, &[Target::Followers, Target::Follower])
+}
+
 fn aim_at_restart(wanted: Vec<WantedMoment>, catalog: &mut Catalog) -> Aim {
     let any_of = Vec::from_iter(wanted.into_iter().take(WANTED_IN_RESTART).map(|one| one.moment));
     for moment in &any_of {

@@ -1,0 +1,61 @@
+//! Hands the cluster from one bare majority to another.
+//!
+//! After most faults, several nodes have the last writes, and hide what one of them has forgotten. Here a minority misses
+//! writes, and returns just as all other nodes crash. Only enough of these restart to complete a majority. The writes
+//! survive only if these *witnesses* have stored them, and do not yield to the outdated nodes.
+
+use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
+use super::leaders::LONGEST_PART;
+use crate::entry::{Entry, whole_milliseconds};
+use crate::nemesis::scope::Scope;
+use crate::target::Target;
+use serde_json::json;
+use std::time::Duration;
+
+/// How long a majority serves, once it has a leader.
+const SERVICE: Duration = Duration::from_millis(400);
+/// The delay of syncs before a power loss, which comes after at most three times as long.
+const SLOW_SYNC: Duration = Duration::from_millis(50);
+
+/// Returns the round for nodes that `restart` in this time, or `None` if the system does not claim to survive it.
+pub(super) fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
+    let kill = composer.entry(&[(1, "kill")], None)?;
+    let (scope, settings) = (Scope::of(&kill, composer.environment), composer.settings_of(&kill));
+    let (mut nodes, minority) = (scope.nodes.clone(), Target::Minority.size(settings.nodes));
+    let turn = whole_milliseconds(composer.failover * 2 + restart + SERVICE);
+    let is_claimed = nodes.len() >= 3 && settings.budget.survives_outage(nodes.len());
+    if !is_claimed || turn > settings.work / LONGEST_PART {
+        return None;
+    }
+    composer.random.shuffle(&mut nodes);
+    let leader = scope.leader();
+    nodes.sort_by_key(|node| Some(*node) == leader);
+    let (outdated, current) = nodes.split_at(minority);
+    let (witnesses, absent) = current.split_at(current.len() - minority);
+    // A restart shows whether the first majority remembers the past, which the outdated nodes know.
+    let restarted = if composer.random.chance(60) { current } else { &[] };
+    let lag = if restarted.is_empty() && leader.is_some() { SERVICE } else { turn };
+    // Two power losses cannot overlap.
+    let classes = [(30, "kill"), (if witnesses.len() == 1 { 70 } else { 0 }, POWER_LOSS)];
+    let mut crash = composer.entry(&classes, Some(&kill))?;
+    if crash.fault == POWER_LOSS {
+        crash.how["slow_ms"] = json!(SLOW_SYNC.as_millis());
+    }
+    let (crashed, swapped) = (LEAD_IN + lag, LEAD_IN + lag + SLOW_SYNC * 3);
+    // The outdated nodes start first, so that they are likely to campaign first.
+    let head_start = whole_milliseconds(composer.failover / 2).max(BRIEF);
+    let mut round = Vec::new();
+    for (nodes, pattern, time, duration) in [
+        (outdated, &kill, LEAD_IN, swapped - LEAD_IN + BRIEF),
+        (restarted, &kill, LEAD_IN, BRIEF),
+        (absent, &kill, swapped, head_start + turn),
+        (witnesses, &crash, crashed, swapped - crashed + head_start),
+    ] {
+        for &node in nodes {
+            let (id, target) = (round.len() as u64 + 1, Target::Node(node));
+            let entry = Entry { id, target, trigger: at(time), duration, ..composer.copy(pattern) };
+            composer.add(&mut round, entry).then_some(())?;
+        }
+    }
+    Some(round)
+}
