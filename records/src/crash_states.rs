@@ -82,6 +82,19 @@ pub enum StateFailureKind {
 }
 
 impl StateFailure {
+    /// Returns whether two failures may have one cause. Only a server's own error, without its numbers, tells them apart.
+    pub fn resembles(&self, other: &Self) -> bool {
+        let words = |failure: &Self| {
+            let all = failure.what.split(|c: char| !c.is_alphanumeric());
+            String::from_iter(all.filter(|word| !word.contains(char::is_numeric)))
+        };
+        // A long error is cut off, at a place that depends on the lengths of its numbers.
+        let begins =
+            |cut: &Self, whole| cut.what.ends_with('…') && words(whole).starts_with(&words(cut));
+        let is_same = words(self) == words(other) || begins(self, other) || begins(other, self);
+        self.kind == other.kind && (self.kind != StateFailureKind::Exit || is_same)
+    }
+
     /// Returns the result of a trial whose failure accuses nobody, for this reason.
     pub fn doubted(&self, why: &str) -> TrialResult {
         let text = format!("{}; but {why}", self.what);
@@ -125,8 +138,16 @@ pub struct StateFolder {
 }
 
 impl StateFolder {
-    pub fn new(run: &Path) -> Self {
-        let root = Confined::new(run, 0).join("crash-state");
+    /// Returns the name of the folder that is used after so many states have failed.
+    pub fn name(failures: usize) -> String {
+        match failures {
+            0 => "crash-state".to_owned(),
+            _ => format!("crash-state-{}", failures + 1),
+        }
+    }
+
+    pub fn new(run: &Path, failures: usize) -> Self {
+        let root = Confined::new(run, 0).join(Self::name(failures));
         let [nodes, log, history, command] =
             ["nodes", "log", "trial.jsonl", "command"].map(|name| root.join(name));
         Self { root, live: run.join("nodes"), nodes, log, history, command }
@@ -135,5 +156,28 @@ impl StateFolder {
     /// Returns what stands in for a path of the live nodes.
     pub fn copy_of(&self, path: &Path) -> Confined {
         self.nodes.join(path.strip_prefix(&self.live).unwrap_or(path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_differ_by_their_words_and_not_by_where_they_were_cut() {
+        let exit = |what: &str| StateFailure {
+            kind: StateFailureKind::Exit,
+            what: what.to_owned(),
+            details: Vec::new(),
+        };
+        let first = exit("bad entry 7 in the journ…");
+        for (what, is_same) in [
+            ("bad entry 1207 in the jo…", true),
+            ("bad entry 9 in the journal", true),
+            ("bad entry", false),
+            ("bad page 7…", false),
+        ] {
+            assert_eq!(first.resembles(&exit(what)), is_same, "{what}");
+        }
     }
 }

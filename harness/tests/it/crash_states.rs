@@ -51,6 +51,23 @@ fn a_state_that_fails_ends_the_run_and_is_kept() {
 }
 
 #[test]
+fn the_search_goes_on_behind_a_failure_and_keeps_each_error_once() {
+    let reaction = r#"[ -s "$2/snap/state.tmp" ] && echo "fatal: full $(date +%N)" || echo "fatal: empty $(date +%N)"; exit 1"#;
+    let Some(place) = system(1, reaction) else { return };
+    let states = || place.read_so_far("results/latest/states.jsonl");
+    // The search must get well past the second failure.
+    let is_past = |rest: &str| rest.matches("snap/state.tmp").count() > 3;
+    place.harness_until(RUN, || states().splitn(3, r#""invalid""#).nth(2).is_some_and(is_past));
+    assert_eq!(states().matches(r#""invalid""#).count(), 2, "{}", states());
+    let check = states_check(&place.harness("check results/latest --json").stdout);
+    assert!(check["warnings"][0].as_str().unwrap().contains("crash-state-2/"), "{check}");
+    let [first, second] = ["crash-state", "crash-state-2"].map(|folder| {
+        place.read(&format!("results/latest/{folder}/nodes/n1/data/snap/state.tmp")).is_empty()
+    });
+    assert_ne!(first, second);
+}
+
+#[test]
 fn a_built_in_client_judges_states() {
     let Some(place) = place() else { return };
     if let Err(why) = std::process::Command::new("redis-server").arg("--version").output() {

@@ -81,7 +81,7 @@ fn read_run(folder: &RunFolder) -> Result<(Plan, VerdictDocument), Failure> {
     }
     let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     if failed.all(|check| check.is(CheckName::States)) {
-        let state = StateFolder::new(folder.root()).root.path();
+        let state = StateFolder::new(folder.root(), 0).root.path();
         return Err(Failure::usage("only a crash state failed, which needs no schedule")
             .hint(format!("{} has its files and the command of its server", state.display())));
     }

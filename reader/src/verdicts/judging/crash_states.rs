@@ -8,7 +8,7 @@ use faults::disk::Confined;
 use history::History;
 use records::RunFolder;
 use records::crash_states::{
-    self, CrashState, StateFailure, StateFailureKind, StateRecord, TrialResult,
+    self, CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
 };
 use records::plan::PlanRecord;
 use records::values::text::{and_more, label, printable};
@@ -69,7 +69,7 @@ pub(super) fn add(checks: &mut Vec<Check>, recorded: &CheckInput, folder: &RunFo
 }
 
 fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: bool) {
-    let (mut started, mut read, mut failed, mut unconfirmed) = (0_u64, 0_u64, None, None);
+    let (mut started, mut read, mut failed, mut unconfirmed) = (0_u64, 0_u64, Vec::new(), None);
     let (mut moments, mut unknown, mut given_up) = (BTreeSet::new(), Vec::new(), None);
     for record in records {
         match record {
@@ -80,7 +80,7 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
                 unknown.push(why);
             }
             StateRecord::Trial { state, result: TrialResult::Invalid(why) } => {
-                failed = Some((state, why))
+                failed.push((StateFolder::name(failed.len()), state, why));
             }
             StateRecord::Trial { state, result } => {
                 started += 1;
@@ -92,7 +92,7 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
     let doubts = unknown
         .first()
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
-    if started == 0 && failed.is_none() {
+    if started == 0 && failed.is_empty() {
         let why = given_up.unwrap_or("no trial had a result before the run ended");
         if let Some(coverage) = checks.iter_mut().find(|check| check.is(CheckName::Coverage)) {
             coverage
@@ -111,12 +111,17 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
         .fact("started", started)
         .fact("read", read)
         .fact("undecided", unknown.len());
-    if let Some((state, failure)) = failed {
-        check.message = format!("on the files in crash-state/, {}", failure.what);
+    failed.sort_by_key(|(.., why)| why.kind == StateFailureKind::WrongAnswer && !has_own_model);
+    if let [(folder, state, failure), further @ ..] = &failed[..] {
+        check.message = format!("on the files in {folder}/, {}", failure.what);
+        check.warnings.extend(further.iter().map(|(folder, _, failure)| {
+            format!("a further crash state failed: on the files in {folder}/, {}", failure.what)
+        }));
         let is_answer = failure.kind == StateFailureKind::WrongAnswer;
         if is_answer && !has_own_model {
-            let hint = "the run judged that by its own model; check crash-state/trial.jsonl too";
-            (check.verdict, check.hints) = (Verdict::Unknown, vec![hint.to_owned()]);
+            let hint =
+                format!("the run judged that by its own model; check {folder}/trial.jsonl too");
+            (check.verdict, check.hints) = (Verdict::Unknown, vec![hint]);
         } else {
             check.verdict = Verdict::Invalid;
             check.set_reason(is_answer.then_some(Reason::WrongData));
@@ -124,7 +129,7 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
             check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
             // A failure of the live run keeps the headline, because the report can show more of it.
             if checks.iter().all(|other| other.verdict != Verdict::Invalid) {
-                explain(&mut check, state, failure);
+                explain(&mut check, folder, state, failure);
             }
         }
     } else if let Some(why) = unconfirmed {
@@ -136,9 +141,9 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
     checks.push(check);
 }
 
-fn explain(check: &mut Check, state: &CrashState, failure: &StateFailure) {
+fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateFailure) {
     let promise = explanation::promise(check, None);
-    check.violations.push(violation(state, failure, promise));
+    check.violations.push(violation(folder, state, failure, promise));
     let (node, moment) = (state.node, state.moment.describe());
     let mut fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
     if state.form == CrashState::WHOLE && matches!(state.moment, Moment::Between(..)) {
@@ -147,7 +152,12 @@ fn explain(check: &mut Check, state: &CrashState, failure: &StateFailure) {
     explanation::Origin::of_fault(fault).store(check);
 }
 
-fn violation(state: &CrashState, failure: &StateFailure, promise: String) -> Violation {
+fn violation(
+    folder: &str,
+    state: &CrashState,
+    failure: &StateFailure,
+    promise: String,
+) -> Violation {
     let CrashState { node, time, survived, .. } = state;
     let mut reasons = vec![format!(
         "At {:.3} s, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
@@ -158,12 +168,12 @@ fn violation(state: &CrashState, failure: &StateFailure, promise: String) -> Vio
     reasons.extend(failure.details.iter().map(|line| format!("{prefix}{line}")));
     reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
     let history = if is_answer {
-        " `harness check crash-state/trial.jsonl` draws the operations."
+        format!(" `harness check {folder}/trial.jsonl` draws the operations.")
     } else {
-        ""
+        String::new()
     };
     reasons.push(format!(
-        "In the run's folder, crash-state/nodes/{node}/data has the files, and crash-state/command starts the server on them.{history}"
+        "In the run's folder, {folder}/nodes/{node}/data has the files, and {folder}/command starts the server on them.{history}"
     ));
     let sentences = Vec::from_iter(reasons.iter().map(|reason| printable(reason)));
     let headline = label(&format!("Started on what a power loss can leave, {}", failure.what), 300);
@@ -221,7 +231,7 @@ mod tests {
             let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form, survived };
             let (kind, what, details) = (StateFailureKind::Exit, String::new(), Vec::new());
             let mut check = Check::of(CheckName::States, Verdict::Invalid, "");
-            explain(&mut check, &state, &StateFailure { kind, what, details });
+            explain(&mut check, "", &state, &StateFailure { kind, what, details });
             explanation::Origin::lines(&[check])[0].1.contains("a plain kill")
         };
         assert!(suspects_kill("before sync a", CrashState::WHOLE));

@@ -62,11 +62,10 @@ pub struct LaterChanges(Vec<(PathBuf, Option<File>)>);
 
 impl Sandbox {
     /// The error says why this run cannot have a sandbox.
-    pub fn new(live: Deployment, run: &Path, is_embedded: bool) -> io::Result<Self> {
+    pub fn new(live: Deployment, folder: StateFolder, is_embedded: bool) -> io::Result<Self> {
         if let Some(why) = obstacle(&live) {
             return Err(Error::other(why));
         }
-        let folder = StateFolder::new(&std::path::absolute(run)?);
         let mut settings =
             StartSettings { capture: None, slow_node: None, ..live.inner.settings.clone() };
         settings.nodes.values_mut().for_each(|paths| paths.log = folder.log.path());

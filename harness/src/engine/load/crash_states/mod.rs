@@ -13,7 +13,7 @@ use crate::engine::context::RunContext;
 use crate::engine::moments::RunMoments;
 use faults::Fault;
 use history::NodeId;
-use records::crash_states::{self, StateRecord};
+use records::crash_states::{self, StateFolder, StateRecord};
 use records::values::exit::Failure;
 use runner::deployment::Sandbox;
 use runner::plans::Plan;
@@ -28,6 +28,8 @@ use trial::TrialSettings;
 const LEAST_TIME: Duration = Duration::from_secs(30);
 /// How long the work may go on for a failure to be confirmed.
 const CONFIRMATION_LIMIT: Duration = Duration::from_secs(10);
+/// The most failed states that a run keeps.
+const FAILURE_LIMIT: usize = 4;
 
 /// Ends the search when it is dropped.
 struct Cancellation(Arc<AtomicBool>);
@@ -63,10 +65,14 @@ pub(in crate::engine) async fn try_during(
     let (generator, moments) = (run.load.generator(), Arc::clone(&moments.log));
     let links = SearchLinks { generator, moments, records: Arc::clone(&records), stage };
     let (folder, is_embedded) = (run.folder.clone(), run.host.is_test());
+    let failure_limit = if run.options.fail_fast { 1 } else { FAILURE_LIMIT };
     let search = run.deployment.spawn_blocking(move |live| {
-        let sandbox = Sandbox::new(live.clone(), folder.root(), is_embedded)?;
-        let search = Search::new(&settings, &sandbox, links, &folder)?;
-        live.tested_system().own_classes().sync_scope(|| search.run(&nodes))
+        let root = std::path::absolute(folder.root())?;
+        let sandbox =
+            |failures| Sandbox::new(live.clone(), StateFolder::new(&root, failures), is_embedded);
+        let search = Search::new(&settings, sandbox(0)?, links, &folder)?;
+        let further = (1..failure_limit).map(sandbox);
+        live.tested_system().own_classes().sync_scope(|| search.run(&nodes, further))
     });
     let failed = async { stages.wait_for(|stage| *stage == SearchStage::Failed).await.is_ok() };
     let ending = tokio::select! {

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead};
+use std::ops::Range;
 use workloads::{Invocation, Properties};
 
 /// The most bytes of the history that are kept as events. Beyond that, the oldest keys are forgotten.
@@ -35,6 +36,8 @@ pub(super) struct Past {
     /// When the last fault ended that replaced the files or the program of a node.
     undisturbed_since: BTreeMap<NodeId, Nanos>,
     damaged: BTreeSet<NodeId>,
+    /// When the harness itself replaced a member. Earlier states stay usable, with the member's earlier name.
+    replacements: Vec<(NodeId, Range<Nanos>)>,
 }
 
 /// The reads of a trial, and the events before the crash that their answers must agree with.
@@ -45,8 +48,17 @@ pub(super) struct Expectation {
 
 impl Past {
     pub(super) fn new(properties: Option<Properties>) -> Self {
-        let (line, keys, forgotten, undisturbed_since, damaged) = Default::default();
-        Self { properties, line, keys, forgotten, bytes: 0, undisturbed_since, damaged }
+        let (line, keys, forgotten, undisturbed_since, damaged, replacements) = Default::default();
+        Self {
+            properties,
+            line,
+            keys,
+            forgotten,
+            bytes: 0,
+            undisturbed_since,
+            damaged,
+            replacements,
+        }
     }
 
     /// Reads the events that were added to the history since the last call.
@@ -68,6 +80,13 @@ impl Past {
         let nodes = Vec::<NodeId>::deserialize(&event.value["nodes"]).unwrap_or_default();
         if class.damages_files() {
             self.damaged.extend(nodes);
+        } else if class.power() == Capability::Membership && !class.is_own() {
+            for (_, time) in self.replacements.iter_mut().filter(|one| nodes.contains(&one.0)) {
+                time.end = time.end.min(event.time);
+            }
+            if event.value["phase"] == "start" {
+                self.replacements.extend(nodes.into_iter().map(|node| (node, event.time..NEVER)));
+            }
         } else if (class.is_own() && class.takes_down())
             || class.power() == Capability::Membership
             || class.name() == faults::Upgrade.name()
@@ -95,10 +114,16 @@ impl Past {
         }
     }
 
-    /// Returns whether the files of a node at `time` were its own work, and fit the command that starts it now.
+    /// Returns whether the files of a node at `time` were its own work, and fit the program that it runs now.
     pub(super) fn is_undisturbed(&self, node: NodeId, time: Nanos) -> bool {
         !self.damaged.contains(&node)
+            && !self.replacements.iter().any(|one| one.0 == node && one.1.contains(&time))
             && self.undisturbed_since.get(&node).is_none_or(|since| *since < time)
+    }
+
+    /// Returns how many replacements of a node had begun by `time`.
+    pub(super) fn replacements(&self, node: NodeId, time: Nanos) -> usize {
+        self.replacements.iter().filter(|one| one.0 == node && one.1.start <= time).count()
     }
 
     /// Chooses among the final `reads` of the workload. An operation that was open at `time` has no completion, so its
@@ -167,7 +192,7 @@ mod tests {
     fn no_state_counts_that_a_fault_has_tampered_with() {
         for (class, expected) in [
             ("kill", [true, true, true]),
-            ("membership", [false, false, true]),
+            ("membership", [false, true, true]),
             ("upgrade", [false, false, true]),
             ("bit-flip", [false, false, false]),
         ] {
@@ -184,6 +209,9 @@ mod tests {
                 expected,
                 "{class}"
             );
+            let counts = [1, 3].map(|time| past.replacements(NodeId(2), Nanos(time)));
+            assert_eq!(counts, [0, usize::from(class == "membership")]);
+            assert_eq!(past.is_undisturbed(NodeId(2), Nanos(3)), class == "kill");
         }
     }
 }

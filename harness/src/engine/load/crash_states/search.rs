@@ -12,7 +12,7 @@ use super::past::{Expectation, Past};
 use super::trial::{Patience, Trial, TrialSettings};
 use crate::engine::load::{CONVERGENCE_TIME, SharedGenerator};
 use faults::disk::{StateCommand, StateReply};
-use faults::{MomentLog, Random};
+use faults::{Moment, MomentLog, Random};
 use history::{Nanos, NodeId};
 use records::JsonLines;
 use records::RunFolder;
@@ -68,7 +68,7 @@ struct Case {
 
 pub(super) struct Search<'a> {
     settings: &'a TrialSettings,
-    sandbox: &'a Sandbox,
+    sandbox: Sandbox,
     links: SearchLinks,
     history: BufReader<File>,
     past: Past,
@@ -76,14 +76,18 @@ pub(super) struct Search<'a> {
     /// The start of the run on the clock of the disks.
     origin_ns: u64,
     baselines: BTreeMap<NodeId, Case>,
+    /// The incarnation of each node after so many replacements.
+    incarnations: BTreeMap<(NodeId, usize), u32>,
     vain_snapshots: BTreeMap<NodeId, u32>,
     slowest: BTreeMap<NodeId, Duration>,
+    /// The confirmed failures. A state that fails like one of them is passed over.
+    failures: Vec<StateFailure>,
 }
 
 impl<'a> Search<'a> {
     pub(super) fn new(
         settings: &'a TrialSettings,
-        sandbox: &'a Sandbox,
+        sandbox: Sandbox,
         links: SearchLinks,
         folder: &RunFolder,
     ) -> Result<Self> {
@@ -101,15 +105,33 @@ impl<'a> Search<'a> {
             random: Random::new(settings.plan.seed.derive("crash states"), 0),
             origin_ns: origins.min().unwrap_or(0),
             baselines: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
             vain_snapshots: BTreeMap::new(),
             slowest: BTreeMap::new(),
+            failures: Vec::new(),
         })
     }
 
-    /// Tries states until one fails or the run ends.
-    pub(super) fn run(mut self, nodes: &[NodeId]) -> Result<()> {
-        let ended = self.take_turns(nodes.to_vec());
-        if *self.links.stage.borrow() != SearchStage::Failed {
+    /// Tries states until the run ends. A failed state keeps its sandbox's folder, so the search needs a further sandbox.
+    pub(super) fn run(
+        mut self,
+        nodes: &[NodeId],
+        mut further: impl Iterator<Item = Result<Sandbox>>,
+    ) -> Result<()> {
+        let mut turns = nodes.to_vec();
+        let mut ended = self.take_turns(&mut turns);
+        while ended.is_ok() && self.has_failed() {
+            let Some(sandbox) = further.next() else { break };
+            ended = sandbox.and_then(|sandbox| {
+                self.sandbox = sandbox;
+                self.links.stage.send_replace(SearchStage::Trying);
+                for (node, baseline) in &mut self.baselines {
+                    baseline.spec.host = self.sandbox.spec(*node)?.host;
+                }
+                self.take_turns(&mut turns)
+            });
+        }
+        if !self.has_failed() {
             self.sandbox.folder.root.remove()?;
         }
         ended.and(self.tell_all(nodes, &StateCommand::Stop))
@@ -119,16 +141,19 @@ impl<'a> Search<'a> {
         nodes.iter().try_for_each(|node| self.sandbox.tell(*node, command.clone()).map(drop))
     }
 
-    fn is_over(&self) -> bool {
-        self.settings.cancelled.load(Ordering::Relaxed)
-            || *self.links.stage.borrow() == SearchStage::Failed
+    fn has_failed(&self) -> bool {
+        *self.links.stage.borrow() == SearchStage::Failed
     }
 
-    fn take_turns(&mut self, mut nodes: Vec<NodeId>) -> Result<()> {
+    fn is_over(&self) -> bool {
+        self.settings.cancelled.load(Ordering::Relaxed) || self.has_failed()
+    }
+
+    fn take_turns(&mut self, nodes: &mut Vec<NodeId>) -> Result<()> {
         let seed = self.random.draw();
-        self.tell_all(&nodes, &StateCommand::Start(seed))?;
+        self.tell_all(nodes, &StateCommand::Start(seed))?;
         // No moment is repeated until all nodes in a row have had nothing new.
-        let (mut empty_turns, mut syncing) = (0, BTreeSet::new());
+        let (mut empty_turns, mut syncing, mut torn) = (0, BTreeSet::new(), BTreeSet::new());
         while let Some(&node) = nodes.first().filter(|_| !self.is_over()) {
             nodes.rotate_left(1);
             let began = Instant::now();
@@ -140,14 +165,16 @@ impl<'a> Search<'a> {
             empty_turns += 1;
             if let Some(case) = self.next_case(node, command)? {
                 empty_turns = 0;
-                self.tell_all(&nodes, &StateCommand::Tried(case.state.moment.clone()))?;
+                self.tell_all(nodes, &StateCommand::Tried(case.state.moment.clone()))?;
                 *self.vain_snapshots.entry(node).or_default() += 1;
                 let is_single = self.settings.plan.nodes == 1;
                 let precedes_sync = case.state.moment.precedes_sync();
                 syncing.extend(precedes_sync.then_some(node));
-                // Beside a cluster there is time for few trials. A power loss before the next sync can leave most of
-                // the torn states of this moment too, so they can wait until it is repeated.
-                let is_brief = is_new && !is_single && !precedes_sync && syncing.contains(&node);
+                // Beside a cluster there is time for few trials. A power loss before a file's sync can leave most of
+                // the torn states of other moments too, so these can wait until they are repeated.
+                let is_first_sync = matches!(&case.state.moment,
+                    Moment::Between(_, sync) if precedes_sync && torn.insert((node, sync.clone())));
+                let is_brief = is_new && !is_single && !is_first_sync && syncing.contains(&node);
                 self.try_snapshot(case, is_brief)?;
                 rest = if is_single { Duration::ZERO } else { began.elapsed() / REST_PARTS };
             }
@@ -173,8 +200,15 @@ impl<'a> Search<'a> {
         };
         let time = Nanos((time.as_nanos() as u64).saturating_sub(self.origin_ns));
         // The history is read afterwards, so it has the start of every fault that has changed the command.
-        let spec = self.sandbox.spec(node)?;
+        let mut spec = self.sandbox.spec(node)?;
         self.past.follow(&mut self.history)?;
+        let [then, now] =
+            [time, self.settings.recorder.now()].map(|at| self.past.replacements(node, at));
+        if then == now && self.past.is_undisturbed(node, time) {
+            self.incarnations.insert((node, now), spec.incarnation);
+        }
+        let Some(&incarnation) = self.incarnations.get(&(node, then)) else { return Ok(None) };
+        spec.incarnation = incarnation;
         self.baselines.retain(|node, case| self.past.is_undisturbed(*node, case.state.time));
         let reads = self.final_reads();
         let expectation = self.past.expectation(time, reads, &mut self.random).map(Rc::new);
@@ -212,6 +246,8 @@ impl<'a> Search<'a> {
                 // Nothing is unsynced, so there is only the first state.
                 None if is_brief && form == CrashState::WHOLE && !self.is_over() => {}
                 None => break,
+                Some(TrialResult::Invalid(failure))
+                    if self.failures.iter().any(|known| known.resembles(&failure)) => {}
                 Some(TrialResult::Invalid(failure)) => {
                     self.links.stage.send_replace(SearchStage::Confirming);
                     failed.get_or_insert((case.clone(), failure, began.elapsed()));
@@ -229,6 +265,9 @@ impl<'a> Search<'a> {
         let Some((mut case, failure, took)) = failed else { return Ok(()) };
         let result = self.confirm(&mut case, &failure, took, passed)?;
         let is_confirmed = matches!(result, TrialResult::Invalid(_));
+        if let TrialResult::Invalid(confirmed) = &result {
+            self.failures.push(confirmed.clone());
+        }
         self.record(&case, result);
         self.links.stage.send_replace(if is_confirmed {
             SearchStage::Failed
@@ -325,7 +364,7 @@ impl<'a> Search<'a> {
             Error::other(format!("cannot copy the folders of {}: {error}", state.node))
         })?;
         let result =
-            Trial::start(self.settings, self.sandbox, spec, patience)?.run(expectation.as_deref());
+            Trial::start(self.settings, &self.sandbox, spec, patience)?.run(expectation.as_deref());
         let TrialResult::Invalid(failure) = &result else {
             return Ok(Some(result));
         };
