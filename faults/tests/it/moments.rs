@@ -181,6 +181,7 @@ async fn maintenance_and_elections_are_struck_only_within_the_claim() {
 #[tokio::test(start_paused = true)]
 async fn an_outdated_node_meets_a_restarted_one_without_the_leader() {
     let (_, receipts) = explore(3, Vec::new()).await;
+    let is_transfer = |one: &&Receipt| one.fault == "transfer" && one.effective;
     let is_named = |one: &Receipt| one.fault == "kill" && matches!(one.target, Target::Node(_));
     let swaps = Vec::from_iter(
         receipts.split(|one| !is_named(one)).filter(|all| matches!(all.len(), 3 | 5)),
@@ -188,7 +189,9 @@ async fn an_outdated_node_meets_a_restarted_one_without_the_leader() {
     assert!([3, 5].iter().all(|kills| swaps.iter().any(|swap| swap.len() == *kills)));
     for swap in swaps {
         let [outdated, .., leader, witness] = swap else { unreachable!() };
-        assert!(swap.iter().all(|one| one.effective) && leader.nodes == [NodeId(1)], "{swap:?}");
+        let transfer = receipts.iter().filter(is_transfer).rfind(|one| one.id < leader.id);
+        assert_eq!(leader.nodes[0], transfer.map_or(NodeId(1), |one| one.nodes[0]));
+        assert!(swap.iter().all(|one| one.effective), "{swap:?}");
         let down = [outdated, witness, leader].map(|one| Some(one.injected));
         let up = [outdated, witness, leader].map(|one| one.healed);
         assert!([down, up].concat().is_sorted_by(|a, b| a < b), "{swap:?}");
