@@ -1,5 +1,5 @@
-//! Rounds about leadership: faults whose lengths lie around the system's timeouts, the promotion of a node, and
-//! leaders with different logs.
+//! Rounds about leadership. They silence a node for about one timeout, promote a node, or give two leaders
+//! different logs.
 
 use super::composer::{BRIEF, Composer, LEAD_IN, at};
 use crate::entry::{Entry, LoadMix, Trigger, whole_milliseconds};
