@@ -1,16 +1,13 @@
 //! `states.jsonl`, with a line for each crash state that was tried, and the folder in which a state is tried.
 
 use crate::JsonLines;
-use crate::{ResultsError, RunFolder, read_lines, start_file};
+use crate::{ResultsError, RunFolder, start_file};
 use faults::Moment;
 use faults::disk::Confined;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
-const NAME: &str = "states.jsonl";
 const FORMAT: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -59,7 +56,7 @@ pub enum TrialResult {
     Valid,
     /// Holds why the trial proves nothing.
     Unknown(String),
-    /// The server gave a wrong answer, which the harness may have caused. Holds both.
+    /// The server gave a wrong answer, or failed where its controls passed, which the harness may have caused. Holds both.
     Unconfirmed(String),
     Invalid(StateFailure),
 }
@@ -95,6 +92,11 @@ impl StateFailure {
         self.kind == other.kind && (self.kind != StateFailureKind::Exit || is_same)
     }
 
+    /// Returns the result of a trial whose failure neither accuses the server nor lets it pass, for this reason.
+    pub fn unconfirmed(&self, why: &str) -> TrialResult {
+        TrialResult::Unconfirmed(format!("{}; but {why}", self.what))
+    }
+
     /// Returns the result of a trial whose failure accuses nobody, for this reason.
     pub fn doubted(&self, why: &str) -> TrialResult {
         let text = format!("{}; but {why}", self.what);
@@ -107,22 +109,7 @@ impl StateFailure {
 
 pub fn start(folder: &RunFolder) -> Result<JsonLines, ResultsError> {
     let header = StatesHeader { states: FORMAT };
-    start_file(&folder.root().join(NAME), |file| JsonLines::start(file, &header))
-}
-
-/// Returns `None` if the run did not mean to try crash states.
-pub fn read(folder: &RunFolder) -> Result<Option<Vec<StateRecord>>, String> {
-    let lines = match File::open(folder.root().join(NAME)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        file => file.map_err(|e| e.to_string()).and_then(|file| read_lines(BufReader::new(file))),
-    };
-    match lines.map_err(|why| format!("cannot read {NAME}: {why}"))? {
-        Some((StatesHeader { states: FORMAT }, records)) => Ok(Some(records)),
-        Some((StatesHeader { states }, _)) => {
-            Err(format!("{NAME} has the unknown format {states}"))
-        }
-        None => Ok(None),
-    }
+    start_file(&folder.states(), |file| JsonLines::start(file, &header))
 }
 
 /// The folder in which each state is tried. It stays only if a state fails.

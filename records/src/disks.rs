@@ -1,6 +1,7 @@
 //! `disks.json`: where the simulated disks of a run differed from real ones.
 
-use super::{ResultsError, RunFolder, write_json};
+use super::record::read_json;
+use super::{Record, ResultsError, RunFolder, write_json};
 use faults::disk::Limitation;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,6 @@ use std::fmt;
 /// The capacity of a disk. A disk is kept in memory, which is allocated as the disk fills.
 pub const CAPACITY_GIB: u64 = 1;
 const FORMAT: u32 = 1;
-const NAME: &str = "disks.json";
 
 /// The first time that a limitation of a node's disk showed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,12 +37,10 @@ struct DisksFile {
 }
 
 pub fn write(folder: &RunFolder, limitations: Vec<DiskNote>) -> Result<(), ResultsError> {
-    write_json(&folder.root().join(NAME), &DisksFile { disks: FORMAT, limitations })
+    write_json(&folder.disks(), &DisksFile { disks: FORMAT, limitations })
 }
 
-/// Returns `None` if the run had no simulated disks, or did not record their limitations.
-pub fn read(folder: &RunFolder) -> Option<Vec<DiskNote>> {
-    let file: DisksFile =
-        serde_json::from_slice(&std::fs::read(folder.root().join(NAME)).ok()?).ok()?;
-    (file.disks == FORMAT).then_some(file.limitations)
+/// The record is absent if the run had no simulated disks.
+pub fn read(folder: &RunFolder) -> Record<Vec<DiskNote>> {
+    read_json::<DisksFile>(&folder.disks(), "disks", FORMAT).map(|file| file.limitations)
 }

@@ -19,13 +19,16 @@ pub mod disks;
 pub mod event;
 pub mod fatal_error;
 mod folder;
+pub mod inventory;
 mod json_lines;
+pub mod limits;
 pub mod logs;
 pub mod lost_output;
 pub mod messages;
 pub mod moments;
 mod observation;
 pub mod plan;
+pub mod record;
 pub mod recovery;
 mod revision;
 pub mod shards;
@@ -42,6 +45,7 @@ pub use json_lines::JsonLines;
 pub use observation::{
     CallerStats, Counters, ExitCause, Observation, ObservationHeader, Observed, Role, read_lines,
 };
+pub use record::Record;
 pub use revision::{Revision, RevisionHeader};
 pub use statement::{Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement};
 

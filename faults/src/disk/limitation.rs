@@ -24,6 +24,24 @@ pub enum Limitation {
     InterruptedSync,
     /// A sync kept data that it may not have covered. No call failed.
     UnknownRange,
+    /// Everything became durable, because some process of the machine synced or the kernel wrote back.
+    ForeignSync,
+    /// A write with `O_DIRECT` succeeded although it was not aligned to sectors.
+    UnalignedWrite,
+    /// A full disk found space for a mapped page.
+    MappedOverflow,
+}
+
+impl Limitation {
+    /// Returns whether a call failed. Otherwise the disk was more lenient than a real one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_refusal(self) -> bool {
+        !matches!(
+            self,
+            Self::UnknownRange | Self::ForeignSync | Self::UnalignedWrite | Self::MappedOverflow
+        )
+    }
 }
 
 /// Continues a sentence whose subject is the disk.
@@ -38,6 +56,9 @@ impl fmt::Display for Limitation {
             Self::Encoding => "refused a name that is not UTF-8",
             Self::InterruptedSync => "let a signal interrupt `sync` or `syncfs`",
             Self::UnknownRange => "kept data that a sync of unknown range may not have covered",
+            Self::ForeignSync => "kept all data after a sync that any process may have made",
+            Self::UnalignedWrite => "accepted an unaligned write with `O_DIRECT`",
+            Self::MappedOverflow => "was full, but took a new page of a mapped file",
         })
     }
 }

@@ -251,7 +251,7 @@ pub struct Sightings {
     /// The reply to [`WatchCommand::States`].
     #[serde(default)]
     pub state: StateReply,
-    /// How long ago each limitation first showed, if the command asked for that.
+    /// How long ago each limitation first showed, if the command asked for that. An unknown range has its latest time.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limitations: BTreeMap<Limitation, Duration>,
     /// The reply to [`WatchCommand::LostFiles`].

@@ -82,6 +82,55 @@ fn syncfs_covers_the_disk_only_if_its_descriptor_may_lie_there() {
 }
 
 #[test]
+fn syncfs_on_a_bad_descriptor_keeps_nothing() {
+    with_mounts(|| {
+        for descriptor in ["-1", "999", "os.open('.', os.O_PATH)"] {
+            let call = format!("assert libc.syncfs({descriptor}) == -1");
+            let Some(mut mounted) = run_node(&call) else { return };
+            mounted.tell(LOSE).unwrap();
+            assert_eq!(std::fs::read(mounted.path("log")).unwrap(), b"", "{descriptor}");
+        }
+    });
+}
+
+#[test]
+fn msync_covers_only_its_range_after_many_whole_syncs() {
+    const CALLS: &str = "
+import mmap
+for _ in range(40):
+    os.pwrite(file, b'old', 1 << 17)
+    os.fdatasync(file)
+os.pwrite(file, b'new', 1 << 17)
+mmap.mmap(file, 4096).flush()
+";
+    with_mounts(|| {
+        let Some(mut mounted) = run_node(CALLS) else { return };
+        mounted.tell(LOSE).unwrap();
+        assert!(std::fs::read(mounted.path("log")).unwrap().ends_with(b"old"));
+    });
+}
+
+#[test]
+fn a_disk_notes_the_writes_that_only_it_accepts() {
+    const DIRECT: &str = "os.write(os.open('log', os.O_WRONLY | os.O_DIRECT), b'odd')";
+    const MAPPED: &str = "
+import mmap
+file = os.open('log', os.O_RDWR)
+os.ftruncate(file, 1 << 18)
+pages = mmap.mmap(file, 0)
+pages[-1] = 1
+pages.flush()
+";
+    with_mounts(|| {
+        let Some(mut mounted) = run_node(DIRECT) else { return };
+        assert_eq!(limitations(&mut mounted), [Limitation::UnalignedWrite]);
+        mounted.tell(DiskCommand::Fill).unwrap();
+        assert!(python(&mounted, MAPPED).status().unwrap().success());
+        assert!(limitations(&mut mounted).contains(&Limitation::MappedOverflow));
+    });
+}
+
+#[test]
 fn an_interrupted_sync_is_noted_and_keeps_the_data() {
     const CALLS: &str = "
 import signal

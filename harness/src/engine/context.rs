@@ -2,6 +2,7 @@
 
 use super::audits::Audits;
 use super::client_notes::RunNotes;
+use super::limits::LimitWatch;
 use super::load::Load;
 use super::nemesis_hooks::NemesisHooks;
 use super::promises::Collector;
@@ -49,6 +50,7 @@ pub(super) struct RunContext<'a> {
     pub(super) view: Arc<ClusterView>,
     pub(super) nemesis_hooks: NemesisHooks,
     pub(super) audits: Audits,
+    pub(super) limits: LimitWatch,
     pub(super) signals: Signals,
     /// `None` in a simulated run, which the load of the machine does not affect.
     pub(super) sampler: Option<Arc<Sampler>>,

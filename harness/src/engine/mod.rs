@@ -31,6 +31,7 @@ mod client_notes;
 mod context;
 mod fail_fast;
 mod judge;
+mod limits;
 mod load;
 mod moments;
 mod nemesis_hooks;
@@ -189,7 +190,9 @@ fn execute_in(
     let plan = &mut plan.clone();
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
     let mounts = mounts(&*system, plan.host_setup().as_ref()).filter(|_| plan.has_disk_faults());
-    let secrets = system.secrets();
+    // The project's own store prints no secrets, so its logs are spared the way through the supervisor.
+    let runs_only_own_code = plan.system == "reference" && plan.programs.is_empty();
+    let secrets = if runs_only_own_code { Default::default() } else { system.secrets() };
     let supervisor = Supervisor::start_own(host.is_test(), mounts)
         .and_then(|supervisor| supervisor.mask(&secrets).map(|()| supervisor))
         .map_err(|e| Failure::environment(e.to_string()))
@@ -222,7 +225,7 @@ fn worker_threads(host: &Host, plan: &Plan) -> usize {
 
 /// Writes the plan, and the verdict that remains if the harness is killed.
 fn write_plan(plan: &Plan, folder: &RunFolder) -> Result<(), Failure> {
-    write_json(&folder.plan_json(), plan)?;
+    write_json(&folder.plan_json(), &plan.without_secrets())?;
     Ok(write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?)
 }
 
@@ -375,6 +378,9 @@ async fn conclude(
         let is_late = (!run.plan.has_client_program()).then_some(is_late);
         let observed = replicas::observe(&nodes, &live, is_late).await;
         observed.into_iter().for_each(|one| run.journal.observe(one));
+    }
+    if run.load.has_history() {
+        replicas::await_rejoin(&run.worker_context.recorder, run.plan.recovery_limit).await;
     }
     run.check_files()
 }

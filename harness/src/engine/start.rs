@@ -3,6 +3,7 @@
 use super::audits::Audits;
 use super::client_notes::RunNotes;
 use super::context::RunContext;
+use super::limits::LimitWatch;
 use super::nemesis_hooks::NemesisHooks;
 use super::observer::groups::{Groups, OneGroup};
 use super::observer::shards::ShardObserver;
@@ -70,6 +71,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let header = header(plan, workload);
     let recorder =
         Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?.masking(secrets);
+    let recorder = recorder.keep_exchanges(settings.system.profile().clients.is_standard);
     recorder.recovery().set_claim(claim(plan, workload));
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
@@ -111,6 +113,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         load: super::load::choose(plan),
         header,
         nodes,
+        limits: LimitWatch::start(deployment.clone(), folder.clone())?,
         deployment,
         record,
         worker_context,
@@ -127,9 +130,12 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         stamper,
         companion,
     };
-    let links = run.nodes.len() * run.nodes.len().saturating_sub(1);
-    run.emit(Event::Deployed { nodes: run.nodes.clone(), links });
+    run.emit(deployed(&run.nodes));
     Ok(run)
+}
+
+fn deployed(nodes: &[NodeId]) -> Event {
+    Event::Deployed { nodes: nodes.to_vec(), links: nodes.len() * nodes.len().saturating_sub(1) }
 }
 
 /// Starts to ask the nodes for their status, except those that have no leaders.
@@ -150,8 +156,10 @@ fn claim(plan: &Plan, workload: &dyn Workload) -> Claim {
         is_stated: !plan.recovery_unclaimed && !plan.has_only_programs(),
         serving: nodes().filter(|node| !without_clients.contains(node)).collect(),
         replicas: plan.main_kind().map_or_else(|| nodes().collect(), |kind| kind.nodes.clone()),
+        kinds: plan.system().kinds(plan.nodes).into_iter().map(|kind| kind.nodes).collect(),
         reads: properties.reads,
         subscriptions: properties.subscriptions,
+        waiting: workload.waiting_functions(),
         may_redirect: plan.has_client_program(),
     }
 }

@@ -2,10 +2,8 @@
 //! bugs.
 
 use super::context::RunContext;
-use faults::disk::{Limitation, WatchCommand};
 use faults::packets::{CAPTURE_LIMIT_BYTES, PacketNetwork};
 use history::{Nanos, NodeId};
-use records::disks::{self, DiskNote};
 use records::logs::LogReader;
 use records::values::exit::Failure;
 use records::values::text::without_colours;
@@ -31,7 +29,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     run.deployment.launcher().warnings().into_iter().for_each(|warning| run.warn(warning));
     run.observer.stop();
     run.nemesis_hooks.groups.stop();
-    let noted = write_disks(run).await;
+    let noted = finish_limits(run).await;
     let stopped = run.deployment.stop(grace).await;
     super::judge::fetch(run, FileKind::Other).await;
     run.collector.finish();
@@ -52,29 +50,12 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     noted.and(write_network(run))
 }
 
-/// Writes `disks.json`, if the run has simulated disks. Warns of the calls that failed only because of them.
-async fn write_disks(run: &RunContext<'_>) -> Result<(), Failure> {
-    if !run.deployment.launcher().disks().is_some_and(|disks| disks.are_mounted()) {
-        return Ok(());
-    }
-    let mut notes = Vec::new();
-    for &node in &run.nodes {
-        let asked = run.worker_context.recorder.now();
-        let answer = run.deployment.spawn_blocking(move |deployment| {
-            deployment.launcher().disks()?.watch(node, WatchCommand::Limitations).ok()
-        });
-        // A disk that does not answer makes the stop fail.
-        for (limitation, age) in answer.await.ok().flatten().unwrap_or_default().limitations {
-            notes.push(DiskNote {
-                node,
-                limitation,
-                time: Nanos(asked.0.saturating_sub(age.as_nanos() as u64)),
-            });
-        }
-    }
-    let failures = notes.iter().filter(|note| note.limitation != Limitation::UnknownRange);
-    failures.for_each(|note| run.warn(note.to_string()));
-    Ok(disks::write(run.folder, notes)?)
+/// Notes the last limits. Warns of the calls that failed only because the disks are simulated.
+async fn finish_limits(run: &RunContext<'_>) -> Result<(), Failure> {
+    let notes = run.limits.finish(&run.deployment).await?;
+    let refusals = notes.iter().filter(|note| note.limitation.is_refusal());
+    refusals.for_each(|note| run.warn(note.to_string()));
+    Ok(())
 }
 
 /// Records the clocks and counters of the hosts at the end of the run, and warns of datagrams from outside the run.

@@ -34,8 +34,11 @@ fn states_check(verdict: &str) -> Value {
 
 #[test]
 fn a_state_that_fails_ends_the_run_and_is_kept() {
-    let cases =
-        [("echo fatal: half; kill -ABRT $$", "(SIGABRT)"), (r#"rm -r "$2"/*"#, "trial.jsonl")];
+    let cases = [
+        ("echo fatal: half; kill -ABRT $$", "(SIGABRT)"),
+        (r#"rm -r "$2"/*"#, "trial.jsonl"),
+        (r#"echo "thread 'main' panicked at a.rs:1:1:"; echo half"#, "n1 crashed"),
+    ];
     side_by_side(cases, |(reaction, sign)| {
         let Some(place) = system(1, reaction) else { return };
         let left = place.harness(&format!("{RUN} --fail-fast"));
@@ -82,7 +85,7 @@ fn a_built_in_client_judges_states() {
 fn a_server_that_needs_other_files_or_its_peers_is_not_accused() {
     let call = r#"python3 -c 'import socket as s; [s.create_connection((n, 1)) for n in ("n1", "n2") if n != s.gethostname()]'"#;
     let cases =
-        [(1, r#"echo changed > "$3/canary""#, "its sandbox"), (3, call, "its peers in vain")];
+        [(1, r#"echo changed > "$3/canary""#, "unconfirmed"), (3, call, "its peers in vain")];
     side_by_side(cases, |(nodes, reaction, excuse)| {
         let Some(place) = system(nodes, &format!("{reaction}; exit 1")) else { return };
         let states = || place.read_so_far("results/latest/states.jsonl");

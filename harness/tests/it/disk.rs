@@ -222,6 +222,29 @@ fn a_durable_store_is_accused_only_if_it_does_not_sync() {
     });
 }
 
+/// Both stores append to a file beside their data, but only one reads it when it starts.
+#[test]
+fn a_file_outside_the_disk_is_noted_if_it_is_read_after_a_power_loss() {
+    const APPEND: &str = "os.fsync(log.fileno()); print(1, file=open(SIDE, 'a'), flush=True)";
+    if !has_disks() {
+        return;
+    }
+    side_by_side(
+        [("'a')", false), ("'a+'); kept.seek(0); kept.read()", true)],
+        |(opening, is_data)| {
+            let place = Place::new();
+            write_store(&place, APPEND);
+            let start = format!(
+                "import os\nSIDE = os.environ['HARNESS_DATA'] + '-side'\nkept = open(SIDE, {opening}\n"
+            );
+            place.file("tiny_node.py", start + &place.read("tiny_node.py"));
+            let left = place.harness(STORE_RUN);
+            let verdict = place.read("results/latest/verdict.json");
+            assert_eq!(verdict.contains("nodes/n1/data-side outside"), is_data, "{left:?}");
+        },
+    );
+}
+
 /// The command of the fault leaves a file, and the store then stops unless it can allocate 2 GiB.
 #[test]
 fn an_own_fault_reaches_the_disk_and_no_node_is_blamed_for_its_size() {

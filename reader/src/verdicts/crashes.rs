@@ -14,8 +14,6 @@ use std::time::Duration;
 const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 
 const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
-const FIXED_TIMERS: &str =
-    "but it has timers that cannot follow a clock drift, and one may have expired early";
 
 /// Parts of the errors that a failed sync or a damaged file causes, in lower case.
 const STORAGE_ERRORS: [&str; 14] = [
@@ -71,14 +69,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                             unexplained.push((*node, late));
                         }
                     }
-                    ExitCause::Unexplained => {
-                        let exit = with_reason(exit, log);
-                        if had_fixed_timers(facts, *node, observation.time) {
-                            doubtful.push(format!("{exit}; {FIXED_TIMERS}"));
-                        } else {
-                            unexplained.push((*node, exit));
-                        }
-                    }
+                    ExitCause::Unexplained => unexplained.push((*node, with_reason(exit, log))),
                 }
             }
             _ => {}
@@ -118,12 +109,6 @@ fn with_reason(exit: String, log: &[String]) -> String {
     reason.map(|reason| format!("{exit}: {reason}")).unwrap_or(exit)
 }
 
-/// Returns whether a drift before `time` has met timers of the node that cannot follow it. Such a timer can also expire
-/// early after the heal, because it may have been set while the clock was ahead.
-fn had_fixed_timers(facts: &Facts<'_>, node: NodeId, time: Nanos) -> bool {
-    facts.injections.iter().any(|one| one.fixed_timers.contains(&node) && one.began <= time)
-}
-
 fn uncaught_error(log: &[String]) -> Option<String> {
     fatal_error::uncaught(log).and(fatal_error::find(log)).map(|error| error.message)
 }
@@ -157,30 +142,4 @@ fn is_excused(facts: &Facts<'_>, time: Nanos) -> bool {
     let wait =
         if is_claimed { lost.given_up(Nanos(0), time, limit) } else { Wait::until(time, limit) };
     lost.explains(wait, limit)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::verdicts::injection::injections;
-    use history::{Header, History, Order};
-    use records::Observation;
-    use serde_json::json;
-
-    #[test]
-    fn a_timer_that_could_not_follow_a_drift_accuses_no_node() {
-        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
-        let drift = json!({ "id": 1, "fault": "clock", "target": "all", "nodes": ["n1", "n2"], "injected": 10,
-            "in_effect": 10, "healed": 20, "evidence": { "fixed_timers": ["n1"] }, "effective": true, "reason": "" });
-        let injections = &injections(&[serde_json::from_value(drift).unwrap()], &[]);
-        for (node, time, verdict) in
-            [(1, 15, Verdict::Unknown), (1, 5, Verdict::Invalid), (2, 15, Verdict::Invalid)]
-        {
-            let (node, cause) = (NodeId(node), ExitCause::Unexplained);
-            let what = Observed::Exit { node, status: String::new(), cause, log: Vec::new() };
-            let observations = &[Observation { time: Nanos(time), what }];
-            let check = crashes(&Facts { injections, observations, ..Facts::of(&history) });
-            assert_eq!(check.verdict, verdict, "{node} at {time}");
-        }
-    }
 }

@@ -78,7 +78,9 @@ impl Deployment {
         ) {
             self.inner.process_log.lock().record_intent(node, Intent::PermitExit);
         }
-        self.inner.disks()?.request(node, order).map_err(DeployError::Disk)
+        let reply = self.inner.disks()?.request(node, order).map_err(DeployError::Disk)?;
+        self.follow_power_loss(node, order);
+        Ok(reply)
     }
 
     pub(super) fn watch_disk(
@@ -156,7 +158,9 @@ impl Deployment {
     /// Makes everything durable that the nodes have written to simulated disks.
     #[doc(hidden)]
     pub fn write_back_disks(&self) -> Result<(), DeployError> {
-        self.launcher().disks().map_or(Ok(()), NodeDisks::write_back).map_err(DeployError::Disk)
+        self.launcher().disks().map_or(Ok(()), NodeDisks::write_back).map_err(DeployError::Disk)?;
+        self.inner.outside.lock().work_start = Some(self.inner.settings.clock.elapsed());
+        Ok(())
     }
 
     /// Heals all faults of every disk.

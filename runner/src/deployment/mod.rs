@@ -12,7 +12,7 @@
 //! | `traffic` | how their traffic is carried; as packets, or through proxies |
 //! | `starting`, `stopping` | the beginning and the end of a deployment |
 //! | `environment`, `evidence`, `administration` | what faults do to it |
-//! | `process_log`, `logs`, `record` | what it reports |
+//! | `process_log`, `logs`, `limits`, `record` | what it reports |
 //! | `assertions` | how the assertions of nodes and programs are read |
 //! | `audit` | which processes of this machine hold which sockets |
 //!
@@ -44,6 +44,7 @@ pub mod hosts;
 #[doc(hidden)]
 pub mod launcher;
 mod leak;
+mod limits;
 mod logs;
 mod process_log;
 mod record;
@@ -115,6 +116,7 @@ struct Inner {
     /// Nodes that were removed from the cluster and have not been replaced yet.
     removed: Mutex<BTreeSet<NodeId>>,
     active_faults: Mutex<starting::ActiveFaults>,
+    outside: Mutex<limits::OutsideFiles>,
     process_log: Arc<Mutex<ProcessLog>>,
     /// This field is declared before the traffic, so that the nodes end before their network does.
     launcher: Box<dyn Launcher>,

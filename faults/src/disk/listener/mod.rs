@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use std::io::{IoSliceMut, Result};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixDatagram;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 /// The `AUDIT_ARCH` of x86-64, x86, arm64 and arm, each with its numbers of `sync` and `syncfs`.
@@ -157,6 +157,14 @@ pub(super) fn device_of(path: &Path) -> Option<u64> {
     Some(nix::sys::stat::fstatat(AT_FDCWD, path, AT_STATX_DONT_SYNC).ok()?.st_dev)
 }
 
+/// Returns whether a call on this descriptor in `/proc` will fail with `EBADF`: it is closed, or has `O_PATH`.
+fn is_bad(descriptor: &Path) -> bool {
+    match nix::sys::stat::lstat(descriptor) {
+        Ok(link) => link.st_mode & libc::S_IRWXU == 0,
+        Err(errno) => errno == Errno::ENOENT && descriptor.parent().is_some_and(Path::exists),
+    }
+}
+
 /// What a disk learns from its listeners.
 pub(super) enum Event {
     /// A sync of the disk has begun to wait.
@@ -226,10 +234,15 @@ impl SyncListener {
         if filter.last_id.replace(id).is_some_and(|last| last.wrapping_add(1) != id) {
             events.push(Event::Missed);
         }
-        let device = device_of(format!("/proc/{pid}/fd/{}", data.args[0] as i32).as_ref());
-        let is_own = device == self.devices[0];
         let (_, sync, syncfs) = CALLS.into_iter().find(|(arch, ..)| *arch == data.arch)?;
         let number = data.nr.cast_unsigned();
+        let descriptor = PathBuf::from(format!("/proc/{pid}/fd/{}", data.args[0] as i32));
+        if number != sync && is_bad(&descriptor) {
+            filter.resume(id);
+            return None;
+        }
+        let device = device_of(&descriptor);
+        let is_own = device == self.devices[0];
         if number == sync
             || (number == syncfs && (device.is_none() || self.devices.contains(&device)))
         {

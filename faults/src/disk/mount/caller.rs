@@ -14,9 +14,11 @@ pub(super) enum SyncCall {
     File,
     /// `msync`, with its addresses.
     Memory(Range<u64>),
+    /// Any other call, or a thread of the kernel.
+    Other,
 }
 
-/// Returns `None` for any other call, for a thread of the kernel, and without the right to trace the thread.
+/// Returns `None` without the right to trace the thread, or if a busy machine does not let it go to sleep.
 pub(super) fn sync_call(thread: i32) -> Option<SyncCall> {
     let read = || std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok();
     let (mut text, start) = (read()?, Instant::now());
@@ -28,12 +30,14 @@ pub(super) fn sync_call(thread: i32) -> Option<SyncCall> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let [number, address, length, .., counter] = words[..] else { return None };
     // A worker of io_uring shows the call of its creator, but has no program counter.
-    hexadecimal(counter).filter(|counter| *counter != 0)?;
+    if hexadecimal(counter)? == 0 {
+        return Some(SyncCall::Other);
+    }
     let (address, length) = (hexadecimal(address)?, hexadecimal(length)?);
     match number.parse().ok()? {
         libc::SYS_fsync | libc::SYS_fdatasync => Some(SyncCall::File),
         libc::SYS_msync => Some(SyncCall::Memory(address..address.checked_add(length)?)),
-        _ => None,
+        _ => Some(SyncCall::Other),
     }
 }
 

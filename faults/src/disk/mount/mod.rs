@@ -61,7 +61,7 @@ pub struct Mount {
     devices: [Option<u64>; 2],
     /// The size that `statfs` reports. It is the free space of that folder, so a server finds as much as without the mount.
     apparent_bytes: u64,
-    /// When each limitation first showed.
+    /// When each limitation showed.
     limitations: BTreeMap<Limitation, Instant>,
     handles: BTreeMap<u64, HandleSyncs>,
     tree: Tree,
@@ -219,6 +219,10 @@ impl Mount {
     }
 
     fn note(&mut self, limitation: Limitation) {
+        // Such a sync is harmless while a node is set up, and must not hide a later one.
+        if limitation == Limitation::UnknownRange {
+            self.limitations.remove(&limitation);
+        }
         self.limitations.entry(limitation).or_insert_with(Instant::now);
     }
 

@@ -19,9 +19,11 @@ use std::time::{Duration, Instant};
 
 /// For how long after `sync` or `syncfs` the kernel's writes of mapped pages belong to that call.
 pub(super) const MAPPED_WRITES_LIMIT: Duration = Duration::from_secs(2);
-/// After so many calls of `fsync` in a row, the disk stops asking `/proc` about a file that is not mapped. Asking takes
-/// longer than the sync.
+/// After so many calls of `fsync` in a row, the disk stops asking `/proc` about syncs that include metadata, which
+/// `msync` never does. Asking takes longer than the sync.
 const PLAIN_SYNC_LIMIT: u8 = 16;
+/// The least alignment that a real device demands for `O_DIRECT`.
+const DIRECT_ALIGNMENT_BYTES: u64 = 512;
 
 /// What is known about the syncs of one open file.
 #[derive(Default)]
@@ -54,7 +56,7 @@ impl Mount {
             && tripwire.receive()?
         {
             if tripwire.has_tripped() {
-                self.note(Limitation::UnknownRange);
+                self.note(Limitation::ForeignSync);
             }
             self.sync_all();
         }
@@ -72,14 +74,24 @@ impl Mount {
         let is_writeback = requests::is_writeback(header, fields);
         // ext4 reserves the space of a mapped page before the page changes, so a full disk never drops such a change.
         let filled = self.tree.filled.take_if(|_| is_writeback);
+        let taken = self.tree.taken();
         let reply = requests::write(&mut self.tree, header.inode, &mut { fields });
         self.tree.filled = self.tree.filled.or(filled);
+        if filled.is_some_and(|filled| self.tree.taken() > filled.max(taken)) {
+            self.note(Limitation::MappedOverflow);
+        }
+        if flags & O_DIRECT != 0 && !(offset | end).is_multiple_of(DIRECT_ALIGNMENT_BYTES) {
+            self.note(Limitation::UnalignedWrite);
+        }
         let (reply, file) = (reply?, self.tree.file_mut(header.inode)?);
         if is_writeback {
             file.is_mapped = true;
             if self.synced_all.is_some_and(|synced| synced.elapsed() < MAPPED_WRITES_LIMIT) {
                 self.tree.sync_range(header.inode, (offset, length as u64))?;
-                self.note(Limitation::UnknownRange);
+                self.note(match self.tripwire {
+                    Some(_) => Limitation::ForeignSync,
+                    None => Limitation::UnknownRange,
+                });
             }
         } else if flags & O_DSYNC != 0 {
             let writes = &mut self.handles.entry(handle).or_default().writes;
@@ -94,7 +106,7 @@ impl Mount {
     pub(super) fn sync(&mut self, header: Header, fields: &mut Arguments<'_>) -> nix::Result<()> {
         let (inode, handle, only_data) = (header.inode, fields.u64()?, fields.u32()? & 1 != 0);
         self.figures.syncs += 1;
-        let pages = self.covered_pages(header, handle).unwrap_or_else(|| {
+        let pages = self.covered_pages(header, handle, only_data).unwrap_or_else(|| {
             // The controller syncs only whole files, and a disk in a user namespace may not look at its threads.
             if !self.watch.is_controller(header.thread) {
                 self.note(Limitation::UnknownRange);
@@ -116,12 +128,16 @@ impl Mount {
     }
 
     /// Returns the pages that a sync covers, or `None` if that matters and is not certain.
-    fn covered_pages(&mut self, header: Header, handle: u64) -> Option<Range<u64>> {
+    fn covered_pages(
+        &mut self,
+        header: Header,
+        handle: u64,
+        only_data: bool,
+    ) -> Option<Range<u64>> {
         let (file, handle) =
             (self.tree.file(header.inode).ok()?, self.handles.entry(handle).or_default());
         let written = handle.writes.remove(&header.thread).and_then(pages_around);
-        let is_plain =
-            written.is_none() && !file.is_mapped && handle.plain_syncs >= PLAIN_SYNC_LIMIT;
+        let is_plain = written.is_none() && !only_data && handle.plain_syncs >= PLAIN_SYNC_LIMIT;
         if is_plain || file.is_clean_outside(&written.clone().unwrap_or_default()) {
             return Some(ALL_PAGES);
         }
@@ -133,7 +149,10 @@ impl Mount {
             Some(SyncCall::Memory(addresses)) => {
                 caller::mapped_bytes(header, addresses).and_then(pages_around)
             }
-            None => written.filter(|_| header.thread > 0),
+            // Nothing points to a range: no synchronous write has come, and no mapped page that `msync` could mean.
+            None if written.is_none() && !(only_data && file.is_mapped) => return Some(ALL_PAGES),
+            Some(SyncCall::Other) | None if header.thread > 0 => written,
+            Some(SyncCall::Other) | None => None,
         };
         handle.plain_syncs = 0;
         pages.filter(|_| !file.has_direct_writes)

@@ -4,6 +4,7 @@ use super::image::needs::{on_path, words};
 use super::record::Record;
 use reader::verdicts::{Verdict, VerdictDocument, can_fail_from_missing_file};
 use records::RunFolder;
+use records::limits::{Limit, LimitNote};
 use records::values::exit::Failure;
 use records::values::text::shell_path;
 use std::collections::BTreeSet;
@@ -25,8 +26,24 @@ const LIBRARY_SIGNS: [&str; 4] =
     ["no module named", "noclassdeffounderror", "cannot find module", "cannot open shared object"];
 const MAX_HINTS: usize = 5;
 
+/// Returns the [`hints`], and notes the first for `harness check`, because only this host knows which files it has.
+pub(super) fn note(
+    folder: &RunFolder,
+    record: &Record,
+    texts: &[&str],
+) -> Result<Vec<String>, Failure> {
+    let hints = hints(folder, record, texts);
+    if let Some(hint) = hints.first() {
+        let written = LimitNote::of_run(Limit::MissingFile, hint).append_to(&folder.limits());
+        written.map_err(|error| {
+            Failure::environment(format!("the run folder cannot be written: {error}"))
+        })?;
+    }
+    Ok(hints)
+}
+
 /// Returns a hint for each file that the logs or `texts` miss, and that the host has.
-pub(super) fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<String> {
+fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<String> {
     let logs = folder.logs().into_iter().filter_map(|log| fs::read(log.path).ok());
     let logs: Vec<String> =
         logs.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).collect();
@@ -100,7 +117,9 @@ mod tests {
             format!("[Errno 2] No such file or directory: '{name}'")
         });
         let found =
-            hints(&RunFolder::at(&root), &record, &[&errors.join("\n"), "sh: 1: env: not found"]);
+            note(&RunFolder::at(&root), &record, &[&errors.join("\n"), "sh: 1: env: not found"])
+                .unwrap();
+        assert!(fs::read_to_string(root.join("limits.jsonl")).unwrap().contains("missing-file"));
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found.iter().any(|hint| hint.ends_with("/left.conf`")), "{found:?}");
         assert!(found.iter().any(|hint| hint.ends_with("/env`")), "{found:?}");

@@ -65,7 +65,7 @@ pub(crate) fn execute(
     screen: &Screen<'_>,
     signals: &Signals,
 ) -> Result<RunResult, Failure> {
-    write_json(&folder.plan_json(), plan)?;
+    write_json(&folder.plan_json(), &plan.without_secrets())?;
     write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
     let ended = emulate(args, plan, folder, screen, signals);
     let is_error = |document: VerdictDocument| document.verdict == Verdict::Error;
@@ -157,9 +157,9 @@ fn conclude(
         Outcome::Finished { code } => channel::exit(code),
         Outcome::Stopped(_) => Exit::Unknown,
         Outcome::Abandoned => Exit::Interrupted,
-        Outcome::Broken(failure) => return Err(failure),
+        Outcome::Broken(failure) => return missing::note(folder, record, &[]).and(Err(failure)),
         Outcome::Failed { code, message, details, mut hints } => {
-            hints.extend(missing::hints(folder, record, &[&message, &details.join("\n")]));
+            hints.extend(missing::note(folder, record, &[&message, &details.join("\n")])?);
             let on_host =
                 |text: &String| text.replace(channel::RUN, &folder.root().to_string_lossy());
             return Err(Failure {
@@ -171,9 +171,8 @@ fn conclude(
         }
     };
     if exit != Exit::Valid {
-        let hints = missing::hints(folder, record, &[]);
+        let hints = missing::note(folder, record, &[])?;
         if let Some(failure) = missing::excuse(&verdict, &hints) {
-            // Only this machine knows which files exist, so `harness check` relies on the reason.
             let mut document = judging::error_document(&folder.name(), &failure);
             document.checks[0].set_reason(Some(Reason::MissingFiles));
             write_json(&folder.verdict(), &document)?;

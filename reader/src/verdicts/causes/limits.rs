@@ -1,18 +1,23 @@
-//! Withdraws the accusations that a limit of the harness may have caused. Such a check becomes unknown.
+//! The limits of the harness. A result that one of them may have caused or hidden is unknown.
+//!
+//! [`RULES`] has a row for each limit, and `docs/reference/limits.md` has the same table.
 
 use crate::verdicts::coverage::outages::never_synced;
-use crate::verdicts::facts::Facts;
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, CheckName, Reason, Verdict};
 use faults::disk::Limitation;
-use faults::{Budget, Fault, PowerLoss, Receipt, Upgrade, registry};
+use faults::{Capability, Fault, PowerLoss, Upgrade, registry};
 use history::{Nanos, NodeId};
-use records::disks::DiskNote;
-use records::logs::cross_device;
+use records::limits::Limit;
+use records::logs::{LogFile, LogReader, cross_device};
 use records::values::exit_status::ExitStatus;
 use records::{ExitCause, Observed, fatal_error};
 
 /// How much later than its event a note may be dated.
 const NOTE_DELAY_NANOS: u64 = 1_500_000_000;
+/// How much of each line of a log is searched.
+const LINE_BYTES: u64 = 512;
 /// The errors with which the kernel refuses calls on a simulated disk without asking it, in lower case.
 const REFUSALS: [&str; 4] = [
     "operation not supported",
@@ -20,75 +25,187 @@ const REFUSALS: [&str; 4] = [
     "inappropriate ioctl",
     "interrupted system call",
 ];
+/// How the harness, shells and runtimes report an instruction that the processor lacks, in lower case.
+const ILLEGAL_INSTRUCTION: [&str; 3] = ["sigill", "illegal instruction", "exit code 132"];
+const USE_REAL_DISK: &str =
+    "a run without disk faults, such as `--faults kill`, uses the real disk";
+const ADD_FILES: &str = "name the missing files with `--exact-files`";
 
-/// Makes the invalid checks unknown whose first failure followed a limit. `notes` is `None` without simulated disks.
-pub(in crate::verdicts) fn excuse(
-    checks: &mut [Check],
-    facts: &Facts<'_>,
-    notes: Option<&[DiskNote]>,
-) {
-    use CheckName::{Assertions, Crashes, Programs, Recovery};
-    let crash = first_crash(facts);
-    let logged =
-        crash.and_then(|(.., log)| cross_device::advice(log).or_else(|| notes.and(refusal(log))));
-    for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid) {
-        // A node may give up after a refused call, but must not give wrong answers.
-        let is_of_nodes =
-            matches!(check.known_name(), Some(Assertions | Crashes | Programs | Recovery));
-        let crash = crash.filter(|_| check.is(Crashes));
-        let failed = first_failure(check, facts);
-        let explains = |note: &&DiskNote| {
-            failed.is_none_or(|time| note.time.0 <= time.0.saturating_add(NOTE_DELAY_NANOS))
-                && match note.limitation {
-                    Limitation::NoSpace => true,
-                    Limitation::UnknownRange => false,
-                    _ => is_of_nodes && crash.is_none_or(|(_, node, _)| node == note.node),
-                }
-        };
-        let note = notes.unwrap_or_default().iter().find(explains);
-        let Some(why) =
-            note.map(DiskNote::to_string).or_else(|| logged.clone().filter(|_| is_of_nodes))
-        else {
-            continue;
-        };
-        let hint = match note.map(|note| note.limitation) {
-            Some(Limitation::NoSpace) => "a shorter `--time` or a lower `--rate` needs less space",
-            _ => "a run without disk faults, such as `--faults kill`, uses the real disk",
-        };
-        withdraw(check, &why, notes.map(|_| hint));
+const RULES: &[Rule] = &[
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::NoSpace)),
+        effect: Effect::Causes(|_| true),
+        remedy: "a shorter `--time` or a lower `--rate` needs less space",
+    },
+    Rule { sign: Sign::RefusedCall, effect: Effect::Causes(is_of_nodes), remedy: USE_REAL_DISK },
+    Rule {
+        sign: Sign::Found(cross_device_rename),
+        effect: Effect::Causes(is_of_nodes),
+        remedy: "set `TMPDIR` to `{data}` in `environment`",
+    },
+    Rule {
+        sign: Sign::Found(logged_refusal),
+        effect: Effect::Causes(is_of_nodes),
+        remedy: USE_REAL_DISK,
+    },
+    Rule {
+        sign: Sign::Found(fixed_timers),
+        effect: Effect::Causes(is_of_nodes),
+        remedy: "with `-- clock_drift_ppm=0`, clocks only jump",
+    },
+    Rule {
+        sign: Sign::Found(forced_stop),
+        effect: Effect::Causes(|_| true),
+        remedy: "let the node stop at SIGTERM or by `stop`; if it must survive a kill, add `kill` to the faults",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::MissingFile),
+        effect: Effect::Causes(can_fail_from_missing_file),
+        remedy: ADD_FILES,
+    },
+    Rule {
+        sign: Sign::Found(missing_files),
+        effect: Effect::Causes(can_fail_from_missing_file),
+        remedy: ADD_FILES,
+    },
+    Rule {
+        sign: Sign::Found(missing_instruction),
+        effect: Effect::Causes(|_| true),
+        remedy: "build the program for x86-64-v3 or older, or run without `--exact`",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::OutsideData),
+        effect: Effect::HidesLoss(|_, _| true),
+        remedy: "keep that file in {data}, or in the node's /tmp if it need not outlive a reboot",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::UnknownRange)),
+        effect: Effect::HidesLoss(precedes_power_loss),
+        remedy: "if the server has a setting for it, let it sync with `fsync` or `fdatasync`",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::ForeignSync)),
+        effect: Effect::HidesLoss(|evidence, _| never_synced(evidence.receipts).is_some()),
+        remedy: "outside containers and from Linux 5.19, the disk sees which process syncs",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::UnalignedWrite)),
+        effect: Effect::Hides(|_| true, "which a real disk refuses"),
+        remedy: USE_REAL_DISK,
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::MappedOverflow)),
+        effect: Effect::Hides(|_| true, "for which a real disk may send SIGBUS"),
+        remedy: "let the server allocate its mapped files, or add `disk-full` to `does_not_survive`",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::UnixSocket),
+        effect: Effect::Hides(has_network_faults, "which no fault of the network reaches"),
+        remedy: "let the nodes call each other at their addresses",
+    },
+];
+
+struct Rule {
+    sign: Sign,
+    effect: Effect,
+    remedy: &'static str,
+}
+
+/// How the records show that a run has touched a limit.
+enum Sign {
+    Noted(Limit),
+    /// A note of any call that only a simulated disk refuses.
+    RefusedCall,
+    Found(fn(&Evidence<'_>, &Check) -> Option<Contact>),
+}
+
+enum Effect {
+    /// The limit may cause a later failure of these checks.
+    Causes(fn(&Check) -> bool),
+    /// Under this condition, `coverage` does not pass. The text says why.
+    Hides(fn(&Evidence<'_>) -> bool, &'static str),
+    /// Like `Hides`, and the power losses have tested no more than kills.
+    HidesLoss(fn(&Evidence<'_>, &Contact) -> bool),
+}
+
+/// An occasion on which a run touched a limit.
+struct Contact {
+    time: Nanos,
+    /// The only node that the limit can have ended or spared.
+    node: Option<NodeId>,
+    text: String,
+}
+
+impl Contact {
+    fn at(time: Nanos, text: impl Into<String>) -> Self {
+        Self { time, node: None, text: text.into() }
     }
 }
 
-/// Makes the invalid checks unknown whose first failure followed an upgrade that had to kill its node, unless the
-/// system must survive kills anyway: the run asked for some, or it is a durable cluster.
-pub(in crate::verdicts) fn excuse_forced_stop(
-    checks: &mut [Check],
-    facts: &Facts<'_>,
-    budget: &Budget,
-) {
-    let kills = |class: &String| registry::by_name(class).is_some_and(Fault::tests_crashes);
-    if facts.requested.iter().any(kills)
-        || facts.nodes > 1 && budget.crash >= usize::from(facts.nodes)
-    {
-        return;
-    }
-    let killed = ExitStatus::Signal(libc::SIGKILL).to_string();
-    let steps = Vec::from_iter(facts.injections.iter().filter(|one| one.fault == Upgrade.name()));
-    let forced = facts.observations.iter().find_map(|one| match &one.what {
-        Observed::Exit { node, cause: ExitCause::Fault, status, .. } if *status == killed => steps
-            .iter()
-            .any(|step| step.nodes.contains(node) && (step.began..=step.start).contains(&one.time))
-            .then_some((one.time, node)),
-        _ => None,
-    });
-    let Some((time, node)) = forced else { return };
-    let why = format!("{node} did not shut down in time for its upgrade, and was killed");
-    let hint = "let the node stop at SIGTERM or by `stop`; if it must survive a kill, add `kill` to the faults";
-    for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid) {
-        if first_failure(check, facts).is_none_or(|failed| time <= failed) {
-            withdraw(check, &why, Some(hint));
+impl Sign {
+    fn contacts(&self, evidence: &Evidence<'_>, check: &Check) -> Vec<Contact> {
+        if let Self::Found(find) = self {
+            return Vec::from_iter(find(evidence, check));
         }
+        let notes = evidence.limits.iter().filter(|note| match self {
+            Self::Noted(limit) => note.limit == *limit,
+            _ => matches!(note.limit, Limit::Disk(limitation) if limitation.is_refusal()),
+        });
+        let contacts = notes.map(|note| Contact {
+            time: Nanos(note.time.0.saturating_sub(NOTE_DELAY_NANOS)),
+            // A node that has run out of space may mislead its peers.
+            node: if note.limit == Limit::Disk(Limitation::NoSpace) { None } else { note.node },
+            text: note.detail.clone(),
+        });
+        contacts.collect()
     }
+}
+
+/// Makes a result unknown if a limit may have caused its failure, or hidden one.
+pub(in crate::verdicts) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
+    RULES.iter().fold(check, |check, rule| rule.apply(check, evidence))
+}
+
+impl Rule {
+    fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
+        let contacts = || self.sign.contacts(evidence, &check).into_iter();
+        let message = match self.effect {
+            Effect::Causes(can_fail) if check.verdict == Verdict::Invalid && can_fail(&check) => {
+                let cause =
+                    contacts().find(|contact| precedes_failure(contact, &check, &evidence.facts));
+                cause.map(|cause| format!("{}; but {}", check.message, cause.text))
+            }
+            Effect::Hides(applies, why) if check.is(CheckName::Coverage) && applies(evidence) => {
+                contacts().next().map(|contact| format!("{}, {why}", contact.text))
+            }
+            Effect::HidesLoss(applies) if check.is(CheckName::Coverage) => {
+                let why = "so data may have survived that a real disk would lose";
+                let contact = contacts().find(|contact| applies(evidence, contact));
+                contact.map(|contact| format!("{}, {why}", contact.text))
+            }
+            _ => None,
+        };
+        let Some(message) = message else { return check };
+        if matches!(self.effect, Effect::HidesLoss(_))
+            && let Some(tested) = check.facts.get_mut("durability")
+            && *tested == PowerLoss.name()
+        {
+            *tested = "crash".into();
+        }
+        if check.verdict == Verdict::Unknown {
+            check.warnings.push(message);
+            check.hints.insert(0, self.remedy.to_owned());
+            return check;
+        }
+        let hints = vec![self.remedy.to_owned()];
+        Check { verdict: Verdict::Unknown, message, hints, violations: Vec::new(), ..check }
+    }
+}
+
+/// A node may give up after a refused call, but must not give wrong answers.
+fn is_of_nodes(check: &Check) -> bool {
+    use CheckName::{Assertions, Crashes, Programs, Recovery};
+    matches!(check.known_name(), Some(Assertions | Crashes | Programs | Recovery))
 }
 
 /// Returns whether a missing file can make this check fail. It is no excuse for a wrong answer.
@@ -98,143 +215,265 @@ pub fn can_fail_from_missing_file(check: &Check) -> bool {
         && check.reason() != Some(Reason::WrongData)
 }
 
-/// Makes such checks unknown if the run has failed because its emulated machine lacked files.
-pub(in crate::verdicts) fn excuse_missing_files(checks: &mut [Check]) {
-    if !checks.iter().any(|check| check.reason() == Some(Reason::MissingFiles)) {
-        return;
-    }
-    for check in checks.iter_mut().filter(|check| can_fail_from_missing_file(check)) {
-        if check.verdict == Verdict::Invalid {
-            withdraw(check, "the machine lacked files", None);
-        }
-    }
-}
-
-fn withdraw(check: &mut Check, why: &str, hint: Option<&str>) {
-    check.verdict = Verdict::Unknown;
-    check.message = format!("{}; but {why}", check.message);
-    check.hints = Vec::from_iter(hint.map(str::to_owned));
-    check.violations.clear();
-}
-
-/// Says in the check `coverage` that power losses may have kept too much. It becomes unknown if a node made no sync of
-/// its own, because its data then survived only for that reason.
-pub(in crate::verdicts) fn note_unseen_syncs(
-    check: &mut Check,
-    receipts: &[Receipt],
-    notes: &[DiskNote],
-) {
-    let note = notes.iter().find(|note| note.limitation == Limitation::UnknownRange);
-    let Some(note) = note.filter(|_| receipts.iter().any(|one| one.fault == PowerLoss.name()))
-    else {
-        return;
+fn precedes_power_loss(evidence: &Evidence<'_>, contact: &Contact) -> bool {
+    let follows = |fault: &Injection| {
+        fault.fault == PowerLoss.name()
+            && contact.time <= fault.start
+            && contact.node.is_none_or(|node| fault.nodes.contains(&node))
     };
-    let text = format!("{note}, so a power loss may have kept data that a real disk would lose");
-    if check.verdict == Verdict::Valid && never_synced(receipts).is_some() {
-        (check.verdict, check.message) = (Verdict::Unknown, text);
-    } else {
-        check.warnings.push(text);
-    }
+    // Crash states are power losses at any time.
+    evidence.tries_states || evidence.facts.injections.iter().any(follows)
 }
 
-/// Returns the time, the node and the last lines of the first exit that counts as a crash.
-fn first_crash<'a>(facts: &Facts<'a>) -> Option<(Nanos, NodeId, &'a [String])> {
-    facts.observations.iter().find_map(|one| match &one.what {
-        Observed::Exit {
-            node, cause: ExitCause::Unexplained | ExitCause::NotReady, log, ..
-        } => Some((one.time, *node, log.as_slice())),
-        _ => None,
-    })
+fn has_network_faults(evidence: &Evidence<'_>) -> bool {
+    evidence.facts.injections.iter().any(|fault| registry::needs(&fault.fault, Capability::Cut))
 }
 
-/// Returns when the earliest failure of a check was complete, if that is known.
-fn first_failure(check: &Check, facts: &Facts<'_>) -> Option<Nanos> {
+/// Returns whether a contact may have come before the earliest failure of a check was complete.
+fn precedes_failure(contact: &Contact, check: &Check, facts: &Facts<'_>) -> bool {
     if check.is(CheckName::Crashes) {
-        return first_crash(facts).map(|(time, ..)| time);
+        return first_crash(facts).is_none_or(|crash| {
+            contact.time <= crash.time && contact.node.is_none_or(|node| node == crash.node)
+        });
     }
     let ends = check.violations.iter().enumerate().filter_map(|(at, violation)| {
         let times = violation.operations.iter().map(|row| row.completed.unwrap_or(row.invoked));
         times.max().or_else(|| check.moment(at))
     });
-    ends.min()
+    ends.min().is_none_or(|failed| contact.time <= failed)
 }
 
-fn refusal(log: &[String]) -> Option<String> {
+struct Crash<'a> {
+    time: Nanos,
+    node: NodeId,
+    status: &'a str,
+    log: &'a [String],
+}
+
+/// Returns the first exit that counts as a crash. Later ones may be its consequences.
+fn first_crash<'a>(facts: &Facts<'a>) -> Option<Crash<'a>> {
+    facts.observations.iter().find_map(|observation| match &observation.what {
+        Observed::Exit {
+            node,
+            cause: ExitCause::Unexplained | ExitCause::NotReady,
+            log,
+            status,
+        } => Some(Crash { time: observation.time, node: *node, status, log }),
+        _ => None,
+    })
+}
+
+/// The node may have met the error long before it ended.
+fn cross_device_rename(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    Some(Contact::at(Nanos(0), cross_device::advice(first_crash(&evidence.facts)?.log)?))
+}
+
+fn logged_refusal(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    let log = first_crash(&evidence.facts)?.log;
     let error = fatal_error::find(log).map(|error| error.message);
     let text = (error.unwrap_or_default() + log.last()?).to_lowercase();
     let refusal = REFUSALS.iter().find(|refusal| text.contains(**refusal))?;
-    Some(format!("the simulated disk may have caused the error `{refusal}`"))
+    let text = format!("the simulated disk may have caused the error `{refusal}`");
+    evidence.has_simulated_disks.then(|| Contact::at(Nanos(0), text))
+}
+
+/// Such a timer can also expire early after the heal, because it may have been set while the clock was ahead.
+fn fixed_timers(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    let Crash { node, time, .. } = first_crash(&evidence.facts)?;
+    let mut faults = evidence.facts.injections.iter();
+    let drift = faults.find(|fault| fault.fixed_timers.contains(&node) && fault.began <= time)?;
+    let text = format!(
+        "{node} has timers that cannot follow a clock drift, and one may have expired early"
+    );
+    Some(Contact::at(drift.began, text))
+}
+
+/// Finds an upgrade that had to kill its node, unless the system must survive kills anyway: the run asked for some, or
+/// it is a durable cluster.
+fn forced_stop(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    killed_in_upgrade(&evidence.facts, evidence.plan?.fault_budget.crash)
+}
+
+fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> {
+    let kills = |class: &String| registry::by_name(class).is_some_and(Fault::tests_crashes);
+    let is_durable_cluster = facts.nodes > 1 && crash_budget >= usize::from(facts.nodes);
+    if is_durable_cluster || facts.requested.iter().any(kills) {
+        return None;
+    }
+    let killed = ExitStatus::Signal(libc::SIGKILL).to_string();
+    facts.observations.iter().find_map(|observation| {
+        let Observed::Exit { node, cause: ExitCause::Fault, status, .. } = &observation.what else {
+            return None;
+        };
+        let is_its_upgrade = |step: &Injection| {
+            step.fault == Upgrade.name()
+                && step.nodes.contains(node)
+                && (step.began..=step.start).contains(&observation.time)
+        };
+        let is_forced = *status == killed && facts.injections.iter().any(is_its_upgrade);
+        let text = format!("{node} did not shut down in time for its upgrade, and was killed");
+        is_forced.then(|| Contact::at(observation.time, text))
+    })
+}
+
+/// Runs of earlier releases have this only in their verdict.
+fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    let lacks =
+        evidence.run_errors.iter().any(|error| error.reason() == Some(Reason::MissingFiles));
+    lacks.then(|| Contact::at(Nanos(0), "the machine lacked files"))
+}
+
+/// Finds an illegal instruction in an emulated machine. Behind a wrapper, only a log shows it.
+fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+    evidence.limits.iter().find(|note| note.limit == Limit::Emulated)?;
+    let reports = |text: &str| {
+        let text = text.to_lowercase();
+        ILLEGAL_INSTRUCTION.iter().any(|sign| text.contains(sign))
+    };
+    let first_report = |log: LogFile| {
+        let mut reader = LogReader::open(&log, LINE_BYTES).ok()?;
+        loop {
+            let line = reader.next_line().ok()??;
+            if reports(&String::from_utf8_lossy(&line.bytes)) {
+                return Some(Nanos(
+                    line.time.unwrap_or_default().0.saturating_sub(NOTE_DELAY_NANOS),
+                ));
+            }
+        }
+    };
+    let logs = evidence.folder.into_iter().flat_map(|folder| folder.logs());
+    let mut times = Vec::from_iter(logs.filter_map(first_report));
+    let crash = first_crash(&evidence.facts).filter(|crash| reports(crash.status));
+    times.extend(crash.map(|crash| crash.time));
+    times.extend(reports(&check.message).then_some(Nanos(0)));
+    let text = "the emulated processor lacks some instructions, such as those of AVX-512";
+    Some(Contact::at(times.into_iter().min()?, text))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::verdicts::facts::Injection;
     use history::{Header, History, Order};
     use records::Observation;
+    use records::limits::LimitNote;
+
+    fn at(seconds: u64) -> Nanos {
+        Nanos(seconds * 1_000_000_000)
+    }
+
+    fn history() -> History {
+        History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap()
+    }
+
+    fn note(limit: Limit, node: u16, seconds: u64) -> LimitNote {
+        LimitNote { time: at(seconds), node: Some(NodeId(node)), limit, detail: String::new() }
+    }
+
+    /// Returns an exit of n1 at 5 s.
+    fn exit(cause: ExitCause, text: &str) -> Observation {
+        let log = vec![text.to_owned()];
+        let what = Observed::Exit { node: NodeId(1), status: text.to_owned(), cause, log };
+        Observation { time: at(5), what }
+    }
+
+    /// Returns a fault of n1 that takes effect at 6 s.
+    fn fault(class: &str) -> Injection {
+        Injection {
+            fault: class.to_owned(),
+            nodes: vec![NodeId(1)],
+            start: at(6),
+            ..Injection::default()
+        }
+    }
+
+    /// Returns whether a crash and a wrong answer are excused.
+    fn excused(evidence: &Evidence<'_>) -> [bool; 2] {
+        let checks = ["crashes", "linearizable"].map(|name| Check::new(name, Verdict::Invalid, ""));
+        checks.map(|check| qualify(check, evidence).verdict == Verdict::Unknown)
+    }
+
+    #[test]
+    fn a_limit_excuses_only_later_failures_that_it_can_cause() {
+        let history = history();
+        let disk = |limitation, node, seconds| Some(note(Limit::Disk(limitation), node, seconds));
+        let of_run = |limit| Some(LimitNote::of_run(limit, ""));
+        for (note, line, expected) in [
+            (disk(Limitation::NoSpace, 2, 4), "", [true, true]),
+            (disk(Limitation::Ioctl, 1, 4), "", [true, false]),
+            (disk(Limitation::Ioctl, 1, 9), "", [false, false]),
+            (disk(Limitation::Ioctl, 2, 4), "", [false, false]),
+            (disk(Limitation::UnknownRange, 1, 4), "", [false, false]),
+            (disk(Limitation::UnknownRange, 1, 4), "Operation not supported", [true, false]),
+            (None, "Operation not supported", [false, false]),
+            (None, "Invalid cross-device link", [true, false]),
+            (of_run(Limit::MissingFile), "", [true, false]),
+            (of_run(Limit::Emulated), "SIGILL", [true, true]),
+            (of_run(Limit::Emulated), "SIGSEGV", [false, false]),
+            (None, "SIGILL", [false, false]),
+        ] {
+            let observations = &[exit(ExitCause::Unexplained, line)];
+            let mut evidence = Evidence::of(Facts { observations, ..Facts::of(&history) });
+            evidence.limits = note.as_slice();
+            evidence.has_simulated_disks = note.is_some();
+            assert_eq!(excused(&evidence), expected, "{note:?} {line}");
+        }
+    }
+
+    #[test]
+    fn a_limit_withdraws_a_pass_if_it_has_weakened_a_fault() {
+        let history = history();
+        let range = Limit::Disk(Limitation::UnknownRange);
+        for (note, class, verdict, durability) in [
+            (note(range, 1, 4), "power-loss", Verdict::Unknown, "crash"),
+            (note(range, 1, 9), "power-loss", Verdict::Valid, "power-loss"),
+            (note(range, 2, 4), "power-loss", Verdict::Valid, "power-loss"),
+            (note(range, 1, 4), "disk-slow", Verdict::Valid, "power-loss"),
+            (note(Limit::OutsideData, 1, 6), "power-loss", Verdict::Unknown, "crash"),
+            (note(Limit::UnixSocket, 1, 0), "partition", Verdict::Unknown, "power-loss"),
+            (note(Limit::UnixSocket, 1, 0), "kill", Verdict::Valid, "power-loss"),
+        ] {
+            let facts = Facts { injections: &[fault(class)], ..Facts::of(&history) };
+            let limits = &[note];
+            let pass = Check::new("coverage", Verdict::Valid, "").fact("durability", "power-loss");
+            let check = qualify(pass, &Evidence { limits, ..Evidence::of(facts) });
+            assert_eq!(check.verdict, verdict, "{limits:?} {class}");
+            assert_eq!(check.facts["durability"], durability, "{limits:?} {class}");
+        }
+    }
 
     #[test]
     fn only_an_error_from_missing_files_excuses_a_crash() {
-        for (reason, crashes) in
-            [(Some(Reason::MissingFiles), Verdict::Unknown), (None, Verdict::Invalid)]
-        {
-            let mut checks = [
-                Check::of(CheckName::Crashes, Verdict::Invalid, ""),
-                Check::of(CheckName::Linearizable, Verdict::Invalid, ""),
-                Check::of(CheckName::Run, Verdict::Error, ""),
-            ];
-            checks[2].set_reason(reason);
-            excuse_missing_files(&mut checks);
-            assert_eq!(checks.map(|one| one.verdict), [crashes, Verdict::Invalid, Verdict::Error]);
+        let history = history();
+        for reason in [Some(Reason::MissingFiles), None] {
+            let mut error = Check::of(CheckName::Run, Verdict::Error, "");
+            error.set_reason(reason);
+            let evidence = Evidence { run_errors: &[error], ..Evidence::of(Facts::of(&history)) };
+            assert_eq!(excused(&evidence), [reason.is_some(), false]);
+        }
+    }
+
+    #[test]
+    fn a_timer_that_could_not_follow_a_drift_accuses_no_node() {
+        let history = history();
+        let observations = &[exit(ExitCause::Unexplained, "")];
+        for (node, began, expected) in [(1, 4, true), (1, 6, false), (2, 4, false)] {
+            let fixed_timers = vec![NodeId(node)];
+            let injections = &[Injection { fixed_timers, began: at(began), ..fault("clock") }];
+            let facts = Facts { injections, observations, ..Facts::of(&history) };
+            assert_eq!(excused(&Evidence::of(facts)), [expected, false], "n{node} at {began}");
         }
     }
 
     #[test]
     fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {
-        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
-        let (fault, nodes) = ("upgrade".to_owned(), vec![NodeId(1)]);
-        let injections = &[Injection { fault, nodes, start: Nanos(9), ..Injection::default() }];
-        for (signal, crash, verdict) in
-            [(9, 1, Verdict::Unknown), (15, 1, Verdict::Invalid), (9, 3, Verdict::Invalid)]
+        let history = history();
+        let injections = &[fault("upgrade")];
+        for (status, budget, expected) in
+            [("SIGKILL", 1, true), ("SIGTERM", 1, false), ("SIGKILL", 3, false)]
         {
-            let (status, cause) = (ExitStatus::Signal(signal).to_string(), ExitCause::Fault);
-            let what = Observed::Exit { node: NodeId(1), status, cause, log: Vec::new() };
-            let observations = &[Observation { time: Nanos(5), what }];
+            let observations = &[exit(ExitCause::Fault, status)];
             let facts = Facts { nodes: 3, injections, observations, ..Facts::of(&history) };
-            let mut checks = [Check::new("linearizable", Verdict::Invalid, "")];
-            excuse_forced_stop(&mut checks, &facts, &Budget { crash, ..Budget::default() });
-            assert_eq!(checks[0].verdict, verdict);
-        }
-    }
-
-    #[test]
-    fn a_limit_excuses_only_later_failures_that_it_can_cause() {
-        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
-        let at = |seconds: u64| Nanos(seconds * 1_000_000_000);
-        let note = |limitation, node, seconds| {
-            Some(vec![DiskNote { node: NodeId(node), limitation, time: at(seconds) }])
-        };
-        for (notes, line, excused) in [
-            (note(Limitation::NoSpace, 1, 4), "", [true, true]),
-            (note(Limitation::Ioctl, 1, 4), "", [true, false]),
-            (note(Limitation::Ioctl, 1, 9), "", [false, false]),
-            (note(Limitation::Ioctl, 2, 4), "", [false, false]),
-            (note(Limitation::UnknownRange, 1, 4), "", [false, false]),
-            (Some(Vec::new()), "Operation not supported", [true, false]),
-            (None, "Operation not supported", [false, false]),
-            (None, "Invalid cross-device link", [true, false]),
-        ] {
-            let (cause, log) = (ExitCause::Unexplained, vec![line.to_owned()]);
-            let what = Observed::Exit { node: NodeId(1), status: String::new(), cause, log };
-            let observations = &[Observation { time: at(5), what }];
-            let mut checks =
-                ["crashes", "linearizable"].map(|name| Check::new(name, Verdict::Invalid, ""));
-            excuse(&mut checks, &Facts { observations, ..Facts::of(&history) }, notes.as_deref());
-            assert_eq!(
-                checks.map(|one| one.verdict == Verdict::Unknown),
-                excused,
-                "{notes:?} {line}"
-            );
+            assert_eq!(killed_in_upgrade(&facts, budget).is_some(), expected, "{status} {budget}");
         }
     }
 }

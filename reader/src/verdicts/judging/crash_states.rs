@@ -1,14 +1,14 @@
 //! The check `states`: a server must recover from every crash state that the run has tried.
 
 use super::{CheckInput, CheckOptions, check_workload};
+use crate::verdicts::evidence::Evidence;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, CheckName, Explanation, Reason, Verdict, Violation, explanation};
 use faults::Moment;
 use faults::disk::Confined;
 use history::History;
-use records::RunFolder;
 use records::crash_states::{
-    self, CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
+    CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
 };
 use records::plan::PlanRecord;
 use records::values::text::{and_more, label, printable};
@@ -57,18 +57,22 @@ pub fn judge_answers(
     TrialResult::Invalid(StateFailure { kind: StateFailureKind::WrongAnswer, what, details })
 }
 
-/// Adds the check to those of a run. If no state was judged, `coverage` gets a warning instead.
-pub(super) fn add(checks: &mut Vec<Check>, recorded: &CheckInput, folder: &RunFolder) {
-    let model = &recorded.history.header.consistency;
-    let has_own_model = recorded.plan.as_ref().is_some_and(|plan| plan.consistency == *model);
-    match crash_states::read(folder) {
-        Ok(Some(records)) => add_records(checks, &records, has_own_model),
-        Ok(None) => {}
-        Err(why) => checks.push(Check::of(CheckName::States, Verdict::Unknown, why)),
+/// Returns the check, if some crash state was judged.
+pub(in crate::verdicts) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+    let has_own_model = evidence.plan?.consistency == evidence.facts.history.header.consistency;
+    judge(evidence.states, has_own_model).ok()
+}
+
+/// Returns the warnings of `coverage` for a run that meant to try crash states, and has judged none.
+pub(in crate::verdicts) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
+    match judge(evidence.states, true) {
+        Err(warnings) if evidence.tries_states => warnings,
+        _ => Vec::new(),
     }
 }
 
-fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: bool) {
+/// Returns the check, or the reasons why no state was judged.
+fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
     let (mut started, mut read, mut failed, mut unconfirmed) = (0_u64, 0_u64, Vec::new(), None);
     let (mut moments, mut unknown, mut given_up) = (BTreeSet::new(), Vec::new(), None);
     for record in records {
@@ -94,15 +98,13 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
     if started == 0 && failed.is_empty() {
         let why = given_up.unwrap_or("no trial had a result before the run ended");
-        if let Some(coverage) = checks.iter_mut().find(|check| check.is(CheckName::Coverage)) {
-            coverage
-                .warnings
-                .extend([format!("no crash states were judged: {why}")].into_iter().chain(doubts));
-        }
-        return;
+        return Err([format!("no crash states were judged: {why}")]
+            .into_iter()
+            .chain(doubts)
+            .collect());
     }
     let data = match read {
-        0 => "their data was not judged".to_owned(),
+        0 => "their data was not judged, which takes one node and final reads that do not depend on the time".to_owned(),
         _ => format!("the data of {read} was read and is right"),
     };
     let message =
@@ -127,10 +129,7 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
             check.set_reason(is_answer.then_some(Reason::WrongData));
             let symptom = if is_answer { "a crash state has wrong data" } else { &failure.what };
             check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
-            // A failure of the live run keeps the headline, because the report can show more of it.
-            if checks.iter().all(|other| other.verdict != Verdict::Invalid) {
-                explain(&mut check, folder, state, failure);
-            }
+            explain(&mut check, folder, state, failure);
         }
     } else if let Some(why) = unconfirmed {
         (check.verdict, check.message) = (Verdict::Unknown, format!("on a crash state, {why}"));
@@ -138,7 +137,7 @@ fn add_records(checks: &mut Vec<Check>, records: &[StateRecord], has_own_model: 
         check.warnings.extend(doubts);
     }
     check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
-    checks.push(check);
+    Ok(check)
 }
 
 fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateFailure) {
@@ -193,9 +192,9 @@ mod tests {
         let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form: 0, survived };
         let records =
             results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
-        let mut checks = vec![Check::of(CheckName::Coverage, Verdict::Valid, "")];
-        add_records(&mut checks, &Vec::from_iter(records), has_own_model);
-        checks.pop().unwrap()
+        let coverage =
+            |warnings| Check { warnings, ..Check::of(CheckName::Coverage, Verdict::Valid, "") };
+        judge(&Vec::from_iter(records), has_own_model).unwrap_or_else(coverage)
     }
 
     #[test]

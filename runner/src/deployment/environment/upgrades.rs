@@ -76,7 +76,8 @@ impl<W: RunObserver> RealEnvironment<W> {
             .lines()
             .map(str::trim)
             .find(|line| !line.is_empty())
-            .map(|line| records::values::text::label(line, 200));
+            .map(records::values::secrets::masked)
+            .map(|line| records::values::text::label(&line, 200));
         line.filter(|_| output.is_success()).map(Some).ok_or_else(|| output.failure())
     }
 }

@@ -124,9 +124,10 @@ fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwor
     let others = Box::new(paths::Agents(Arc::clone(fleet)));
     let network = PacketNetwork::start_main(&layout, socket, base, others);
     let network = Arc::new(network.map_err(|error| failed(&error))?);
-    let (has_disks, secrets) = (settings.has_disks, settings.system.secrets());
+    let has_disks = settings.has_disks;
+    let secrets = settings.system.secrets_for_hosts();
     let orders =
-        |part| Orders { layout: layout.clone(), part, has_disks, secrets: secrets.all().to_vec() };
+        |part| Orders { layout: layout.clone(), part, has_disks, secrets: secrets.clone() };
     let deployed = fleet.ask_all::<()>(|part| Request::Deploy(Box::new(orders(part))));
     deployed.map_err(|error| Failure::environment(error.to_string()))?;
     paths::check(fleet, &network, &ports)?;

@@ -41,6 +41,10 @@ impl NodeClocks {
         self.0.lock().values().flat_map(|tracked| tracked.lister.lock()()).collect()
     }
 
+    pub(super) fn processes_of(&self, node: NodeId) -> Vec<i32> {
+        self.of(node).lister.lock()()
+    }
+
     fn of(&self, node: NodeId) -> Arc<Tracked> {
         let create = || {
             let lister = Arc::new(Mutex::new(Box::new(Vec::new) as Lister));

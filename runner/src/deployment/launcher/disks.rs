@@ -38,6 +38,8 @@ use std::time::{Duration, SystemTime};
 /// The timeout of a command. Discarding unsynced data takes up to two seconds, because the disk
 /// waits for files to be closed.
 const ORDER_LIMIT: Duration = Duration::from_secs(8);
+/// How long a release waits for a disk that is being polled.
+const RELEASE_WAIT: Duration = Duration::from_millis(200);
 
 /// The disks of one deployment.
 pub(in crate::deployment) struct DiskSet {
@@ -198,11 +200,11 @@ impl NodeDisks for DiskSet {
         !self.connections.is_empty()
     }
 
-    /// Disks with a command in progress are skipped: that command has a timeout, and the end of the
+    /// Disks with a long command in progress are skipped: that command has a timeout, and the end of the
     /// run removes the disk.
     fn release(&self) {
         for connection in self.connections.values() {
-            if let Some(mut connection) = connection.try_lock() {
+            if let Some(mut connection) = connection.try_lock_for(RELEASE_WAIT) {
                 let _ = connection.send(DiskCommand::Heal);
             }
         }

@@ -199,6 +199,10 @@ impl Launcher for LocalLauncher {
         kept
     }
 
+    fn processes(&self, node: NodeId) -> Vec<i32> {
+        self.clocks.processes_of(node)
+    }
+
     fn owner_pid(&self) -> Option<u32> {
         self.supervisor.pid()
     }

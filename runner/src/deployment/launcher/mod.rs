@@ -217,6 +217,11 @@ pub trait Launcher: Send + Sync {
         Default::default()
     }
 
+    /// Returns the processes of a node, if they see the files of this machine.
+    fn processes(&self, _node: NodeId) -> Vec<i32> {
+        Vec::new()
+    }
+
     /// Returns the processes of nodes that run on this machine, but do not descend from the harness.
     fn foreign_processes(&self) -> Vec<i32> {
         Vec::new()

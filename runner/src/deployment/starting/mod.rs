@@ -26,7 +26,7 @@ use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
 use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings};
 use crate::systems::{NodeAddresses, NodeSpec};
-use faults::disk::{Limitation, WatchCommand};
+use faults::disk::WatchCommand;
 use history::NodeId;
 use parking_lot::Mutex;
 use records::disks::CAPACITY_GIB;
@@ -90,6 +90,7 @@ impl Inner {
             snapshot_intervals: Mutex::default(),
             removed: Mutex::default(),
             active_faults: Mutex::default(),
+            outside: Mutex::default(),
             process_log,
             launcher,
             traffic,
@@ -198,8 +199,7 @@ impl Inner {
     fn disk_advice(&self, node: NodeId) -> Option<String> {
         let disks = self.launcher.disks().filter(|disks| disks.are_mounted())?;
         let mut seen = disks.watch(node, WatchCommand::Limitations).ok()?.limitations.into_keys();
-        let which =
-            seen.find(|one| *one != Limitation::UnknownRange).map(|one| format!(", which {one}"));
+        let which = seen.find(|what| what.is_refusal()).map(|what| format!(", which {what}"));
         Some(format!(
             "under disk faults, its data is on a simulated disk of {CAPACITY_GIB} GiB{}; compare with `--faults none`",
             which.unwrap_or_default()

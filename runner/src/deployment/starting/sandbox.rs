@@ -13,18 +13,19 @@ use crate::deployment::{Deployment, KILL_LIMIT, NodeProcess, StartSettings, logs
 use crate::systems::NodeSpec;
 use faults::PowerStep;
 use faults::disk::Confined;
-use faults::disk::{Limitation, StateCommand, StateReply, WatchCommand};
+use faults::disk::{StateCommand, StateReply, WatchCommand};
 use faults::netns::VOLATILE_FOLDERS;
 use history::NodeId;
 use nix::errno::Errno;
 use nix::sys::statvfs::{FsFlags, fstatvfs};
 use records::crash_states::StateFolder;
 use records::{node_work_folder, shared_folder};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io::{self, Error, Read};
 use std::net::SocketAddr;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, symlink};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -54,6 +55,8 @@ pub struct SandboxServer<'a> {
     process: NodeProcess,
     port: Option<SocketAddr>,
     earlier_packets: u64,
+    /// The length of the log when it was last searched for a panic.
+    searched_bytes: Cell<u64>,
 }
 
 /// What the live node has changed outside its data folder since a state, each with its copy if that is watched.
@@ -153,6 +156,7 @@ impl Sandbox {
             process: NodeProcess { node, pid },
             port,
             earlier_packets,
+            searched_bytes: Cell::new(0),
         })
     }
 
@@ -174,7 +178,7 @@ impl Sandbox {
             .disks()?
             .watch(node, WatchCommand::Limitations)
             .unwrap_or_default();
-        if let Some(what) = seen.limitations.keys().find(|one| **one != Limitation::UnknownRange) {
+        if let Some(what) = seen.limitations.keys().find(|what| what.is_refusal()) {
             return Some(format!("the simulated disk {what}"));
         }
         let (nodes, run) = (&self.folder.nodes, self.folder.live.parent()?.canonicalize().ok()?);
@@ -211,7 +215,8 @@ impl Sandbox {
             .chain(variables.map(|(name, value)| format!("{name}={value}")))
             .chain([program])
             .chain(command.args)
-            .map(|word| history::shell_word(&word.replace(&live, &copy)));
+            .map(|word| records::values::secrets::masked(&word.replace(&live, &copy)))
+            .map(|word| history::shell_word(&word));
         self.folder.command.write(Vec::from_iter(words).join(" ") + "\n")
     }
 }
@@ -248,6 +253,18 @@ impl SandboxServer<'_> {
         }
     }
 
+    /// Returns the lines of a new panic or abort in the log. A wrapper may have started the server again.
+    pub fn panic(&self) -> Option<Vec<String>> {
+        let log = self.sandbox.folder.log.path();
+        let length = fs::metadata(&log).ok()?.len();
+        if self.searched_bytes.replace(length) == length {
+            return None;
+        }
+        let marks = &self.sandbox.live.tested_system().profile().nodes.crash_marks;
+        let panics = logs::panics(self.process.node, &log, length, marks, false);
+        panics.into_iter().next().map(|panic| panic.lines)
+    }
+
     pub fn is_listening(&self) -> bool {
         self.port.is_none_or(|at| self.sandbox.traffic.is_listening(self.process.node, at))
     }
@@ -281,7 +298,9 @@ impl LaterChanges {
             } else if about.is_file() {
                 let limit = if has_changed() { CHANGED_LIMIT_BYTES } else { COPY_LIMIT_BYTES };
                 let mut copy = target.create()?;
-                if let Ok(file) = File::open(&source) {
+                // This read must not look like one of the live node.
+                let unseen = File::options().read(true).custom_flags(libc::O_NOATIME).open(&source);
+                if let Ok(file) = unseen.or_else(|_| File::open(&source)) {
                     copied += io::copy(&mut file.take(limit), &mut copy)?;
                 }
                 copy

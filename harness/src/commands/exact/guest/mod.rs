@@ -14,6 +14,7 @@ use crate::engine::{self, Signals};
 use reader::output::terminal;
 use records::RunFolder;
 use records::event::{Event, Sink};
+use records::limits::{Limit, LimitNote};
 use records::values::exit::{Exit, Failure};
 use std::path::Path;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub(crate) fn execute() -> Result<Exit, Failure> {
 
 fn run() -> std::io::Result<()> {
     let channel = Channel::open()?;
+    let note = LimitNote::of_run(Limit::Emulated, "the run took place in an emulated machine");
+    note.append_to(&RunFolder::at(Path::new(channel::RUN)).limits())?;
     let outcome = match execute_job(channel.receive()?, &channel) {
         Ok(exit) => Outcome::Finished { code: exit.code() },
         Err(failure) => failure.into(),

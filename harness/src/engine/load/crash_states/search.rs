@@ -7,6 +7,8 @@
 //!   little: before the files of a node become wrong for good, there is a moment at which that change is not yet synced.
 //! - The *baseline*, which is the node's first state that passed. It fails if the server depends on something outside its
 //!   data folder that has moved on.
+//!
+//! If the sandbox may explain a failure that has come this far, the failure neither accuses nor passes: the run is unknown.
 
 use super::past::{Expectation, Past};
 use super::trial::{Patience, Trial, TrialSettings};
@@ -29,7 +31,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
-use workloads::{Invocation, Object};
+use workloads::{ExternalModel, Invocation, Object};
 
 /// How often to ask a disk that has no snapshot, and to look whether the run has ended.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -41,6 +43,7 @@ const VAIN_LIMIT: u32 = 8;
 /// A first trial may take so many times as long as the slowest one that passed.
 const SLOWNESS_LIMIT: u32 = 5;
 const LEAST_LIMIT: Duration = Duration::from_secs(3);
+const RUN_ENDED: &str = "the run ended before that was confirmed";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SearchStage {
@@ -64,6 +67,8 @@ struct Case {
     spec: NodeSpec,
     expectation: Option<Rc<Expectation>>,
     is_baseline: bool,
+    /// How the harness may have caused the last failure on this state.
+    doubt: Option<String>,
 }
 
 pub(super) struct Search<'a> {
@@ -213,7 +218,7 @@ impl<'a> Search<'a> {
         let reads = self.final_reads();
         let expectation = self.past.expectation(time, reads, &mut self.random).map(Rc::new);
         let state = CrashState { node, time, moment, form: 0, survived: String::new() };
-        let case = Case { state, spec, expectation, is_baseline: false };
+        let case = Case { state, spec, expectation, is_baseline: false, doubt: None };
         Ok(self.past.is_undisturbed(node, time).then_some(case))
     }
 
@@ -225,6 +230,7 @@ impl<'a> Search<'a> {
         let (reads, workload) = (reads.unwrap_or_default(), self.settings.workload);
         let is_timeless = workload.properties().object != Object::Other
             || workload.check() == "isolation"
+            || workload.name() == ExternalModel::NAME
             || (workload.quiet().is_zero() && reads.iter().all(|read| read.value.is_null()));
         if is_timeless { reads } else { Vec::new() }
     }
@@ -265,8 +271,10 @@ impl<'a> Search<'a> {
         let Some((mut case, failure, took)) = failed else { return Ok(()) };
         let result = self.confirm(&mut case, &failure, took, passed)?;
         let is_confirmed = matches!(result, TrialResult::Invalid(_));
-        if let TrialResult::Invalid(confirmed) = &result {
-            self.failures.push(confirmed.clone());
+        match &result {
+            TrialResult::Invalid(confirmed) => self.failures.push(confirmed.clone()),
+            TrialResult::Unconfirmed(_) if case.doubt.is_some() => self.failures.push(failure),
+            _ => {}
         }
         self.record(&case, result);
         self.links.stage.send_replace(if is_confirmed {
@@ -314,9 +322,10 @@ impl<'a> Search<'a> {
             StateFailureKind::NotServed => Duration::ZERO,
         };
         let patience = Patience { limit: self.full_limit(), rest };
+        let first_doubt = case.doubt.take();
         let doubt = |why: &str| {
-            let why = if self.is_over() { "the run ended before that was confirmed" } else { why };
-            Ok(failure.doubted(why))
+            let why = if self.is_over() { RUN_ENDED } else { why };
+            Ok(failure.doubted(first_doubt.as_deref().unwrap_or(why)))
         };
         for (control, why) in [
             (passed, "no other state of that moment passed"),
@@ -329,13 +338,13 @@ impl<'a> Search<'a> {
         }
         match self.attempt(case, patience)? {
             Some(TrialResult::Invalid(again)) if again.kind == failure.kind => {
-                Ok(TrialResult::Invalid(again))
+                Ok(match &case.doubt {
+                    Some(why) => again.unconfirmed(why),
+                    None => TrialResult::Invalid(again),
+                })
             }
-            Some(result @ (TrialResult::Unknown(_) | TrialResult::Unconfirmed(_)))
-                if !self.is_over() =>
-            {
-                Ok(result)
-            }
+            Some(TrialResult::Unknown(_)) if self.is_over() => Ok(failure.unconfirmed(RUN_ENDED)),
+            Some(result @ TrialResult::Unknown(_)) => Ok(result),
             // The first answer came before the time that the system may take to converge.
             Some(TrialResult::Valid)
                 if failure.kind == StateFailureKind::WrongAnswer && !rest.is_zero() =>
@@ -353,7 +362,7 @@ impl<'a> Search<'a> {
 
     /// Runs one trial. Returns `None` if the snapshot has no such state.
     fn attempt(&self, case: &mut Case, patience: Patience) -> Result<Option<TrialResult>> {
-        let Case { state, spec, expectation, is_baseline } = case;
+        let Case { state, spec, expectation, is_baseline, doubt } = case;
         let Some(survived) = self.sandbox.write_state(spec, *is_baseline, state.form)? else {
             return Ok(None);
         };
@@ -363,19 +372,16 @@ impl<'a> Search<'a> {
         let changes = self.sandbox.copy_surroundings(spec, taken).map_err(|error| {
             Error::other(format!("cannot copy the folders of {}: {error}", state.node))
         })?;
-        let result =
-            Trial::start(self.settings, &self.sandbox, spec, patience)?.run(expectation.as_deref());
-        let TrialResult::Invalid(failure) = &result else {
-            return Ok(Some(result));
-        };
-        let doubt = match (self.sandbox.own_error(state.node), changes.used()) {
-            (Some(error), _) => error,
-            (_, Some(path)) => {
+        let mut trial = Trial::start(self.settings, &self.sandbox, spec, patience)?;
+        let result = trial.run(expectation.as_deref());
+        if let TrialResult::Invalid(failure) = &result {
+            let later = changes.used().map(|path| {
                 format!("{} is outside `{{data}}` and has changed since", path.display())
-            }
-            _ => return Ok(Some(result)),
-        };
-        Ok(Some(failure.doubted(&doubt)))
+            });
+            let of_trial = trial.doubt(failure).map(str::to_owned);
+            *doubt = of_trial.or_else(|| self.sandbox.own_error(state.node)).or(later);
+        }
+        Ok(Some(result))
     }
 
     fn record(&self, case: &Case, result: TrialResult) {

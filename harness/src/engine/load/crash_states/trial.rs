@@ -32,6 +32,9 @@ const RUNNING_TIMES: [Duration; 2] = [Duration::from_secs(1), Duration::from_mil
 const PACKET_DELAY: Duration = Duration::from_millis(200);
 /// A single node never gets the recovery operations of this one, so their keys and values are unused.
 const ABSENT_NODE: NodeId = NodeId(2);
+const NO_PEERS: &str = "it had called its peers in vain";
+/// How long a server that has panicked gets to finish its message and to end.
+const PANIC_TIME: Duration = Duration::from_millis(300);
 
 /// What all trials of a run share.
 pub(super) struct TrialSettings {
@@ -96,9 +99,22 @@ impl<'a> Trial<'a> {
         })
     }
 
-    pub(super) fn run(mut self, expectation: Option<&Expectation>) -> TrialResult {
+    pub(super) fn run(&mut self, expectation: Option<&Expectation>) -> TrialResult {
         let ended = if self.settings.asks_clients() { self.ask(expectation) } else { self.watch() };
         ended.unwrap_or_else(|early| early)
+    }
+
+    /// Says why a failure of this trial cannot accuse the server, even if it is confirmed.
+    pub(super) fn doubt(&self, failure: &StateFailure) -> Option<&'static str> {
+        let is_member = !self.settings.asks_clients();
+        match failure.kind {
+            StateFailureKind::Exit if is_member && self.server.has_traffic() => Some(NO_PEERS),
+            StateFailureKind::NotServed if is_member => Some("it may have waited for a peer"),
+            StateFailureKind::NotServed if self.settings.plan.recovery_unclaimed => {
+                Some("the system claims no `recovery_limit`")
+            }
+            _ => None,
+        }
     }
 
     fn watch(&self) -> Progress<TrialResult> {
@@ -115,7 +131,7 @@ impl<'a> Trial<'a> {
                 return Ok(TrialResult::Started);
             }
             if signs == [None, None] && self.is_late(began) {
-                return Err(unknown(format!("{} neither listened nor called a peer", self.node)));
+                self.retry(began, "listen or call a peer")?;
             }
         }
     }
@@ -145,6 +161,7 @@ impl<'a> Trial<'a> {
                 self.pause(rested)?;
             }
         }
+        self.pause(Instant::now())?;
         let Some(Expectation { reads, .. }) = expectation else { return Ok(TrialResult::Started) };
         // A built-in client always uses the network, through a proxy whose packets are not counted.
         let is_program = self.sandbox.live.tested_system().profile().clients.is_program;
@@ -159,6 +176,7 @@ impl<'a> Trial<'a> {
             }
             self.insist(&mut client, |_| read.clone())?;
         }
+        self.pause(Instant::now())?;
         let (header, events) = (self.settings.header.clone(), std::mem::take(&mut self.events));
         let mut history = History::from_events(header, events, Order::Time).map_err(unknown)?;
         workload.mark_final_reads(&mut history, from, 1);
@@ -187,7 +205,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Repeats an operation until it succeeds, and returns its answer.
+    /// Repeats an operation until it succeeds, and returns its answer. A read that may wait for another state gets one attempt.
     fn insist(
         &mut self,
         client: &mut Box<dyn KvClient>,
@@ -213,10 +231,17 @@ impl<'a> Trial<'a> {
                 Ok(Completion::Info { error }) => (Kind::Info, error),
                 Err(_) => (Kind::Info, "timeout".to_owned()),
             };
-            self.retry(began, &format!("serve a {} (`{error}`)", invocation.f))?;
+            let may_wait = workload.properties().reads.contains(&invocation.f)
+                && workload.waiting_functions().unwrap_or_default().contains(invocation.f);
+            if !may_wait {
+                self.retry(began, &format!("serve a {} (`{error}`)", invocation.f))?;
+            }
             self.record(process, &invocation, kind, invocation.value.clone(), Some(error));
             if kind == Kind::Info && !client.is_reusable() {
                 *client = self.client();
+            }
+            if may_wait {
+                return Ok(Value::Null);
             }
         }
     }
@@ -258,32 +283,40 @@ impl<'a> Trial<'a> {
         }
         let what =
             format!("{} did not {step} within {} s", self.node, self.patience.limit.as_secs());
-        if self.settings.plan.recovery_unclaimed {
-            return Err(unknown(what + ", but the system claims no `recovery_limit`"));
-        }
         let (kind, details) = (StateFailureKind::NotServed, self.sandbox.log_lines());
         Err(TrialResult::Invalid(StateFailure { kind, what, details }))
     }
 
-    /// Waits a little, and ends the trial if the server or the run has ended.
+    /// Waits a little, and ends the trial if the server has ended or panicked, or the run has ended.
     fn pause(&self, began: Instant) -> Progress {
         if self.settings.cancelled.load(Ordering::Relaxed) {
             return Err(unknown("the run ended"));
         }
         let pause = (began.elapsed() / 8).clamp(PAUSES.0, PAUSES.1);
-        let Some(status) = self.server.exit(pause).map_err(unknown)? else { return Ok(()) };
-        let details = self.sandbox.log_lines();
+        let has_ended = self.server.exit(pause).map_err(unknown)?;
+        let panic = self.server.panic();
+        let has_panicked = panic.is_some();
+        let status = match has_ended {
+            None if has_panicked => self.server.exit(PANIC_TIME).map_err(unknown)?,
+            status => status,
+        };
+        let (how, details) = match (status, panic) {
+            (Some(status), _) => (format!("ended by itself ({status})"), self.sandbox.log_lines()),
+            (None, Some(lines)) => ("crashed".to_owned(), self.server.panic().unwrap_or(lines)),
+            (None, None) => return Ok(()),
+        };
         let error = fatal_error::find(&details).map(|one| one.message).or(details.last().cloned());
         let error = error.map_or(String::new(), |error| format!(": {error}"));
-        let what = format!("{} ended by itself ({status}){error}", self.node);
+        let what = format!("{} {how}{error}", self.node);
         if !self.settings.asks_clients() {
             std::thread::sleep(PACKET_DELAY);
-            if self.server.has_traffic() {
-                return Err(unknown(what + "; but it had called its peers in vain"));
+            // A member may give up in an orderly way if its state needs the help of peers.
+            if self.server.has_traffic() && !has_panicked {
+                return Err(unknown(format!("{what}; but {NO_PEERS}")));
             }
         }
         Err(match status {
-            ExitStatus::Signal(libc::SIGKILL) => unknown(what + "; memory may have run out"),
+            Some(ExitStatus::Signal(libc::SIGKILL)) => unknown(what + "; memory may have run out"),
             _ => TrialResult::Invalid(StateFailure { kind: StateFailureKind::Exit, what, details }),
         })
     }

@@ -66,7 +66,8 @@ impl Nodes {
             .map(|(&node, paths)| (node, paths.log.clone(), assertion_file(system, &paths.data)));
         let tails = Tails::start(files, Arc::clone(outbox))?;
         let supervisor = Supervisor::start_own(false, has_disks.then_some(Mounts::Private))?;
-        supervisor.mask(&Secrets::new(secrets))?;
+        Secrets::new(secrets).make_known();
+        supervisor.mask(&system.secrets())?;
         let launcher = LocalLauncher::new(supervisor, system, &paths)?;
         launcher.attach_disks(network.namespaces())?;
         let (followed, harness) = (Arc::clone(&tails), Arc::clone(outbox));

@@ -1,0 +1,81 @@
+//! `limits.jsonl`: the limits of the harness that a run has touched. The file begins with the first of them.
+
+use crate::disks::DiskNote;
+use faults::disk::Limitation;
+use history::{Nanos, NodeId};
+use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+pub const FORMAT: u32 = 1;
+
+/// A way in which a run differs from real machines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Limit {
+    /// After a power loss, a node read a file that it had changed outside its simulated disk.
+    OutsideData,
+    /// Two nodes were connected by a Unix socket.
+    UnixSocket,
+    /// The run took place in an emulated machine.
+    Emulated,
+    /// The emulated machine lacked a file that a program asked for.
+    MissingFile,
+    #[serde(untagged)]
+    Disk(Limitation),
+}
+
+/// The first time that a run touched a limit at a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LimitNote {
+    pub time: Nanos,
+    pub node: Option<NodeId>,
+    pub limit: Limit,
+    /// What happened, as a clause.
+    pub detail: String,
+}
+
+impl LimitNote {
+    /// Returns a note that holds for all nodes from the start.
+    pub fn of_run(limit: Limit, detail: &str) -> Self {
+        Self { time: Nanos(0), node: None, limit, detail: detail.to_owned() }
+    }
+
+    /// Appends this note with one write, so that a killed run keeps it.
+    pub fn append_to(&self, path: &Path) -> io::Result<()> {
+        let flags = nix::libc::O_NOFOLLOW;
+        let mut file = File::options().append(true).create(true).custom_flags(flags).open(path)?;
+        let mut text = serde_json::to_string(self)? + "\n";
+        if file.metadata()?.len() == 0 {
+            text = format!("{{\"limits\":{FORMAT}}}\n{text}");
+        }
+        file.write_all(text.as_bytes())
+    }
+}
+
+impl From<DiskNote> for LimitNote {
+    fn from(note: DiskNote) -> Self {
+        let limit = Limit::Disk(note.limitation);
+        Self { time: note.time, node: Some(note.node), limit, detail: note.to_string() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn notes_follow_one_header() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("limits.jsonl");
+        let limits = [Limit::OutsideData, Limit::Disk(Limitation::NoSpace)];
+        let notes = limits.map(|limit| LimitNote::of_run(limit, ""));
+        notes.iter().for_each(|note| note.append_to(&path).unwrap());
+        let lines = crate::read_lines(&std::fs::read(path).unwrap()[..]).unwrap();
+        assert_eq!(lines, Some((json!({"limits": 1}), notes.to_vec())));
+        assert_eq!(json!(limits), json!(["outside-data", "no-space"]));
+    }
+}
