@@ -11,6 +11,9 @@ use history::{History, Operation, value_text};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
+/// The workloads whose initial value lists elements.
+const COLLECTIONS: [&str; 6] = ["set", "g-set", "queue", "unordered-queue", "append", "predicate"];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Form {
     Boolean,
@@ -57,8 +60,9 @@ impl ExpectedForms {
         for Operation { f, input, .. } in &history.operations {
             match (f.as_str(), input) {
                 (_, Value::Array(steps)) if has_transactions => {
+                    // A write ends with its value, and an insert with its row.
                     let writes = steps.iter().filter(|step| step[0] != "r");
-                    written.extend(writes.filter_map(|write| Form::of(&write[2])));
+                    written.extend(writes.filter_map(|write| Form::of(write.as_array()?.last()?)));
                 }
                 ("cas", _) => written.extend(Form::of(&input[1])),
                 ("write" | "append" | "add" | "broadcast" | "enqueue", _) => {
@@ -67,11 +71,13 @@ impl ExpectedForms {
                 _ => {}
             }
         }
-        match (workload.name(), &history.header.initial) {
-            ("set" | "queue", Value::Array(items)) => {
-                written.extend(items.iter().filter_map(Form::of))
+        for initial in history.header.initial_values.values().chain([&history.header.initial]) {
+            match initial {
+                Value::Array(items) if COLLECTIONS.contains(&workload.name()) => {
+                    written.extend(items.iter().filter_map(Form::of));
+                }
+                _ => written.extend(Form::of(initial)),
             }
-            (_, initial) => written.extend(Form::of(initial)),
         }
         // The proof of a violation may lack the writes. Nearly all tests write whole numbers.
         if written.is_empty() {
@@ -97,7 +103,7 @@ impl ExpectedForms {
         match (self.workload, self.function(operation)) {
             (_, "txn") if self.has_transactions => self.fits_transaction(answer),
             ("kafka", _) => kafka::has_expected_form(operation),
-            ("bank", "read") => bank::has_expected_form(answer),
+            ("bank" | "bank-overdraft", "read") => bank::has_expected_form(answer),
             ("set" | "g-set", "read") => self.lists_written(answer_field(answer, "value")),
             ("broadcast" | "ordered-broadcast", "read") => {
                 self.lists_written(answer_field(answer, "messages"))
@@ -145,7 +151,7 @@ impl ExpectedForms {
             ("kafka", "send") => "an offset",
             ("kafka", "list_committed_offsets") => "a map from logs to offsets",
             ("kafka", _) => "a map from logs to their offsets and messages",
-            ("bank", _) => "a map from accounts to whole numbers",
+            ("bank" | "bank-overdraft", _) => "a map from accounts to whole numbers",
             ("watch", "write") => "a revision, as a whole number",
             ("watch", _) => r#"{"through": revision, "changes": [[revision, key, value]]}"#,
             ("counter" | "g-counter" | "pn-counter", _) => "a whole number",
@@ -153,6 +159,7 @@ impl ExpectedForms {
             ("lock", "read") => r#"{"token": 7, "value": 3}, with whole numbers or null"#,
             ("lock", "renew" | "write" | "release") => "true or false",
             ("append", _) => "its micro-operations with lists of values like those appended",
+            ("predicate", _) => "its micro-operations with lists of the rows found",
             (_, "txn") => "its micro-operations with values like those written",
             ("set" | "g-set" | "broadcast" | "ordered-broadcast", "read") | (_, "drain") => {
                 "a list of values like those added"
@@ -186,8 +193,83 @@ impl ExpectedForms {
         };
         let results = steps.iter().filter(|step| step[0] == "r").map(|read| &read[2]);
         match self.workload {
-            "append" => results.filter_map(|result| self.lists_written(result)).max(),
+            "append" | "predicate" => results.filter_map(|result| self.lists_written(result)).max(),
             _ => results.filter_map(|result| self.is_written(result)).max(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::client_notation;
+    use crate::promise::tests::{Line, Line::Ok, history};
+    use crate::{ExternalModel, all, by_name};
+
+    /// Returns operations with the answers that `docs/reference/histories.md` gives for a workload.
+    fn documented(workload: &str) -> Vec<Line> {
+        let same = |f, value| Ok(f, value, value);
+        let read = |value| Ok("read", "null", value);
+        match workload {
+            "kv" | "register" => vec![same("write", "1"), same("cas", "[1,2]"), read("2")],
+            "porcupine-kv" => vec![same("append", r#""a""#), read(r#""a""#)],
+            "set" => vec![same("add", "1"), Ok("contains", "1", "true"), read("[1]")],
+            "g-set" => vec![same("add", "1"), read("[1]")],
+            "broadcast" | "ordered-broadcast" => vec![same("broadcast", "1"), read("[1]")],
+            "counter" | "g-counter" | "pn-counter" => vec![same("add", "1"), read("1")],
+            "queue" | "unordered-queue" => vec![
+                same("enqueue", "1"),
+                Ok("abandon", "null", "1"),
+                Ok("dequeue", "null", "1"),
+                Ok("drain", "null", "[1]"),
+            ],
+            "lock" => vec![
+                Ok("grant", r#"{"ttl_ms":9}"#, "4"),
+                Ok("renew", r#"{"lease":4}"#, "true"),
+                Ok("acquire", r#"{"lease":4}"#, "7"),
+                Ok("write", r#"{"token":7,"value":3}"#, "true"),
+                read(r#"{"token":7,"value":3}"#),
+            ],
+            "watch" => vec![
+                Ok("write", "1", "5"),
+                Ok("watch", r#"{"from":5}"#, r#"{"through":9,"changes":[[5,"k",1]]}"#),
+            ],
+            "kafka" => vec![
+                Ok("send", "1", "0"),
+                Ok("poll", r#"{"k":0}"#, r#"{"k":[[0,1]]}"#),
+                Ok("list_committed_offsets", r#"["k"]"#, r#"{"k":0}"#),
+            ],
+            "append" => vec![same("txn", r#"[["append",1,2],["r",1,[2]]]"#)],
+            "rw-register" | "long-fork" | "causal" => vec![same("txn", r#"[["w",1,2],["r",1,2]]"#)],
+            "predicate" => vec![same("txn", r#"[["insert",2],["delete",3],["r",[0,9],[2]]]"#)],
+            "bank" | "bank-overdraft" => vec![read(r#"{"a":10}"#)],
+            "unique-ids" => vec![Ok("generate", "null", r#""a""#)],
+            "echo" => vec![same("echo", "[1]")],
+            _ => panic!("add the answers of `{workload}`"),
+        }
+    }
+
+    #[test]
+    fn the_documented_answers_of_every_workload_have_the_expected_form() {
+        for workload in all() {
+            let history = history(workload.name(), &documented(workload.name()));
+            let expected = super::ExpectedForms::new(*workload, &history);
+            let worst =
+                history.operations.iter().filter_map(|operation| expected.fits(operation)).min();
+            assert_eq!(worst, Some(true), "{}", workload.name());
+        }
+    }
+
+    #[test]
+    fn the_initial_value_of_a_key_counts_as_written() {
+        let mut history = history("kv", &[Ok("write", "1", "1"), Ok("read", "null", r#""a""#)]);
+        history.header.initial_values.insert("k".to_owned(), "a".into());
+        assert!(client_notation(by_name("kv").unwrap(), &history).is_none());
+    }
+
+    #[test]
+    fn a_model_chooses_the_forms_of_its_answers() {
+        let model = ExternalModel::new("m", r#"{"initial":[]}"#, |_: &str| unreachable!()).unwrap();
+        let history = history("model", &[Ok("dequeue", "null", r#"{"item":1}"#)]);
+        assert!(client_notation(&model, &history).is_none());
     }
 }

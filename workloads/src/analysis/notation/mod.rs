@@ -70,6 +70,8 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
 /// Looks for a function that the client program of a run always answers in a wrong form.
 #[must_use]
 pub fn client_notation(workload: &dyn Workload, history: &History) -> Option<Notation> {
+    // A model or workload of the user has forms of its own, even if its functions have familiar names.
+    crate::by_name(workload.name())?;
     let expected = ExpectedForms::new(workload, history);
     let Finding { what, example, remainder } =
         for_nothing(history).or_else(|| in_answers(history, &expected))?;
