@@ -22,7 +22,10 @@ const CLOSING: &str = "\"}";
 /// The number of digits that a double always preserves.
 const SAFE_DIGITS: usize = 15;
 
-/// Parses JSON without rounding any number.
+/// The most digits with which a whole number is written out. Every double fits.
+const WHOLE_DIGITS: usize = 309;
+
+/// Parses JSON without rounding any number. Equal numbers become equal values: `1.0` and `1e0` are `1`.
 ///
 /// ```
 /// let value = history::parse_value("[18446744073709551617, 1]")?;
@@ -34,10 +37,17 @@ const SAFE_DIGITS: usize = 15;
 /// # Errors
 /// Returns the error of [`serde_json::from_str`].
 pub fn parse_value(json: &str) -> Result<Value, serde_json::Error> {
-    let Some(wrapped) = wrap_inexact_numbers(json) else { return serde_json::from_str(json) };
-    let mut value = serde_json::from_str(&wrapped)?;
-    unwrap_numbers(&mut value);
+    let mut value = serde_json::from_str(wrap_inexact_numbers(json).as_deref().unwrap_or(json))?;
+    normalize_numbers(&mut value);
     Ok(value)
+}
+
+/// Turns each whole number into an integer, so that numbers are compared by value. Nothing is rounded.
+pub fn normalize_numbers(value: &mut Value) {
+    convert_numbers(value, |token| {
+        let whole = Decimal::of(token).and_then(|decimal| decimal.whole_text());
+        number(whole.as_deref().unwrap_or(token))
+    });
 }
 
 /// Returns a value as compact JSON text. Numbers of any size are printed with all their digits.
@@ -105,7 +115,7 @@ pub(crate) fn exact_number(text: &str) -> Value {
 }
 
 /// Converts a JSON number literal to a value. Literals that differ only in redundant zeros become
-/// equal values. An integer and a decimal remain distinct, as in JSON.
+/// equal values. An integer and a decimal remain distinct, because a time of `1.0` is in seconds.
 pub(crate) fn number(token: &str) -> Value {
     if is_integer(token) {
         return match (token.parse::<i64>(), token.parse::<u64>()) {
@@ -148,6 +158,17 @@ impl Decimal {
             false => exponent.parse::<i64>().ok()?.checked_add(whole.len() as i64 - leading)?,
         };
         Some(Self { negative: unsigned.is_some(), digits, exponent })
+    }
+
+    /// Returns the number as an integer, or `None` if it has a fraction or too many digits.
+    fn whole_text(&self) -> Option<String> {
+        if self.digits.is_empty() {
+            return Some("0".to_owned());
+        }
+        let length = usize::try_from(self.exponent).ok()?;
+        let sign = if self.negative { "-" } else { "" };
+        let is_whole = (self.digits.len()..=WHOLE_DIGITS).contains(&length);
+        is_whole.then(|| format!("{sign}{:0<length$}", self.digits))
     }
 
     fn text(&self) -> String {
@@ -207,13 +228,19 @@ fn may_be_rounded(token: &str) -> bool {
 
 /// Converts each object that [`wrap_inexact_numbers`] inserted back into a number.
 pub(crate) fn unwrap_numbers(value: &mut Value) {
+    convert_numbers(value, number);
+}
+
+/// Replaces each number that is not a 64-bit integer by what `convert` makes of its text.
+fn convert_numbers(value: &mut Value, convert: fn(&str) -> Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(unwrap_numbers),
+        Value::Number(double) if double.is_f64() => *value = convert(&double.to_string()),
+        Value::Array(items) => items.iter_mut().for_each(|item| convert_numbers(item, convert)),
         Value::Object(fields) => match fields.get(NUMBER_FIELD) {
             Some(Value::String(text)) if fields.len() == 1 && is_number(text) => {
-                *value = number(text);
+                *value = convert(text);
             }
-            _ => fields.values_mut().for_each(unwrap_numbers),
+            _ => fields.values_mut().for_each(|field| convert_numbers(field, convert)),
         },
         _ => {}
     }
@@ -262,8 +289,8 @@ mod tests {
     #[test]
     fn ordinary_json_is_left_to_serde() {
         for json in [
-            "[0,-0,18446744073709551615,-9223372036854775808,0.1,1.50,1e3,1E+2,-2.5e-7]",
-            "[0.30000000000000004,1.7976931348623157e308,5e-324,100000000000000000000.0]",
+            "[0,18446744073709551615,-9223372036854775808,0.1,1.50,-2.5e-7]",
+            "[0.30000000000000004,5e-324]",
             "{\"12345678901234567890123\":\"1e400 \\\"98765432109876543210987\"}",
             "123456789012345678901234.",
             "00000000000000000000000001",
@@ -276,11 +303,13 @@ mod tests {
     }
 
     #[test]
-    fn numbers_beyond_a_double_keep_their_digits() {
+    fn numbers_keep_their_value_and_get_one_spelling() {
         for (json, text) in [
             ("18446744073709551616", "18446744073709551616"),
             ("-9223372036854775809", "-9223372036854775809"),
-            ("9007199254740993.0", "9007199254740993.0"),
+            ("9007199254740993.0", "9007199254740993"),
+            ("[1.0, 1e0, 10E-1, -0.0, -0, -1.2e3]", "[1,1,1,0,0,-1200]"),
+            ("[1e21, 1000000000000000000001.0]", "[1000000000000000000000,1000000000000000000001]"),
             ("0.1234567890123456789", "0.1234567890123456789"),
             ("0.12345678901234567890", "0.1234567890123456789"),
             ("1.234567890123456789012e3", "1234.567890123456789012"),

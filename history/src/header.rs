@@ -215,9 +215,9 @@ impl TryFrom<ParsedHeader> for Header {
         };
         let consistency = consistency.map(usual_name).transpose()?;
         let mut initial = parsed.initial.unwrap_or_default();
-        exact::unwrap_numbers(&mut initial);
+        exact::normalize_numbers(&mut initial);
         let mut initial_values = initial_values.unwrap_or_default();
-        initial_values.values_mut().for_each(exact::unwrap_numbers);
+        initial_values.values_mut().for_each(exact::normalize_numbers);
         Ok(Self {
             history: VERSION,
             workload: parsed.workload,

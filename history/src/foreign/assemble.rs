@@ -23,6 +23,7 @@ use super::raw::{self, RawEvent, RecordedEvents, RecordedProcess};
 use super::{ForeignOptions, Format, MISMATCH, completions, times, unsupported, workload};
 use crate::{
     Event, Header, History, HistoryError, Kind, Operation, Order, Outcome, Process, key_text,
+    normalize_numbers, sets,
 };
 use serde_json::Value;
 use std::collections::HashMap;
@@ -53,6 +54,10 @@ pub(super) fn assemble(
     let lines: Vec<u64> = raw.iter().map(|event| event.line).collect();
     let final_reads: Vec<usize> = (0..raw.len()).filter(|at| raw[*at].is_final).collect();
     let (mut events, has_reused_process) = convert_events(raw, options, &mut warnings)?;
+    if options.has_model() {
+        let arguments = events.iter_mut().filter(|event| event.kind != Kind::Ok);
+        arguments.for_each(|event| sets::to_lists(&mut event.value));
+    }
     if left_out {
         warnings
             .push("the last line has no newline: it may have been cut, and is left out".to_owned());
@@ -191,10 +196,11 @@ fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
 
 /// Converts each recorded event into an [`Event`]. Also returns whether a process went on after an unknown outcome.
 fn convert_events(
-    raw: Vec<RawEvent>,
+    mut raw: Vec<RawEvent>,
     options: &ForeignOptions,
     warnings: &mut Vec<String>,
 ) -> Result<(Vec<Event>, bool), HistoryError> {
+    raw.iter_mut().for_each(|event| normalize_numbers(&mut event.value));
     let indexed = can_keep_indexes(&raw, warnings);
     let mut clients = ClientProcesses::new(&raw, options);
     let mut events = Vec::with_capacity(raw.len());

@@ -10,7 +10,7 @@
 //! | integer, also `7N`; double; decimal `1.5M` | a number with all its digits (see `exact`) |
 //! | ratio `1/3`, `##NaN`, `##Inf` | an object that contains this text (see `exact`) |
 //! | list, vector | an array in the order written |
-//! | set | an array in one order for all sets with the same elements |
+//! | set | an array in one order for all sets with the same elements (see `sets`) |
 //! | map | an object; a key that is not a scalar is named by its text |
 //! | regular expression `#"a+"` | the string `a+` |
 //! | tagged value `#tag x` | `x` |
@@ -21,8 +21,8 @@
 
 use super::scalar;
 use super::text::SyntaxError;
-use crate::LONGEST_LINE_BYTES;
-use crate::exact::{exact_number, is_exact_number, value_text};
+use crate::exact::{exact_number, is_exact_number, normalize_numbers, value_text};
+use crate::{LONGEST_LINE_BYTES, sets};
 use serde_json::{Map, Value};
 
 /// The maximum nesting depth. JSON readers usually have the same limit.
@@ -39,12 +39,14 @@ pub(super) struct Reader<'a> {
     start: usize,
     /// How many map keys so far were collections.
     collections_as_keys: usize,
+    /// Whether sets stay distinct from lists.
+    pub(super) marks_sets: bool,
 }
 
 impl<'a> Reader<'a> {
     /// Creates a reader that starts at the offset `at`, which must be a character boundary.
     pub(super) fn new(text: &'a str, at: usize) -> Self {
-        Self { text, at, depth: 0, start: at, collections_as_keys: 0 }
+        Self { text, at, depth: 0, start: at, collections_as_keys: 0, marks_sets: false }
     }
 
     /// Returns the current offset.
@@ -143,11 +145,12 @@ impl<'a> Reader<'a> {
     /// then the other elements, sorted by their text.
     fn set(&mut self) -> Read<Value> {
         let mut items = self.sequence(b'}')?;
+        items.iter_mut().for_each(normalize_numbers);
         items.sort_by_cached_key(|item| match item.as_i64() {
             Some(number) => (false, number, String::new()),
             None => (true, 0, value_text(item)),
         });
-        Ok(Value::Array(items))
+        Ok(if self.marks_sets { sets::marked(items) } else { Value::Array(items) })
     }
 
     fn map(&mut self) -> Read<Map<String, Value>> {
@@ -175,7 +178,9 @@ impl<'a> Reader<'a> {
     /// Reads the key of a map, and converts it to the key of a JSON object.
     fn key(&mut self) -> Read<String> {
         let (at, nested) = (self.at, self.collections_as_keys);
-        let key = self.value()?;
+        let mut key = self.value()?;
+        normalize_numbers(&mut key);
+        sets::to_lists(&mut key);
         match key {
             Value::String(text) => return Ok(text),
             Value::Null => return Ok("nil".to_owned()),

@@ -71,6 +71,7 @@ fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Even
     let marks = map.remove("marks").unwrap_or_default();
     let RawEvent { index, time, process, kind, f, mut key, mut value, error, is_final, .. } =
         RawEvent::from_map(map, line)?;
+    crate::normalize_numbers(&mut value);
     let missing = || "an exported operation needs :index, :time, :process and :f".to_owned();
     let process = match process {
         RecordedProcess::Client(number) => Process::Client(number),

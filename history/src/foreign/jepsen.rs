@@ -22,6 +22,7 @@ pub(super) fn for_each_map(
     mut handle: impl FnMut(Map<String, Value>, u64) -> Result<(), String>,
 ) -> Result<(), HistoryError> {
     let mut reader = Reader::new(text.as_str(), 0);
+    reader.marks_sets = text.marks_sets;
     let refuse = |syntax_error| text.refuse(syntax_error);
     let (mut enclosed, mut has_begun) = (false, false);
     while let Some(byte) = reader.skip_to_next().map_err(refuse)? {

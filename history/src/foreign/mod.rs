@@ -70,6 +70,11 @@ impl ForeignOptions {
         Self { format, workload: None, independent: false, initial: None }
     }
 
+    /// Returns whether a user's model will judge the history.
+    fn has_model(&self) -> bool {
+        self.workload.as_deref() == Some("model")
+    }
+
     /// Like [`read_foreign`], but calls `stop` about once per MiB of another tool's history.
     ///
     /// # Errors
@@ -115,12 +120,13 @@ fn read_plain(
     is_eventual: bool,
 ) -> Result<History, HistoryError> {
     let Some(reader) = reader(options.format) else { return read_own_format(bytes, options) };
-    let text = Text::until(bytes, stop)?;
+    let mut text = Text::until(bytes, stop)?;
     if matches!(options.format, Format::Edn | Format::Porcupine)
         && let Some(settings) = exported::settings(&text)
     {
         return exported::read(&text, settings, options);
     }
+    text.marks_sets = options.has_model();
     let recorded = reader(&text)?;
     // The lines of a text end early if the caller stopped.
     text.proceed(text.as_str().len())?;

@@ -30,6 +30,8 @@ pub(super) struct Line<'a> {
     pub(super) text: &'a str,
     /// Whether the line ends with a newline. This can only be false for the last line.
     pub(super) terminated: bool,
+    /// See [`Text::marks_sets`].
+    pub(super) marks_sets: bool,
 }
 
 /// The whole input.
@@ -38,6 +40,8 @@ pub(super) struct Text<'a> {
     /// The offset that was last looked up, and the number of its line.
     cursor: Cell<(usize, u64)>,
     stop: StopCheck<'a>,
+    /// Whether the sets in this text must stay distinct from lists.
+    pub(super) marks_sets: bool,
 }
 
 impl<'a> Text<'a> {
@@ -59,7 +63,7 @@ impl<'a> Text<'a> {
                 problem: "this is not UTF-8 text".to_owned(),
             }
         })?;
-        Ok(Self { text, cursor: Cell::new((0, 1)), stop: StopCheck::new(stop) })
+        Ok(Self { text, cursor: Cell::new((0, 1)), stop: StopCheck::new(stop), marks_sets: false })
     }
 
     /// Fails if the caller wants reading to stop. `at` is the offset that the reader has reached.
@@ -100,7 +104,13 @@ impl<'a> Text<'a> {
         text.split_inclusive('\n').zip(1..).map_while(move |(whole, number)| {
             let line = whole.strip_suffix('\n');
             let bare = line.map_or(whole, |line| line.strip_suffix('\r').unwrap_or(line));
-            let found = Line { at, number, text: bare, terminated: line.is_some() };
+            let found = Line {
+                at,
+                number,
+                text: bare,
+                terminated: line.is_some(),
+                marks_sets: self.marks_sets,
+            };
             at += whole.len();
             self.proceed(found.at).is_ok().then_some(found)
         })

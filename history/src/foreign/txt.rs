@@ -132,17 +132,16 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
         return Err(SyntaxError::new(place(f), problem));
     };
     let (value, error) = match process {
-        RecordedProcess::Client(_) | RecordedProcess::Unnamed => {
-            value(rest, kind).map_err(|syntax_error| {
+        RecordedProcess::Client(_) | RecordedProcess::Unnamed => value(rest, kind, line.marks_sets)
+            .map_err(|syntax_error| {
                 SyntaxError::new(place(rest) + syntax_error.at, syntax_error.problem)
-            })?
-        }
+            })?,
         RecordedProcess::Nemesis => {
             raw::refuse_named_client(name, kind)
                 .map_err(|problem| SyntaxError::new(place(name), problem))?;
             let (report, error) = rest.split_once('\t').unwrap_or((rest, ""));
             // Some nemeses record a sentence as their value. It is printed without quotes.
-            let value = value(report, Kind::Ok).map(|(value, _)| value);
+            let value = value(report, Kind::Ok, false).map(|(value, _)| value);
             (value.unwrap_or_else(|_| Value::String(report.to_owned())), error)
         }
     };
@@ -192,8 +191,9 @@ fn parse_process(cell: &str) -> Result<RecordedProcess, String> {
 }
 
 /// Parses the value at the start of `rest`. Returns it, and the error text after it.
-fn value(rest: &str, kind: Kind) -> Result<(Value, &str), SyntaxError> {
+fn value(rest: &str, kind: Kind, marks_sets: bool) -> Result<(Value, &str), SyntaxError> {
     let mut reader = Reader::new(rest, 0);
+    reader.marks_sets = marks_sets;
     let value = reader.value()?;
     let behind = &rest[reader.at()..];
     let after_tab = behind.trim_start_matches(' ').strip_prefix('\t');

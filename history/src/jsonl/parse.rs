@@ -19,7 +19,7 @@ pub(super) fn header(line: &[u8]) -> Result<(Header, bool), HistoryError> {
     if !(1..=u64::from(VERSION)).contains(&probe.history) {
         return Err(HistoryError::Version { found: probe.history });
     }
-    let parsed: ParsedHeader = exactly(line, |_| {}).map_err(refuse)?;
+    let parsed: ParsedHeader = exactly(line).map_err(refuse)?;
     let has_initial = parsed.has_initial();
     let header = parsed.try_into().map_err(|problem| refuse((1, problem)))?;
     Ok((header, has_initial))
@@ -27,13 +27,15 @@ pub(super) fn header(line: &[u8]) -> Result<(Header, bool), HistoryError> {
 
 /// Parses a line as an event. The error consists of the column and the reason.
 pub(super) fn event(line: &[u8]) -> Result<Event, (u64, String)> {
-    exactly(line, |event: &mut Event| exact::unwrap_numbers(&mut event.value))
-        .map_err(|(column, problem)| (column, format!("{problem}; expected an event")))
+    let mut event: Event = exactly(line)
+        .map_err(|(column, problem)| (column, format!("{problem}; expected an event")))?;
+    exact::normalize_numbers(&mut event.value);
+    Ok(event)
 }
 
 /// Parses an object without rounding any number. Numbers that serde would round are wrapped first,
-/// and `resolve` unwraps them.
-fn exactly<T>(line: &[u8], resolve: impl Fn(&mut T)) -> Result<T, (u64, String)>
+/// and the caller unwraps them.
+fn exactly<T>(line: &[u8]) -> Result<T, (u64, String)>
 where
     T: for<'a> Deserialize<'a>,
 {
@@ -42,10 +44,7 @@ where
         return plain;
     };
     match parse(wrapped.as_bytes()) {
-        Ok(mut parsed) => {
-            resolve(&mut parsed);
-            Ok(parsed)
-        }
+        Ok(parsed) => Ok(parsed),
         // Use the column of the first attempt, because it refers to the original line.
         Err((_, problem)) => plain.and(Err((1, problem))),
     }

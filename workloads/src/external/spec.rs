@@ -12,7 +12,7 @@ use super::program::clipped;
 use crate::MISMATCH;
 use crate::decode::{self, Decode, Decoded, Response, unknown_function};
 use checker::{Call, Postcondition, Precondition, SequentialSpec, Shape, Spec};
-use history::{History, Operation, Outcome, value_text};
+use history::{History, Operation, Outcome, parse_value, sets, value_text};
 use serde_json::{Value, json};
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -42,6 +42,16 @@ pub(super) struct Ret {
     /// `None` for a description of several results.
     id: Option<TextId>,
     text: Arc<str>,
+    /// The answer, if it contains sets. `text` shows them as lists.
+    with_sets: Option<Arc<Value>>,
+}
+
+impl Ret {
+    /// Returns whether this answer is the model's `result`.
+    fn matches(&self, result: TextId, evaluator: &Evaluator) -> bool {
+        let Some(answer) = &self.with_sets else { return self.id == Some(result) };
+        parse_value(&evaluator.text(result)).is_ok_and(|result| sets::matches(answer, &result))
+    }
 }
 
 impl Possible {
@@ -51,7 +61,7 @@ impl Possible {
         let mut states = Vec::new();
         for state in &self.states {
             for (result, next) in &*self.evaluator.outcomes(*state, op.input.id, op.position)? {
-                if ret.is_none_or(|ret| ret.id == Some(*result)) {
+                if ret.is_none_or(|ret| ret.matches(*result, &self.evaluator)) {
                     states.push(*next);
                 }
             }
@@ -61,6 +71,28 @@ impl Possible {
             states.dedup();
         }
         Some(states)
+    }
+
+    /// Returns whether `op` may leave another state when it returns `ret`, or any result if `ret` is `None`.
+    pub(super) fn can_change(&self, op: &Op, ret: Option<&Ret>) -> Option<bool> {
+        for state in &self.states {
+            if self.with_states(vec![*state]).after(op, ret)?.iter().any(|next| next != state) {
+                return Some(true);
+            }
+        }
+        Some(false)
+    }
+
+    /// Returns the possible results of `op`, sorted.
+    pub(super) fn results(&self, op: &Op) -> Option<Vec<TextId>> {
+        let mut results = Vec::new();
+        for state in &self.states {
+            let outcomes = self.evaluator.outcomes(*state, op.input.id, op.position)?;
+            results.extend(outcomes.iter().map(|(result, _)| *result));
+        }
+        results.sort_unstable();
+        results.dedup();
+        Some(results)
     }
 
     pub(super) fn with_states(&self, states: Vec<TextId>) -> Self {
@@ -84,17 +116,12 @@ impl SequentialSpec for Possible {
 
     /// Returns a description of all possible results. Only explanations use it.
     fn invoke(&mut self, op: &Op) -> Ret {
-        let outcomes = |state: &TextId| self.evaluator.outcomes(*state, op.input.id, op.position);
-        let all =
-            self.states.iter().flat_map(|state| outcomes(state).unwrap_or_else(interrupt).to_vec());
-        let mut results = Vec::from_iter(all.map(|(result, _)| result));
-        results.sort_unstable();
-        results.dedup();
+        let results = self.results(op).unwrap_or_else(interrupt);
         if results.is_empty() {
-            return Ret { id: None, text: "nothing at all".into() };
+            return Ret { id: None, text: "nothing at all".into(), with_sets: None };
         }
         self.states = self.after(op, None).unwrap_or_else(interrupt);
-        Ret { id: None, text: self.alternatives(&results).into() }
+        Ret { id: None, text: self.alternatives(&results).into(), with_sets: None }
     }
 
     fn is_valid_step(&mut self, op: &Op, ret: &Ret) -> bool {
@@ -129,6 +156,19 @@ impl Spec for Possible {
         let leaves = if op.is_pure { Postcondition::Unchanged } else { Postcondition::Unclear };
         Shape { needs: Precondition::Unclear, leaves }
     }
+}
+
+/// Makes a function with its argument known to the evaluator; see [`Evaluator::input`].
+pub(super) fn input(
+    description: &Description,
+    evaluator: &Evaluator,
+    f: &str,
+    argument: &Value,
+    may_happen: bool,
+) -> (Arc<Input>, usize) {
+    let fields = [",\"f\":", &value_text(&f.into()), ",\"value\":", &value_text(argument), "}"];
+    let describe = || (call_text(f, argument), description.reads.contains(&f));
+    evaluator.input(fields.concat(), may_happen, describe)
 }
 
 /// Describes a function with its argument: `list`, `cancel 3`.
@@ -209,15 +249,14 @@ impl Decode for Decoder<'_> {
     type Spec = Possible;
 
     fn op(&self, operation: &Operation) -> Result<Op, String> {
-        let (f, Description { functions, reads, .. }) = (operation.f.as_str(), self.description);
+        let f = operation.f.as_str();
+        let functions = self.description.functions;
         if !functions.is_empty() && !functions.contains(&f) {
             return Err(unknown_function(operation, functions));
         }
-        let fields =
-            [",\"f\":", &value_text(&f.into()), ",\"value\":", &value_text(&operation.input), "}"];
-        let describe = || (call_text(f, &operation.input), reads.contains(&f));
+        let may_happen = !self.is_void(operation);
         let (input, position) =
-            self.evaluator.input(fields.concat(), !self.is_void(operation), describe);
+            input(self.description, self.evaluator, f, &operation.input, may_happen);
         Ok(Op { is_pure: input.is_read && self.has_pure_reads, input, position })
     }
 
@@ -225,11 +264,14 @@ impl Decode for Decoder<'_> {
         let result = match &operation.outcome {
             _ if self.is_void(operation) => return Ok(Response::DidNotHappen),
             Outcome::Info { .. } => return Ok(Response::Unknown),
-            Outcome::Ok { value, .. } => value_text(value),
-            Outcome::Fail { .. } => value_text(&json!(MISMATCH)),
+            Outcome::Ok { value, .. } => value,
+            Outcome::Fail { .. } => &json!(MISMATCH),
         };
-        let id = self.evaluator.intern(&result);
-        Ok(Response::Answer(Ret { id: Some(id), text: self.evaluator.text(id) }))
+        let mut listed = result.clone();
+        sets::to_lists(&mut listed);
+        let with_sets = (listed != *result).then(|| Arc::new(result.clone()));
+        let id = self.evaluator.intern(&value_text(&listed));
+        Ok(Response::Answer(Ret { id: Some(id), text: self.evaluator.text(id), with_sets }))
     }
 
     fn initial_state(&self, value: &Value) -> Result<Possible, String> {

@@ -19,6 +19,8 @@ const FOREIGN_LIMIT_BYTES: u64 = 4 << 30;
 const CHUNK_BYTES: u64 = 1 << 20;
 /// How much of a converted text is searched for its format, in bytes.
 const SEARCHED_BYTES: usize = 16 << 20;
+/// Within how many bytes the first operation must end.
+const FIRST_OPERATION_BYTES: usize = (LONGEST_LINE_BYTES + CHUNK_BYTES) as usize;
 
 /// The path that means standard input.
 pub const STDIN: &str = "-";
@@ -46,10 +48,9 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
         let plain = history::to_plain_until(bytes.into(), &stop);
         input.beginning = plain.map_err(|e| malformed(path, &e))?.into_owned();
     }
-    let beginning = &input.beginning[..input.beginning.len().min(SEARCHED_BYTES)];
     let format = match options.format {
         Some(format) => format,
-        None => Format::detect(beginning).ok_or_else(|| unknown_format(path, beginning))?,
+        None => detect(path, &mut input)?,
     };
     if format == Format::Jsonl && options.independent {
         let problem = format!("{} has its keys in `key` fields", name(path));
@@ -72,6 +73,33 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
     Ok(history)
 }
 
+/// Detects the format. Reads on while the beginning may end within the first operation.
+fn detect(path: &Path, input: &mut Input<'_>) -> Result<Format, Failure> {
+    let mut length = input.beginning.len().min(SEARCHED_BYTES);
+    let may_be_cut = may_begin_operation(&input.beginning[..length]);
+    loop {
+        if let Some(format) = Format::detect(&input.beginning[..length]) {
+            return Ok(format);
+        }
+        let wanted = if may_be_cut { FIRST_OPERATION_BYTES.min(2 * length) } else { length };
+        let missing = wanted.saturating_sub(input.beginning.len()) as u64;
+        let read = input.rest.by_ref().take(missing).read_to_end(&mut input.beginning);
+        read.map_err(|e| unreadable(path, &e))?;
+        let available = wanted.min(input.beginning.len());
+        if available == length {
+            return Err(unknown_format(path, &input.beginning[..length]));
+        }
+        length = available;
+    }
+}
+
+/// Returns whether a text opens a value of JSON or EDN, or has an invocation. Any other is refused at once.
+fn may_begin_operation(text: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(text);
+    let start = text.trim_start_matches('\u{feff}').trim_start();
+    start.starts_with(['{', '[', '(', ';']) || text.contains(":invoke")
+}
+
 pub(super) fn unreadable(path: &Path, error: &Error) -> Failure {
     let failure = Failure::usage(format!("cannot read {}: {error}", name(path)));
     if error.kind() == ErrorKind::NotFound {
@@ -90,9 +118,9 @@ pub(super) fn open_plain<'a>(
     if path == Path::new(STDIN) || !path.is_file() {
         return None;
     }
-    let input =
+    let mut input =
         Input::open(path, limits).ok().filter(|input| history::is_plain(&input.beginning))?;
-    Some((limits.options.format.or_else(|| Format::detect(&input.beginning))?, input))
+    Some((limits.options.format.or_else(|| detect(path, &mut input).ok())?, input))
 }
 
 /// Returns the line number of the event at `index`, or `None` if the file cannot be read again within the limits.
@@ -191,5 +219,28 @@ pub(super) fn malformed(path: &Path, error: &HistoryError) -> Failure {
             LONGEST_LINE_BYTES >> 20
         )),
         _ => failure,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_operation_may_be_longer_than_the_beginning() {
+        for (format, text) in [
+            (Format::Edn, "{:process 0, :type :invoke, :f :write, :value 1}"),
+            (Format::Elle, r#"[{"process":0,"type":"invoke","f":"write","value":1}]"#),
+            (Format::Jsonl, r#"{"history":1,"workload":"kv","initial":1}"#),
+            (Format::Txt, "0\t:invoke\t:write\t1\n"),
+        ] {
+            let (beginning, rest) = text.as_bytes().split_at(9);
+            let mut input = Input { beginning: beginning.to_vec(), rest: Box::new(rest), size: 0 };
+            assert_eq!(detect(Path::new(STDIN), &mut input).ok(), Some(format));
+        }
+        let rest = Box::new(std::io::repeat(b'y'));
+        let mut endless = Input { beginning: b"y".to_vec(), rest, size: 0 };
+        assert!(detect(Path::new(STDIN), &mut endless).is_err());
+        assert_eq!(endless.beginning, b"y");
     }
 }

@@ -120,12 +120,6 @@ const MISTAKES: &[Mistake] = &[
         &["read → \"4\" (c0) shows \"4\" where 4 was written, by write 4 (c0)"],
     ),
     (
-        "register",
-        &[(0, "write", "a", "4", "ok", "4"), (0, "read", "a", "null", "ok", "4.0")],
-        &[0, 2],
-        &["read → 4.0 (c0) shows 4.0 where 4 was written, by write 4 (c0)"],
-    ),
-    (
         "kv",
         &[
             (0, "write", "a", "4", "ok", "4"),

@@ -30,7 +30,7 @@ fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess(
     for (workload, first, f, input, odd, usual) in [
         ("register", write, "read", "null", r#"{"value":1}"#, "7"),
         ("register", write, "read", "null", r#""1""#, "1"),
-        ("kv", write, "read", "null", "1.0", "1"),
+        ("kv", write, "read", "null", "1.5", "1"),
         ("register", Ok("read", "null", "null"), "write", "1", "17", "1"),
         ("porcupine-kv", Ok("append", r#""a""#, "null"), "read", "null", r#"["a"]"#, r#""b""#),
         ("set", add, "read", "null", r#"[{"id":1}]"#, "[2]"),
