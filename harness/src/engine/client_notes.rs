@@ -173,8 +173,10 @@ impl ClientNotes for RunNotes {
         log.left -= bytes.len();
         let full = log.left == 0;
         if let Some(file) = &mut log.file {
-            let _ =
-                file.append(bytes).and_then(|()| file.append(if full { LOG_IS_FULL } else { b"" }));
+            let _ = file.append(bytes);
+            if full {
+                let _ = file.end_with(LOG_IS_FULL);
+            }
         }
     }
 }

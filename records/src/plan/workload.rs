@@ -32,7 +32,7 @@ pub struct Programs {
 }
 
 impl Programs {
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }

@@ -19,6 +19,7 @@ mod rounds;
 mod scaling;
 mod schedule_file;
 mod schedule_text;
+mod secrets;
 mod subject;
 mod workload;
 

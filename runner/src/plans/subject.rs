@@ -5,6 +5,7 @@ use crate::systems::described::ClientKind;
 use crate::systems::{self, Profile, Selection, SharedSystem, System};
 use records::plan::OwnWorkload;
 use records::values::exit::Failure;
+use records::values::secrets::arguments::restore;
 use records::values::seed::Seed;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -38,6 +39,8 @@ impl Subject {
         seed: Seed,
         has_thresholds: bool,
     ) -> Result<(Request, Vec<String>), Failure> {
+        let request = &mut request.clone();
+        request.arguments.iter_mut().try_for_each(restore)?;
         let system = self.load(request.selection(), programs::workload_name(request))?;
         let drawn = match self.system {
             Some(_) => Vec::new(),

@@ -6,6 +6,7 @@ use faults::disk::Confined;
 use memmap2::MmapMut;
 use parking_lot::Mutex;
 pub use records::messages::ring::*;
+use records::values::secrets::masked;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -43,7 +44,17 @@ pub(crate) fn open() -> bool {
 
 /// Records that a message was sent.
 pub(crate) fn sent(from: u16, to: u16, content: &[u8]) -> MessageId {
-    let (id, content) = (MessageId::new(to, content), &content[..content.len().min(CONTENT_BYTES)]);
+    sent_as(MessageId::new(to, content), from, content)
+}
+
+/// Like [`sent`], for a text that may hold a secret.
+pub(crate) fn sent_text(from: u16, to: u16, text: &[u8]) -> MessageId {
+    let start = String::from_utf8_lossy(&text[..text.len().min(2 * CONTENT_BYTES)]);
+    sent_as(MessageId::new(to, text), from, masked(&start).as_bytes())
+}
+
+fn sent_as(id: MessageId, from: u16, content: &[u8]) -> MessageId {
+    let content = &content[..content.len().min(CONTENT_BYTES)];
     append(Record { step: Step::Sent, from, id, time: machine_time(), content });
     id
 }

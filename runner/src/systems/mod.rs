@@ -209,14 +209,25 @@ impl dyn System {
         self.lifecycle().map_or_else(built_in, Lifecycle::own_classes)
     }
 
-    /// Returns what must not be written to the run folder. A part of a crash mark is left out, because masking it would
-    /// hide a crash.
+    /// Returns what must not be written to the run folder, and makes it known to the whole process. A part of a crash
+    /// mark is left out, because masking it would hide a crash.
     #[doc(hidden)]
     pub fn secrets(&self) -> Secrets {
         let Profile { nodes, secrets, .. } = self.profile();
         let all = nodes.containers.iter().flat_map(|project| &project.secrets).chain(secrets);
-        let is_mark = |one: &Secret| nodes.crash_marks.iter().any(|mark| mark.contains(&one.value));
-        Secrets::new(all.filter(|secret| !is_mark(secret)).cloned().collect())
+        Secrets::new(all.cloned().collect()).make_known();
+        let mut all = Secrets::known().all().to_vec();
+        all.retain(|secret| !nodes.crash_marks.iter().any(|mark| mark.contains(&secret.value)));
+        Secrets::new(all)
+    }
+
+    /// Returns the secrets that other hosts may learn. Of this machine's environment, these are only the variables that
+    /// the system's file names.
+    pub(crate) fn secrets_for_hosts(&self) -> Vec<Secret> {
+        let is_named = |name: &str| self.lifecycle().is_some_and(|file| file.mentions(name));
+        let mut all = self.secrets().all().to_vec();
+        all.retain(|secret| std::env::var_os(&secret.name).is_none() || is_named(&secret.name));
+        all
     }
 
     /// Returns the version under test, or a text that says why there is none.

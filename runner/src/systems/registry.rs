@@ -7,6 +7,7 @@ use super::maelstrom::Maelstrom;
 use super::{Isolation, System, compose, is_file};
 use parking_lot::Mutex;
 use records::values::exit::Failure;
+use records::values::secrets::arguments;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -116,6 +117,7 @@ impl Deref for SharedSystem {
 impl SharedSystem {
     /// Creates the selected system. This reads its file, and calls Docker for a compose file.
     pub fn load(selection: &Selection, client: ClientKind) -> Result<Self, Failure> {
+        arguments::find(&selection.arguments).make_known();
         let name = selection.name.as_str();
         let system = if compose::starts_containers(name) {
             compose::create_with(&compose::Programs::default(), selection, client)?
@@ -133,7 +135,10 @@ impl SharedSystem {
             return Err(Failure::usage(message)
                 .hint("`--consistency LEVEL` names the level by which a run is judged"));
         }
-        Ok(Self::Owned(system.into()))
+        let system = Self::Owned(system.into());
+        // The check of the installation may already quote a secret.
+        system.secrets();
+        Ok(system)
     }
 
     /// Keeps the system until the process ends. Only public functions that return such a reference need this.

@@ -6,6 +6,7 @@ use clap::parser::ValueSource;
 use clap::{Args, CommandFactory};
 use history::shell_word;
 use records::values::exit::Failure;
+use records::values::secrets::arguments::{self, PREFIX, UPGRADE_PREFIX};
 use records::values::seed::Seed;
 use runner::plans::{Plan, Subject};
 use serde::{Deserialize, Serialize};
@@ -77,6 +78,14 @@ impl RunCommand {
         self.flags.get(flag)?.as_deref()
     }
 
+    /// Returns the command as it may be shown and recorded. It then takes its secrets from the environment.
+    pub(crate) fn without_secrets(&self) -> Self {
+        let command = Self { arguments: arguments::hide(&self.arguments, PREFIX), ..self.clone() };
+        let Some(variant) = self.value("upgrade-to") else { return command };
+        let words = Vec::from_iter(variant.split(',').map(str::to_owned));
+        command.with("upgrade-to", arguments::hide(&words, UPGRADE_PREFIX).join(","))
+    }
+
     /// Returns the arguments of `harness`, starting with `run`.
     pub(crate) fn words(&self) -> Vec<String> {
         let mut words = vec!["run".to_owned()];
@@ -110,7 +119,8 @@ impl RunCommand {
 
 impl fmt::Display for RunCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words: Vec<String> = self.words().iter().map(|word| shell_word(word)).collect();
+        let words: Vec<String> =
+            self.without_secrets().words().iter().map(|word| shell_word(word)).collect();
         write!(f, "harness {}", words.join(" "))
     }
 }

@@ -11,6 +11,7 @@ use reader::verdicts::Verdict;
 use records::moments;
 use records::values::duration;
 use records::values::exit::Failure;
+use records::values::secrets::masked;
 use runner::plans::Subject;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
@@ -49,7 +50,7 @@ pub(crate) fn run(
             seed: args.seed,
             shard,
             programs: programs(&plan),
-            plan,
+            plan: plan.without_secrets(),
         },
         args,
     )?;
@@ -59,7 +60,7 @@ pub(crate) fn run(
         waiting.iter().filter_map(|run| impossible.get(&run.combination)).collect();
     waiting.retain(|run| !impossible.contains_key(&run.combination));
     announce(quiet, "Running", &forecast(&writer.journal, &waiting, args.jobs));
-    execute(&mut writer, waiting, args, signals)?;
+    execute(&plan, &mut writer, waiting, args, signals)?;
     if !signals.any() {
         gaps.into_iter().try_for_each(|why| writer.append(JournalLine::Gap(why.clone())))?;
         writer.append(JournalLine::End)?;
@@ -88,7 +89,7 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
         if is_misspelled || reasons.len() + 1 == plan.combinations.len() {
             return Err(failure.details(reasons.into_values()));
         }
-        reasons.insert(position, failure.message);
+        reasons.insert(position, masked(&failure.message));
     }
     shared_network.into_iter().for_each(reader::output::terminal::announce_shared_network);
     Ok(reasons)
@@ -143,12 +144,13 @@ fn forecast(journal: &NightJournal, waiting: &[RunId], jobs: u16) -> String {
 }
 
 fn execute(
+    plan: &NightPlan,
     writer: &mut JournalWriter,
     waiting: Vec<RunId>,
     args: &NightArgs,
     signals: &Signals,
 ) -> Result<(), Failure> {
-    let (plan, runs) = (writer.journal.header.plan.clone(), writer.journal.folder.join(RUNS));
+    let runs = writer.journal.folder.join(RUNS);
     let (start, spent_before) = (Instant::now(), writer.journal.spent);
     let total = writer.journal.runs.len() + waiting.len();
     let time = |run: RunId| plan.combinations[run.combination].time;
@@ -176,9 +178,10 @@ fn execute(
             pool.add(run, command, time(run));
         }
         let Some((run, document)) = pool.wait() else { return Ok(()) };
-        let record = RunRecord::new(run, &command(run), &document, &runs);
+        let shown = command(run).without_secrets();
+        let record = RunRecord::new(run, &shown, &document, &runs);
         let mut line =
-            format!("{:<7} {}", record.verdict.to_string(), command(run).words()[1..].join(" "));
+            format!("{:<7} {}", record.verdict.to_string(), shown.words()[1..].join(" "));
         if record.verdict != Verdict::Valid {
             line += &format!(": {}", record.headline);
         }

@@ -43,6 +43,15 @@ pub(crate) struct RunId {
 }
 
 impl NightPlan {
+    /// Returns the plan as it is written to the journal.
+    pub(crate) fn without_secrets(&self) -> Self {
+        let mut plan = self.clone();
+        for combination in &mut plan.combinations {
+            combination.command = combination.command.without_secrets();
+        }
+        plan
+    }
+
     /// Returns the runs of a shard in order. Each run goes to the shard that has the least work so far.
     pub(crate) fn runs(&self, shard: Shard) -> Vec<RunId> {
         let mut runs = Vec::new();

@@ -2,6 +2,7 @@
 
 use super::style::{Style, escaped};
 use super::{Terminal, output};
+use records::values::secrets::masked;
 use std::fmt::{Debug, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -60,7 +61,7 @@ impl Subscriber for Log {
         });
         let origin =
             format!("[{:8.3}s {}]", self.start.elapsed().as_secs_f64(), event.metadata().target());
-        let line = self.style.dim(&origin) + &escaped(&text) + "\n";
+        let line = self.style.dim(&origin) + &escaped(&masked(&text)) + "\n";
         // The line replaces the live line, which its next redraw puts below.
         if self.live { output::overwrite_line(&line) } else { output::to_stderr(&line) }
     }

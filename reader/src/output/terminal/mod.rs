@@ -27,6 +27,7 @@ use parking_lot::Mutex;
 use records::event::{Event, Sink};
 use records::values::characters::Lookalike;
 use records::values::exit::{Exit, Failure};
+use records::values::secrets::Secrets;
 use std::backtrace::Backtrace;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -166,7 +167,8 @@ pub fn announce_shared_network(why: String) {
 
 /// Prints an expected error: one sentence, its details and its hints.
 pub fn failure(failure: &Failure) {
-    to_stderr(&render_failure(failure, &Style::stderr()));
+    let failure = Secrets::known().mask_failure(failure.clone());
+    to_stderr(&render_failure(&failure, &Style::stderr()));
 }
 
 fn render_failure(failure: &Failure, style: &Style) -> String {

@@ -4,6 +4,7 @@
 //! When the harness ends, a bound process is killed, and any other finds its input closed. Errors continue the sentence "the model …".
 
 use super::Bind;
+use crate::values::secrets::masked;
 use crate::values::text::{label, without_colours};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
@@ -82,7 +83,7 @@ impl ModelProcess {
     fn exchange(&mut self, request: &[u8]) -> Result<String, String> {
         self.send_and_receive(request).map_err(|why| {
             let printed = String::from_utf8_lossy(&self.stderr_tail);
-            let printed = without_colours(&printed);
+            let printed = masked(&without_colours(&printed));
             match printed.lines().map(str::trim).rfind(|line| !line.is_empty()) {
                 Some(line) => format!(
                     "{why}, and said last `{}` (`--verbose` shows all)",
@@ -183,9 +184,11 @@ fn single_line(output: Vec<u8>, is_asked: bool) -> Result<String, String> {
     let text = String::from_utf8(output).map_err(|_| "wrote a line that is not UTF-8")?;
     let (line, rest) = text.split_once('\n').unwrap_or((&text, ""));
     if is_asked && rest.is_empty() {
-        return Ok(text);
+        // Any other line is no answer, and will be quoted in part. States must stay as they are.
+        let is_answer = text.starts_with("[[") || history::parse_value(&text).is_ok();
+        return Ok(if is_answer { text } else { masked(&text) });
     }
-    let line = label(line, QUOTE_LIMIT);
+    let line = label(&masked(line), QUOTE_LIMIT);
     Err(format!(
         "wrote more lines than it was asked for, first `{line}` (other output belongs on standard error)"
     ))

@@ -2,8 +2,10 @@
 //!
 //! Reports and exports are made from the folder, also much later and on machines that do not know the secrets. So text
 //! is masked before it is written there, and the secrets stay in memory. `forms` says how a secret may be spelled, and
-//! [`MaskedWriter`] masks a stream. Which values are secrets is decided by the system that has them.
+//! [`MaskedWriter`] masks a stream. `finder` decides which values are secrets, and `arguments` handles command lines.
 
+pub mod arguments;
+pub mod finder;
 mod forms;
 #[cfg(test)]
 mod tests;
@@ -12,10 +14,11 @@ mod writer;
 pub use writer::MaskedWriter;
 
 use super::exit::Failure;
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// This many bytes of a longer secret are masked by themselves, because messages are often cut or wrapped.
 const PART_BYTES: usize = 16;
@@ -27,6 +30,25 @@ const RARE_BYTES: usize = 8;
 const WORD_BYTES: usize = 11;
 /// The length of the longest code, such as `client-not-ready`.
 const CODE_BYTES: usize = 24;
+/// How the text in place of a secret begins.
+const MARK: &str = "[masked ";
+
+/// The secrets of the environment, and of all systems that this process has loaded.
+static KNOWN: LazyLock<RwLock<Secrets>> =
+    LazyLock::new(|| RwLock::new(finder::Finder::of_variables(finder::environment())));
+
+/// Masks all [known](Secrets::make_known) secrets. Call this before a text is cut, because the writers of the records
+/// cannot recognise a short piece of a secret.
+pub fn masked(text: &str) -> String {
+    let mut text = text.to_owned();
+    Secrets::known().mask(&mut text);
+    text
+}
+
+/// Returns the first characters of the [`masked`] text.
+pub fn excerpt(text: &str, length: usize) -> String {
+    masked(text).chars().take(length).collect()
+}
 
 /// One line of text that must not be recorded. `Debug` shows only the name.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +97,18 @@ impl Secrets {
         Self((!all.is_empty()).then(|| Arc::new(Index { all, starts })))
     }
 
+    /// Returns the secrets of this process, for code that belongs to no particular run.
+    pub fn known() -> Self {
+        KNOWN.read().clone()
+    }
+
+    /// Adds these secrets to those of the process.
+    pub fn make_known(&self) {
+        let mut known = KNOWN.write();
+        let new = self.all().iter().filter(|secret| !known.all().contains(secret));
+        *known = Self::new(known.all().iter().chain(new).cloned().collect());
+    }
+
     pub fn all(&self) -> &[Secret] {
         self.0.as_ref().map_or(&[], |index| &index.all)
     }
@@ -100,16 +134,23 @@ impl Secrets {
     /// Masks the answer to an operation. Numbers and short words stay, because a client may have written them.
     pub fn mask_answer(&self, answer: &mut Value) {
         let is_rare = |value: &str| value.len() >= RARE_BYTES && !is_number(value);
-        for_each_text(answer, &|text| self.mask_some(text, is_rare));
+        for_each_text(answer, &|text| {
+            if !is_word(text, WORD_BYTES) {
+                self.mask_some(text, is_rare);
+            }
+        });
     }
 
     /// Masks a line of a JSON Lines file.
     pub(crate) fn mask_record(&self, record: &mut Value) {
-        for field in record.as_object_mut().into_iter().flat_map(|fields| fields.values_mut()) {
-            match field {
+        match record {
+            Value::Object(fields) => fields.values_mut().for_each(|field| match field {
                 Value::String(code) if is_code(code) => self.mask_code(code),
-                _ => for_each_text(field, &|text| self.mask(text)),
-            }
+                _ => self.mask_record(field),
+            }),
+            Value::Array(items) => items.iter_mut().for_each(|item| self.mask_record(item)),
+            Value::String(text) => self.mask(text),
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
     }
 
@@ -150,6 +191,7 @@ impl Index {
             let (matched, length) = forms::common_start(&secret.value[offset..], &text[start..]);
             let end = start + length;
             let is_secret = matched >= PART_BYTES.min(secret.value.len())
+                && !text[..start].ends_with(MARK.as_bytes())
                 && !is_within_word(&secret.value, &text[..start], &text[end..]);
             is_secret.then_some(Occurrence { start, end, secret })
         });
@@ -181,7 +223,7 @@ fn replace<'a>(text: &[u8], found: impl Iterator<Item = Occurrence<'a>>) -> Vec<
     let (mut masked, mut from) = (Vec::with_capacity(text.len()), 0);
     for Occurrence { start, end, secret } in found {
         masked.extend_from_slice(&text[from..start]);
-        masked.extend_from_slice(format!("[masked {}]", secret.name).as_bytes());
+        masked.extend_from_slice(format!("{MARK}{}]", secret.name).as_bytes());
         from = end;
     }
     masked.extend_from_slice(&text[from..]);

@@ -1,6 +1,6 @@
 //! Tests of what is masked, and of what must stay.
 
-use super::{MaskedWriter, Secret, Secrets};
+use super::{MaskedWriter, Secret, Secrets, arguments, excerpt};
 use serde_json::json;
 
 fn secrets(value: &str) -> Secrets {
@@ -56,10 +56,14 @@ fn what_checks_read_is_left_alone() {
     let mut record = json!({"type": "finding", "log": ["finding"], "text": "a finding"});
     secrets("finding").mask_record(&mut record);
     assert_eq!(record, json!({"type": "finding", "log": ["[masked A]"], "text": "a [masked A]"}));
-    let mut answer = json!(["12345678", "hunter2-hunter3"]);
+    let mut record = json!({"nodes": [{"role": "learner"}]});
+    secrets("learner").mask_record(&mut record);
+    assert_eq!(record["nodes"][0]["role"], "learner");
+    let mut answer = json!(["reserved", "12345678", "hunter2-hunter3"]);
+    secrets("reserved").mask_answer(&mut answer);
     secrets("12345678").mask_answer(&mut answer);
     secrets("hunter2-hunter3").mask_answer(&mut answer);
-    assert_eq!(answer, json!(["12345678", "[masked A]"]));
+    assert_eq!(answer, json!(["reserved", "12345678", "[masked A]"]));
 }
 
 #[test]
@@ -72,4 +76,47 @@ fn a_stream_is_masked_wherever_it_is_split() {
         drop(writer);
         assert!(written == text.replace("hunter2", "[masked A]").as_bytes(), "{size}");
     }
+}
+
+#[test]
+fn a_cut_leaves_no_piece_of_a_secret() {
+    let secrets = secrets("k4-otter-9");
+    secrets.make_known();
+    assert_eq!(excerpt("bad k4-otter-9", 11), "bad [masked");
+    let mut written = Vec::new();
+    let mut writer = MaskedWriter::new(&mut written, secrets);
+    writer.append(b"first\nbad k4-ott").unwrap();
+    writer.end_with(b"full").unwrap();
+    drop(writer);
+    assert_eq!(written, b"first\nfull");
+}
+
+#[test]
+fn a_command_line_keeps_its_settings_and_loses_its_secrets() {
+    let hide = |line: &str| {
+        let words = Vec::from_iter(line.split(' ').map(str::to_owned));
+        let hidden = arguments::hide(&words, "S_");
+        assert_eq!(arguments::hide(&hidden, "S_"), hidden);
+        hidden.join(" ")
+    };
+    let settings = "sort_key=name auth=trust token=on max_tokens=100000 password=postgres \
+        --token-file a1b2c3d4 secret=/dev/null --no-password --verbose";
+    assert_eq!(hide(settings), settings);
+    for (typed, hidden) in [
+        ("token=wolf token=lynx", "token=[masked S_TOKEN] token=[masked S_TOKEN2]"),
+        ("--api-key b3R0ZXI0Mg== -v", "--api-key [masked S_API_KEY] -v"),
+        ("-c db.password=a=b-c", "-c db.password=[masked S_DB_PASSWORD]"),
+        ("db://ada:wolf@host?a=b", "[masked S_1]"),
+    ] {
+        assert_eq!(hide(typed), hidden);
+    }
+}
+
+#[test]
+fn a_hidden_value_comes_back_from_the_environment() {
+    let mut word = "token=[masked PATH]".to_owned();
+    arguments::restore(&mut word).unwrap();
+    assert_eq!(word, format!("token={}", std::env::var("PATH").unwrap()));
+    let failure = arguments::restore(&mut "[masked NEVER_SET]".to_owned()).unwrap_err();
+    assert_eq!(failure.hints, ["set the environment variable `NEVER_SET` to its value"]);
 }

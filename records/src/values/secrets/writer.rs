@@ -1,6 +1,6 @@
 //! Masks a stream, in which a secret may be split between two writes.
 
-use super::{Secrets, replace};
+use super::{PART_BYTES, Secrets, replace};
 use std::io::{self, Write};
 
 /// How much of an unfinished line is held back at most, in bytes.
@@ -33,6 +33,13 @@ impl<W: Write> MaskedWriter<W> {
             }
             None => Ok(()),
         }
+    }
+
+    /// Ends a stream that was cut with a note. The last bytes are dropped, because they may begin a secret.
+    pub fn end_with(&mut self, note: &[u8]) -> io::Result<()> {
+        self.pass_on(self.held.len().saturating_sub(PART_BYTES))?;
+        self.held.clear();
+        self.output.write_all(note)
     }
 
     /// Writes the first `length` bytes, and the rest of a secret that begins in them.

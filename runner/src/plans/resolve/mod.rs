@@ -239,6 +239,7 @@ impl Plan {
     /// # Errors
     /// When the plan cannot be run.
     pub fn check(&mut self) -> Result<(), Failure> {
+        self.restore_secrets()?;
         let system = &*self.load_system()?;
         system.check(Setting::Nodes(self.nodes))?;
         let machines = self.machines()?;

@@ -37,11 +37,12 @@ impl Plan {
     /// Returns the name under which runs share their moments. Other settings or workloads reach other moments.
     pub fn catalog_name(&self) -> String {
         let program = self.program.iter().map(|path| path.display().to_string());
+        let arguments = self.without_secrets().arguments;
         let words = [&self.system, &self.workload]
             .into_iter()
             .chain(&self.version)
             .chain(&self.bug)
-            .chain(self.arguments.iter().skip(self.drawn_arguments.len()));
+            .chain(arguments.iter().skip(self.drawn_arguments.len()));
         let disks = self.has_disk_faults().then(|| "with disks".to_owned());
         Vec::from_iter(words.cloned().chain(program).chain(disks)).join(" ")
     }

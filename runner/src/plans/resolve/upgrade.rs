@@ -11,6 +11,7 @@ use crate::systems::{NodeVariant, Selection, SharedSystem, System};
 use faults::{Entry, Fault, NodeKind, Target, Trigger, Upgrade};
 use records::plan::UpgradePlan;
 use records::values::exit::Failure;
+use records::values::secrets::{arguments, masked};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
@@ -41,6 +42,7 @@ pub(super) fn requested(request: &Request) -> Result<Option<UpgradePlan>, Failur
             }
         }
     }
+    plan.variables.values_mut().try_for_each(arguments::restore)?;
     Ok(Some(plan))
 }
 
@@ -242,7 +244,7 @@ impl Plan {
         // The name of an image says nothing certain about the version in it.
         upgrade.variant =
             NodeVariant { changes_version: old != new && variant.images.is_empty(), ..variant };
-        let typed = format!("{new} ({})", upgrade.text(upgrade.program.clone()));
+        let typed = format!("{new} ({})", masked(&upgrade.text(upgrade.program.clone())));
         upgrade.versions = if old == new { [old, typed] } else { [old, new] };
         self.upgrade = Some(upgrade);
         Ok(())

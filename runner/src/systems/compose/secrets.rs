@@ -1,34 +1,18 @@
 //! Finds the values of a project that must not appear in a run folder.
-//!
-//! A file of variables also holds settings such as `3`, `true` or the name of a service. Masking those would make logs
-//! unreadable. So a value is a secret unless it is ordinary, and a name such as `PASSWORD` leaves little that is.
 
 use super::yaml::{entries, items, text, texts};
 use records::values::secrets::Secret;
+use records::values::secrets::finder::{Finder, VALUE_LIMIT_BYTES, environment, is_confidential};
 use records::values::settings_file::read_settings;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-
-/// Words that are in many logs, or that a check looks for.
-const ORDINARY: &str = "true false null none enabled disabled always never localhost http https unix tcp udp \
-    trace debug info warn warning error fatal panic panicked thread production development serializable \
-    test user root admin password";
-/// Parts of names whose values are confidential.
-const CONFIDENTIAL_PARTS: [&str; 5] = ["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL"];
-const CONFIDENTIAL_ENDS: [&str; 8] = ["KEY", "PASS", "PW", "PWD", "AUTH", "SALT", "PIN", "COOKIE"];
-/// Ends of names whose values only say where a secret is.
-const PLACE_ENDS: [&str; 3] = ["_FILE", "_PATH", "_DIR"];
-/// How much of one value is masked, in bytes. A longer one is data rather than a key.
-const VALUE_LIMIT_BYTES: usize = 64 << 10;
 
 /// Returns the secrets of a project. `written` are the compose files before their variables were replaced.
 pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) -> Vec<Secret> {
     let all_text: String = written.iter().map(|file| file.to_string()).collect();
-    let mut finder = Finder { known: known_words(resolved), found: BTreeMap::new() };
-    let inherited = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let inherited = BTreeMap::from_iter(inherited);
+    let mut finder = Finder::new(&own_names(resolved));
+    let inherited = environment();
     let mut variables = read_variables(env_files, &inherited);
     let is_used =
         |name: &str| ["$", "${"].iter().any(|sign| all_text.contains(&format!("{sign}{name}")));
@@ -61,7 +45,7 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
             }
         }
     }
-    finder.found.into_iter().map(|(value, name)| Secret { name, value }).collect()
+    finder.finish()
 }
 
 /// Reads files of variables. Whether `${NAME}` is replaced depends on the quotes and on the version of Compose, so such
@@ -93,90 +77,9 @@ fn read_variables(
     variables
 }
 
-struct Finder {
-    /// The ordinary words, in lowercase.
-    known: BTreeSet<String>,
-    /// The name of each secret, by its value.
-    found: BTreeMap<String, String>,
-}
-
-impl Finder {
-    /// Adds each line of a value, and the parts of it that a program may print alone.
-    fn add(&mut self, name: &str, value: &str, is_confidential: bool) {
-        let lines = value.lines().scan(0, |total, line| {
-            *total += line.len();
-            (*total <= VALUE_LIMIT_BYTES).then_some(line.trim())
-        });
-        for line in lines {
-            self.add_line(name, line, is_confidential);
-            let logins = line.split("://").skip(1).filter_map(|url| url.rsplit_once('@'));
-            for (_, password) in logins.filter_map(|(login, _)| login.split_once(':')) {
-                let decoded = percent_encoding::percent_decode_str(password).decode_utf8_lossy();
-                self.add_line(name, &decoded, true);
-            }
-            let words = line.split([' ', '\t', '=', ':', ',', ';', '"', '\'']);
-            let words = words.filter(|word| is_confidential && word.len() + 2 < line.len());
-            words.for_each(|word| self.add_line(name, word, false));
-        }
-    }
-
-    fn add_line(&mut self, name: &str, line: &str, is_confidential: bool) {
-        let is_ordinary = if is_confidential {
-            line.len() < 4 || is_quantity(line, 5) || self.known.contains(&line.to_lowercase())
-        } else {
-            self.is_setting(line)
-        };
-        if !is_ordinary {
-            self.found.entry(line.to_owned()).or_insert_with(|| name.to_owned());
-        }
-    }
-
-    /// Returns whether a value is a word, a path, options, or made of numbers and ordinary words.
-    fn is_setting(&self, value: &str) -> bool {
-        let is_word = |word: &str| {
-            let is_plain = word.bytes().all(|byte| byte.is_ascii_lowercase())
-                || word.bytes().all(|byte| byte.is_ascii_uppercase());
-            is_plain && word.len() <= 8
-        };
-        let has_words = value.starts_with(['/', '.', '-']) && !is_confidential_anywhere(value);
-        let is_ordinary = |word: &str| {
-            word.len() < 3
-                || is_quantity(word, 11)
-                || self.known.contains(&word.to_lowercase())
-                || has_words && is_word(word)
-        };
-        value.len() < 6 || is_word(value) || value.is_ascii() && words(value).all(is_ordinary)
-    }
-}
-
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !c.is_alphanumeric())
-}
-
-/// Returns whether a word is a number of at most `digits` digits, perhaps with a unit.
-fn is_quantity(word: &str, digits: usize) -> bool {
-    let unit = word.trim_start_matches(|c: char| c.is_ascii_digit());
-    let units =
-        ["", "ms", "s", "m", "h", "d", "k", "kb", "mb", "mi", "mib", "g", "gb", "gi", "gib"];
-    (1..=digits).contains(&(word.len() - unit.len()))
-        && units.contains(&unit.to_lowercase().as_str())
-}
-
-fn is_confidential(name: &str) -> bool {
-    let name = name.to_uppercase();
-    let ends_with_any = |ends: &[&str]| ends.iter().any(|end| name.ends_with(end));
-    ends_with_any(&CONFIDENTIAL_ENDS)
-        || CONFIDENTIAL_PARTS.iter().any(|part| name.contains(part)) && !ends_with_any(&PLACE_ENDS)
-}
-
-/// Returns whether options name a secret, as `--requirepass swordfish` does.
-fn is_confidential_anywhere(options: &str) -> bool {
-    options.starts_with('-') && words(options).any(is_confidential)
-}
-
-/// Returns the ordinary words, with those by which the project names its hosts and images.
-fn known_words(resolved: &Value) -> BTreeSet<String> {
-    let mut names = vec![ORDINARY.to_owned()];
+/// Returns the words by which the project names its hosts and images.
+fn own_names(resolved: &Value) -> Vec<String> {
+    let mut names = Vec::new();
     for (name, keys) in entries(&resolved["services"]) {
         names.push(name.clone());
         names.extend(
@@ -185,8 +88,7 @@ fn known_words(resolved: &Value) -> BTreeSet<String> {
         names.extend(entries(&keys["networks"]).flat_map(|(_, keys)| texts(&keys["aliases"])));
         names.extend(items(&keys["volumes"]).filter_map(|mount| text(&mount["target"])));
     }
-    let known = names.iter().flat_map(|name| words(name).chain([name.as_str()]));
-    known.map(str::to_lowercase).collect()
+    names
 }
 
 /// Reads a file of text. A device or a pipe is left to Compose.

@@ -81,7 +81,7 @@ impl Command {
         self.words().iter().flat_map(|word| template::names(word))
     }
 
-    fn words(&self) -> &[String] {
+    pub(super) fn words(&self) -> &[String] {
         match self {
             Self::Words(words) => words,
             Self::Line(_) => &[],

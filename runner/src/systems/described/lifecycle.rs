@@ -20,6 +20,8 @@ use faults::netns::NamespaceHandle;
 use faults::{CommandCall, Fault, OwnClass, OwnClasses};
 use history::NodeId;
 use records::values::exit::Failure;
+use records::values::secrets::Secrets;
+use records::values::secrets::finder::Finder;
 use records::{node_work_folder, shared_folder};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -102,6 +104,21 @@ impl Lifecycle {
             lifecycle.variant.bin = lifecycle.variant.bin.take().map(anchored);
         }
         lifecycle
+    }
+
+    /// Returns the secrets among the file's `variables` and `environment`.
+    pub(super) fn secrets(&self) -> Secrets {
+        let keys = &self.description.lifecycle;
+        let of_nodes = keys.nodes.values().flat_map(|node| &node.variables);
+        let environment = self.description.kinds.iter().flat_map(|kind| &kind.environment);
+        let values = self.file_values();
+        let all = keys.variables.iter().chain(of_nodes).chain(environment);
+        Finder::of_variables(all.map(|(name, value)| (name, values.fill(value))))
+    }
+
+    /// Returns whether a command of the file contains this name.
+    pub(crate) fn mentions(&self, name: &str) -> bool {
+        self.description.commands().flat_map(Command::words).any(|word| word.contains(name))
     }
 
     /// Returns how long each step of the start may take.

@@ -61,6 +61,7 @@ use file::{Description, Version};
 use probe::{Answers, CommandProbe};
 use process::Program;
 use records::values::exit::Failure;
+use records::values::secrets::excerpt;
 use standard::{Protocol, ProtocolSettings};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -198,6 +199,7 @@ impl DescribedSystem {
         project: Option<Arc<Project>>,
     ) -> Self {
         let lifecycle = Arc::new(Lifecycle::new(description.clone(), variant, project));
+        lifecycle.secrets().make_known();
         let mut profile = profile(&description);
         profile.programs = lifecycle.programs();
         profile.nodes.lifecycle = Some(Arc::clone(&lifecycle));
@@ -257,7 +259,7 @@ impl DescribedSystem {
         let printed = process::run(&command.into(), VERSION_LIMIT);
         match printed {
             Ok(text) => match text.lines().map(str::trim).find(|line| !line.is_empty()) {
-                Some(line) => line.chars().take(VERSION_LENGTH).collect(),
+                Some(line) => excerpt(line, VERSION_LENGTH),
                 None => "unknown (its command printed nothing)".to_owned(),
             },
             Err(why) => format!("unknown (its command {why})"),

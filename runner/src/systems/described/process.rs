@@ -11,6 +11,7 @@ use crate::systems::call::ExitWatch;
 use faults::netns::NamespaceHandle;
 use nix::poll::{PollFd, PollFlags, poll};
 use records::fatal_error;
+use records::values::secrets::masked;
 use records::values::text::without_colours;
 use std::cell::{Cell, RefCell};
 use std::io::Read;
@@ -218,7 +219,7 @@ impl CommandOutput {
 
     /// Returns the start of the last line of the standard output that is not empty, without control characters.
     pub(crate) fn last_line(&self) -> String {
-        let text = self.stdout.text();
+        let text = masked(&self.stdout.text());
         let line = text.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or_default();
         line.chars().map(|c| if c.is_control() { ' ' } else { c }).take(QUOTED_LENGTH).collect()
     }
@@ -277,6 +278,7 @@ impl Tail {
 
 /// Adds the fatal error in `printed` to a message, or else its last lines.
 fn with_quote(message: String, printed: &str) -> String {
+    let printed = masked(printed);
     let lines: Vec<&str> = printed.lines().filter(|line| !line.trim().is_empty()).collect();
     let last = lines[lines.len().saturating_sub(QUOTED_LINES)..].iter();
     let last = last.map(|line| line.trim().chars().take(QUOTED_LENGTH).collect::<String>());

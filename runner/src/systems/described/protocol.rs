@@ -29,6 +29,7 @@
 use super::request::Request;
 use history::{NodeId, parse_value, value_text};
 use parking_lot::Mutex;
+use records::values::secrets::{Secrets, masked};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -158,10 +159,12 @@ pub(super) fn answer<R: Request>(
 }
 
 fn refused(class: ErrorClass, error: &str) -> ClientError {
-    let code = error_code(error);
+    let mut error = error.to_owned();
+    Secrets::known().mask_error(&mut error);
+    let code = error_code(&error);
     // Drop the message: it comes from the client, but the history would quote it as a wrong answer of the
     // system.
-    let message = if code == WRONG_ANSWER { String::new() } else { error.to_owned() };
+    let message = if code == WRONG_ANSWER { String::new() } else { error };
     ClientError { class, code, message }
 }
 
@@ -212,6 +215,7 @@ fn shortened(error: &str) -> String {
 
 /// Quotes a line for an error message. Control characters are escaped, and a long line is cut off.
 pub(super) fn quoted(line: &str) -> String {
+    let line = masked(line);
     let mut text = String::new();
     for c in line.chars().take(QUOTE_LIMIT) {
         match c {

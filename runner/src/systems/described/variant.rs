@@ -2,6 +2,7 @@
 
 use super::file::lifecycle::is_variable_name;
 use records::values::exit::{Failure, nearest};
+use records::values::secrets::arguments;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -48,6 +49,7 @@ fn unknown(name: &str, word: &str, declared: &BTreeMap<String, String>) -> Failu
     let names: Vec<&str> = declared.keys().map(String::as_str).collect();
     let defaults: Vec<String> =
         declared.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    arguments::find(&defaults).make_known();
     let known = match defaults.is_empty() {
         true => "the file has no `[variables]`".to_owned(),
         false => format!("its variables, with their defaults, are {}", defaults.join(", ")),

@@ -17,6 +17,7 @@ use crate::systems::ProtocolMarks;
 use crate::systems::maelstrom::line::LIMIT_BYTES;
 use parking_lot::Mutex;
 use records::lost_output::OutputTotals;
+use records::values::secrets::masked;
 use std::fmt;
 use std::io::Write;
 use std::sync::Arc;
@@ -118,7 +119,7 @@ impl Log {
 /// Truncates a line and replaces its control characters, so that it can be quoted in the log.
 fn quoted(line: &[u8]) -> String {
     // A character has at most four bytes, so this is enough for `QUOTE_LIMIT` characters.
-    let beginning = String::from_utf8_lossy(&line[..line.len().min(4 * QUOTE_LIMIT)]);
+    let beginning = masked(&String::from_utf8_lossy(&line[..line.len().min(4 * QUOTE_LIMIT)]));
     let all = line.len() <= 4 * QUOTE_LIMIT && beginning.chars().nth(QUOTE_LIMIT).is_none();
     let quote = beginning.chars().take(QUOTE_LIMIT).map(visible);
     quote.chain((!all).then_some('…')).collect()

@@ -128,6 +128,7 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     let address =
         |listener: &TcpListener| listener.local_addr().map_err(|e| bridge_failure("listen", &e));
     let addresses = NodeAddresses { peer: address(&peers)?, client: address(&clients)? };
+    records::values::secrets::arguments::find(&args.arguments).make_known();
     ring::open();
     let router = Router::new(args.id.0, args.nodes, Log::to_stderr(&args.token));
     let program = Program::start(&args.bin, &args.arguments, &args.data)?;

@@ -177,7 +177,7 @@ impl Router {
         // Reply to the request's `src`, which may be another node or a client.
         match addressee(&message.dest, self.nodes) {
             Addressee::Node(node) if node == self.own => {
-                let id = ring::sent(SERVICES, node, line);
+                let id = ring::sent_text(SERVICES, node, line);
                 self.deliver(message, Trace::Incoming(id));
             }
             Addressee::Node(node) => self.send(SERVICES, node, message),
@@ -237,7 +237,7 @@ impl Router {
                 }
             }
             Addressee::Service => {
-                let id = ring::sent(self.own, SERVICES, line);
+                let id = ring::sent_text(self.own, SERVICES, line);
                 self.to_services.push_traced(message.into_line(), Trace::Outgoing(id));
             }
             Addressee::Unknown => {
@@ -266,7 +266,7 @@ impl Router {
 
     /// Records a message for another node, and forwards it.
     fn send(&self, from: u16, to: u16, message: Message) {
-        let id = ring::sent(from, to, message.line());
+        let id = ring::sent_text(from, to, message.line());
         self.forward(to, message, Trace::Outgoing(id));
     }
 

@@ -1,0 +1,72 @@
+//! Secrets in the words of a command line, such as `token=…` or `--password …`.
+//!
+//! A recorded command must be able to run again. So such a value is recorded as `[masked NAME]`, where `NAME` is the
+//! environment variable from which a later run takes it.
+
+use super::finder::{Finder, environment};
+use super::{MARK, Secrets};
+use crate::values::exit::Failure;
+use std::collections::BTreeSet;
+
+/// How the variable begins that stands for a word after `--`.
+pub const PREFIX: &str = "SECRET_";
+/// The same for a word of `--upgrade-to`.
+pub const UPGRADE_PREFIX: &str = "SECRET_NEW_";
+
+/// Returns the name and the value of each word. The value is the end of the word, and the name may be empty.
+fn settings(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
+    let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+    let earlier = [""].into_iter().chain(words.iter().map(String::as_str));
+    earlier.zip(words).map(move |(before, word)| {
+        let follows_option = before.starts_with('-') && is_name(before) && !word.starts_with('-');
+        let option = if follows_option { before } else { "" };
+        // A value in Base64 may end with `=`.
+        let own = word.trim_end_matches('=').find('=').filter(|at| is_name(&word[..*at]));
+        let (name, value) = own.map_or((option, &word[..]), |at| (&word[..at], &word[at + 1..]));
+        (name.trim_start_matches('-'), value)
+    })
+}
+
+/// Returns the secrets in these words.
+pub fn find(words: &[String]) -> Secrets {
+    Finder::of_variables(settings(words).filter(|(_, value)| !value.starts_with(MARK)))
+}
+
+/// Returns the words as they may be recorded. A value that comes from the environment keeps its name there.
+pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
+    let environment = environment();
+    let inherited = Finder::of_variables(&environment);
+    let mut taken = BTreeSet::new();
+    let mut hidden = words.to_vec();
+    for (position, (name, value)) in settings(words).enumerate() {
+        let mut sources = inherited.find(value.as_bytes()).map(|found| &found.secret.name);
+        let source = sources.next();
+        let is_secret = source.is_some() || !Finder::of_variables([(name, value)]).is_empty();
+        if !is_secret || value.starts_with(MARK) {
+            continue;
+        }
+        let mut own = format!("{prefix}{}", name.to_uppercase().replace(['-', '.'], "_"));
+        if name.is_empty() || !taken.insert(own.clone()) {
+            own += &(position + 1).to_string();
+        }
+        let variable = source.filter(|source| environment[*source] == value).unwrap_or(&own);
+        let start = words[position].len() - value.len();
+        hidden[position].replace_range(start.., &format!("{MARK}{variable}]"));
+    }
+    hidden
+}
+
+/// Puts back the value that [`hide`] has taken from a word.
+///
+/// # Errors
+/// When the environment does not have the value.
+pub fn restore(word: &mut String) -> Result<(), Failure> {
+    let parts = word.strip_suffix(']').and_then(|word| word.split_once(MARK));
+    let Some((start, variable)) = parts else { return Ok(()) };
+    let value = std::env::var(variable).map_err(|_| {
+        Failure::usage(format!("`{word}` stands for a secret that was not recorded"))
+            .hint(format!("set the environment variable `{variable}` to its value"))
+    })?;
+    *word = format!("{start}{value}");
+    Ok(())
+}

@@ -1,0 +1,154 @@
+//! Decides which values are secrets.
+//!
+//! A file of variables also holds settings such as `3`, `true` or the name of a service. Masking those would make logs
+//! unreadable. So a value is a secret unless it is ordinary, and a name such as `PASSWORD` leaves little that is.
+
+use super::{Secret, Secrets};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// Words that are in many logs, or that a check looks for.
+const ORDINARY: &str = "true false null none enabled disabled always never localhost http https unix tcp udp \
+    trace debug info warn warning error fatal panic panicked thread production development serializable \
+    test user root admin password default guest simple scram-sha-256 leader follower postgres redis mysql etcd";
+/// Parts of names whose values are confidential.
+const CONFIDENTIAL_PARTS: [&str; 5] = ["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL"];
+const CONFIDENTIAL_ENDS: [&str; 8] = ["KEY", "PASS", "PW", "PWD", "AUTH", "SALT", "PIN", "COOKIE"];
+/// Ends of names whose values only say where a secret is.
+const PLACE_ENDS: [&str; 3] = ["_FILE", "_PATH", "_DIR"];
+/// How much of one value is masked, in bytes. A longer one is data rather than a key.
+pub const VALUE_LIMIT_BYTES: usize = 64 << 10;
+
+/// Returns the variables of this process that are text.
+pub fn environment() -> BTreeMap<String, String> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+/// Collects secrets.
+pub struct Finder {
+    /// The ordinary words, in lowercase.
+    known: BTreeSet<String>,
+    /// The name of each secret, by its value.
+    found: BTreeMap<String, String>,
+}
+
+impl Finder {
+    /// Creates a finder for which these names and their words are ordinary too.
+    pub fn new(names: &[String]) -> Self {
+        let names = ORDINARY.split(' ').chain(names.iter().map(String::as_str));
+        let known = names.flat_map(|name| words(name).chain([name]));
+        Self { known: known.map(str::to_lowercase).collect(), found: BTreeMap::new() }
+    }
+
+    /// Returns the values whose names mark them as secret, and the passwords in URLs.
+    pub fn of_variables(
+        variables: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+    ) -> Secrets {
+        let mut finder = Self::new(&[]);
+        for (name, value) in variables {
+            let name = name.as_ref();
+            let value = value.as_ref();
+            let is_place = || {
+                matches!(name, "PWD" | "OLDPWD") || value.contains('/') && Path::new(value).exists()
+            };
+            let is_setting = || !is_password(name) && finder.is_setting(value);
+            if is_confidential(name) && !is_place() && !is_setting() {
+                finder.add(name, value, true);
+            } else {
+                value.split_whitespace().for_each(|word| finder.add_logins(name, word));
+            }
+        }
+        Secrets::new(finder.finish())
+    }
+
+    pub fn finish(self) -> Vec<Secret> {
+        self.found.into_iter().map(|(value, name)| Secret { name, value }).collect()
+    }
+
+    /// Adds each line of a value, and the parts of it that a program may print alone.
+    pub fn add(&mut self, name: &str, value: &str, is_confidential: bool) {
+        let lines = value.lines().scan(0, |total, line| {
+            *total += line.len();
+            (*total <= VALUE_LIMIT_BYTES).then_some(line.trim())
+        });
+        for line in lines {
+            self.add_line(name, line, is_confidential);
+            self.add_logins(name, line);
+            let words = line.split([' ', '\t', '=', ':', ',', ';', '"', '\'']);
+            let words = words.filter(|word| is_confidential && word.len() + 2 < line.len());
+            words.for_each(|word| self.add_line(name, word, false));
+        }
+    }
+
+    /// Adds the passwords of the URLs in a line.
+    fn add_logins(&mut self, name: &str, line: &str) {
+        let logins = line.split("://").skip(1).filter_map(|url| url.rsplit_once('@'));
+        for (_, password) in logins.filter_map(|(login, _)| login.split_once(':')) {
+            let decoded = percent_encoding::percent_decode_str(password).decode_utf8_lossy();
+            self.add_line(name, &decoded, true);
+        }
+    }
+
+    fn add_line(&mut self, name: &str, line: &str, is_confidential: bool) {
+        let is_ordinary = if is_confidential {
+            line.len() < 4 || is_quantity(line, 5) || self.known.contains(&line.to_lowercase())
+        } else {
+            self.is_setting(line)
+        };
+        if !is_ordinary {
+            self.found.entry(line.to_owned()).or_insert_with(|| name.to_owned());
+        }
+    }
+
+    /// Returns whether a value is a word, a path, options, or made of numbers and ordinary words.
+    fn is_setting(&self, value: &str) -> bool {
+        let is_word = |word: &str| {
+            let is_plain = word.bytes().all(|byte| byte.is_ascii_lowercase())
+                || word.bytes().all(|byte| byte.is_ascii_uppercase());
+            is_plain && word.len() <= 8
+        };
+        let has_words = value.starts_with(['/', '.', '-']) && !is_confidential_anywhere(value);
+        let is_ordinary = |word: &str| {
+            word.len() < 3
+                || is_quantity(word, 11)
+                || self.known.contains(&word.to_lowercase())
+                || has_words && is_word(word)
+        };
+        value.len() < 6 || is_word(value) || value.is_ascii() && words(value).all(is_ordinary)
+    }
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric())
+}
+
+/// Returns whether a word is a number of at most `digits` digits, perhaps with a unit.
+fn is_quantity(word: &str, digits: usize) -> bool {
+    let unit = word.trim_start_matches(|c: char| c.is_ascii_digit());
+    let units =
+        ["", "ms", "s", "m", "h", "d", "k", "kb", "mb", "mi", "mib", "g", "gb", "gi", "gib"];
+    (1..=digits).contains(&(word.len() - unit.len()))
+        && units.contains(&unit.to_lowercase().as_str())
+}
+
+/// Returns whether even a plain word or a number is a secret under this name. Under `sort_key`, it is a setting.
+fn is_password(name: &str) -> bool {
+    let name = name.to_uppercase();
+    ["PASS", "SECRET"].iter().any(|part| name.contains(part))
+        || ["TOKEN", "PW", "PWD", "PIN"].iter().any(|end| name.ends_with(end))
+}
+
+/// Returns whether the name of a variable or an option marks its value as a secret.
+pub fn is_confidential(name: &str) -> bool {
+    let name = name.to_uppercase().replace('-', "_");
+    let ends_with_any = |ends: &[&str]| ends.iter().any(|end| name.ends_with(end));
+    ends_with_any(&CONFIDENTIAL_ENDS)
+        || CONFIDENTIAL_PARTS.iter().any(|part| name.contains(part)) && !ends_with_any(&PLACE_ENDS)
+}
+
+/// Returns whether options name a secret, as `--requirepass swordfish` does.
+fn is_confidential_anywhere(options: &str) -> bool {
+    options.starts_with('-') && words(options).any(is_confidential)
+}
