@@ -1,26 +1,29 @@
-//! A connection to a server, and a probe that asks a server for its role.
+//! A connection to a server, or to a pooler in front of one.
+//!
+//! A pooler may give each transaction another session of the server. So a connection has no startup options, no
+//! prepared statements and no settings that outlast a transaction.
+//!
+//! The driver only logs in. It hides the tag of an answer, without which a commit looks like a rollback.
 
-use super::maintenance;
-use crate::systems::{NodeStatus, Probe, Role};
+use super::answer::{Answer, Report};
+use crate::recording::exchanges;
+use crate::systems::{Isolation, Role};
+use bytes::BytesMut;
+use postgres_protocol::message::{backend::Message, frontend};
+use std::io;
 use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::task::AbortHandle;
-use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
-use workloads::BoxFuture;
+use tokio_postgres::{Config, NoTls};
 
+/// Shows `on` on a replica and on a primary that was made read-only. libpq chooses its server in the same way.
+const SHOW_READ_ONLY: &str = "show transaction_read_only";
+/// How many bytes one read from the socket has room for.
+const READ_BYTES: usize = 4096;
 /// The name of the superuser, and of the database.
 pub(super) const USER: &str = "postgres";
-
-/// A query for three numbers: whether the server is a replica (1 or 0), its timeline, and its position in the log. A
-/// checkpoint may be older than a promotion, so the timeline of a primary is taken from the name of its log file.
-const STATUS: &str = "select r::int, \
-    case when r then (pg_control_checkpoint()).timeline_id \
-        else ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end, \
-    case when r then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end - '0/0'::pg_lsn \
-    from pg_is_in_recovery() r";
-/// A query for the tables of all workloads.
-const TABLES: &str = "select tablename from pg_tables where schemaname = 'public'";
 
 /// Why a statement has no result.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +37,15 @@ pub(super) enum SqlError {
     /// The server returned a value that no client could have written.
     #[error("{0}")]
     WrongAnswer(String),
+    /// The server said that a write changed no row, or that it rolled the transaction back.
+    #[error("the answer {0}")]
+    NotApplied(String),
+    /// The server left open whether the transaction took effect, or whether it will last.
+    #[error("{0}")]
+    InDoubt(String),
+    /// No node accepts writes.
+    #[error("every node is a replica or read-only")]
+    NoPrimary,
     /// The client abandons a transfer for lack of funds.
     #[error("insufficient funds")]
     InsufficientFunds,
@@ -54,6 +66,12 @@ impl From<tokio_postgres::Error> for SqlError {
     }
 }
 
+impl From<io::Error> for SqlError {
+    fn from(error: io::Error) -> Self {
+        Self::Unanswered(error.to_string())
+    }
+}
+
 /// Waits for `answer`, for at most `limit`.
 pub(super) async fn within<T>(
     limit: Duration,
@@ -69,127 +87,139 @@ pub(super) struct Login {
     pub(super) user: String,
     pub(super) password: String,
     pub(super) database: String,
-    /// Settings for the session, as on the server's command line.
-    pub(super) options: String,
+    /// The `set local` statements of every transaction. The set-up finds out which ones this user may run.
+    pub(super) settings: Arc<OnceLock<Vec<&'static str>>>,
 }
 
 impl Login {
     /// Returns the login for a server that the harness has created.
     pub(super) fn superuser(password: &str) -> Self {
         let [user, password, database] = [USER, password, USER].map(str::to_owned);
-        Self { user, password, database, options: String::new() }
+        Self { user, password, database, settings: Arc::default() }
     }
 }
 
 /// A session on a server. Dropping it closes the socket, and the server then rolls back an open transaction.
+///
+/// It must be dropped if a statement was cancelled or [unanswered](SqlError::Unanswered).
 pub(super) struct Connection {
-    client: Client,
-    driver: AbortHandle,
+    stream: TcpStream,
+    received: BytesMut,
+    settings: Vec<&'static str>,
+    is_in_transaction: bool,
 }
 
 impl Connection {
     pub(super) async fn open(address: SocketAddr, login: &Login) -> Result<Self, SqlError> {
-        let broken = |error: std::io::Error| SqlError::Unanswered(error.to_string());
-        let stream = TcpStream::connect(address).await.map_err(broken)?;
-        stream.set_nodelay(true).map_err(broken)?;
+        let mut stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
         let mut config = Config::new();
         config.user(&login.user).password(&login.password).dbname(&login.database);
-        let (client, driver) = config.options(&login.options).connect_raw(stream, NoTls).await?;
-        Ok(Self { client, driver: tokio::spawn(driver).abort_handle() })
+        drop(config.connect_raw(&mut stream, NoTls).await?);
+        let settings = login.settings.get().cloned().unwrap_or_default();
+        Ok(Self { stream, received: BytesMut::new(), settings, is_in_transaction: false })
     }
 
-    /// Executes a statement, and returns the columns of all its rows in one list.
-    pub(super) async fn query(&self, statement: &str) -> Result<Vec<String>, SqlError> {
-        let mut columns = Vec::new();
-        for message in self.client.simple_query(statement).await? {
-            if let SimpleQueryMessage::Row(row) = message {
-                for index in 0..row.len() {
-                    columns.push(row.try_get(index)?.unwrap_or_default().to_owned());
+    /// Returns `Leader` if the server accepts writes, and `Follower` if it does not.
+    pub(super) async fn role(&mut self) -> Result<Role, SqlError> {
+        // Some poolers send a statement outside a transaction to a replica.
+        self.ask_role(&format!("begin; {SHOW_READ_ONLY}; rollback")).await
+    }
+
+    /// Begins a transaction, and returns the [role](Self::role) of the server that runs it.
+    pub(super) async fn begin(
+        &mut self,
+        isolation: Isolation,
+        writes: bool,
+    ) -> Result<Role, SqlError> {
+        // `read write` would override the setting that fences an old primary.
+        let begin = format!("begin isolation level {}", isolation.sql());
+        let mut statements = vec![begin.as_str(), SHOW_READ_ONLY];
+        if !writes {
+            statements.push("set transaction read only");
+        }
+        statements.extend(&self.settings);
+        self.ask_role(&statements.join("; ")).await
+    }
+
+    async fn ask_role(&mut self, statements: &str) -> Result<Role, SqlError> {
+        let is_read_only = self.query(statements).await? == ["on"];
+        Ok(if is_read_only { Role::Follower } else { Role::Leader })
+    }
+
+    pub(super) async fn commit(&mut self) -> Result<(), SqlError> {
+        let answer = self.exchange("commit").await?;
+        match (answer.tag.as_str(), answer.notices.into_iter().find(Report::doubts_commit)) {
+            (_, Some(warning)) => Err(SqlError::InDoubt(warning.message)),
+            ("COMMIT", None) => Ok(()),
+            ("ROLLBACK", None) => Err(SqlError::NotApplied(answer.tag)),
+            (tag, None) => Err(SqlError::InDoubt(format!("the answer {tag:?}"))),
+        }
+    }
+
+    pub(super) async fn rollback(&mut self) -> Result<(), SqlError> {
+        self.exchange("rollback").await.map(drop)
+    }
+
+    /// Executes any statement, and returns the columns of all its rows in one list.
+    pub(super) async fn query(&mut self, statement: &str) -> Result<Vec<String>, SqlError> {
+        Ok(self.execute(statement).await?.columns)
+    }
+
+    /// Like [`Self::query`], for a statement whose answer must be a table, even if an empty one.
+    pub(super) async fn select(&mut self, statement: &str) -> Result<Vec<String>, SqlError> {
+        let answer = self.execute(statement).await?;
+        if !answer.is_whole_table() {
+            return Err(SqlError::WrongAnswer(format!("{:?} without its rows", answer.tag)));
+        }
+        Ok(answer.columns)
+    }
+
+    /// Executes a statement that must change a row.
+    pub(super) async fn change(&mut self, statement: &str) -> Result<(), SqlError> {
+        let answer = self.execute(statement).await?;
+        if answer.count() == Some(0) { Err(SqlError::NotApplied(answer.tag)) } else { Ok(()) }
+    }
+
+    /// Executes a statement that must not end an open transaction.
+    async fn execute(&mut self, statement: &str) -> Result<Answer, SqlError> {
+        let was_in_transaction = self.is_in_transaction;
+        let answer = self.exchange(statement).await?;
+        if was_in_transaction && !self.is_in_transaction {
+            return Err(SqlError::InDoubt("the transaction ended before its commit".to_owned()));
+        }
+        Ok(answer)
+    }
+
+    async fn exchange(&mut self, statement: &str) -> Result<Answer, SqlError> {
+        let mut answer = Answer::default();
+        exchanges::sent(|| statement.to_owned());
+        let ended = self.send_and_receive(statement, &mut answer).await;
+        exchanges::received(|| answer.describe());
+        // A server closes the connection after a fatal error, and that error says more.
+        if let Some(Report { state, message, .. }) = answer.error {
+            return Err(SqlError::Server { state, message });
+        }
+        ended?;
+        Ok(answer)
+    }
+
+    async fn send_and_receive(&mut self, statement: &str, answer: &mut Answer) -> io::Result<()> {
+        let mut request = BytesMut::new();
+        frontend::query(statement, &mut request)?;
+        self.stream.write_all(&request).await?;
+        loop {
+            while let Some(message) = Message::parse(&mut self.received)? {
+                if let Message::ReadyForQuery(ready) = message {
+                    self.is_in_transaction = ready.status() != b'I';
+                    return Ok(());
                 }
+                answer.add(message)?;
+            }
+            self.received.reserve(READ_BYTES);
+            if self.stream.read_buf(&mut self.received).await? == 0 {
+                return Err(io::Error::other("the connection was closed"));
             }
         }
-        Ok(columns)
-    }
-
-    /// Returns the server's role. Unlike [`Self::status`], this works with other servers that speak the protocol.
-    pub(super) async fn role(&self) -> Result<Role, SqlError> {
-        let is_replica = self.query("select pg_is_in_recovery()").await? == ["t"];
-        Ok(if is_replica { Role::Follower } else { Role::Leader })
-    }
-
-    /// Returns the server's status. A primary is a leader, and its timeline is the term.
-    pub(super) async fn status(&self) -> Result<NodeStatus, SqlError> {
-        let columns = self.query(STATUS).await?;
-        let numbers: Vec<u64> = columns.iter().filter_map(|text| text.parse().ok()).collect();
-        let [is_replica, timeline, at] = numbers[..] else {
-            return Err(SqlError::Unanswered(format!("the status {columns:?} is incomplete")));
-        };
-        let role = if is_replica == 1 { Role::Follower } else { Role::Leader };
-        Ok(NodeStatus {
-            commit: at,
-            applied: at,
-            durable: at,
-            last: at,
-            ..NodeStatus::of(role, timeline)
-        })
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.driver.abort();
-    }
-}
-
-/// Probes one server's status, reusing its connection.
-pub(super) struct StatusProbe {
-    address: SocketAddr,
-    login: Login,
-    connection: Option<Connection>,
-}
-
-impl StatusProbe {
-    pub(super) fn new(address: SocketAddr, login: Login) -> Self {
-        Self { address, login, connection: None }
-    }
-}
-
-impl Probe for StatusProbe {
-    fn maintain<'a>(
-        &'a mut self,
-        class: &'a str,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        let work = async move {
-            let connection = Connection::open(self.address, &self.login).await?;
-            let tables = connection.query(TABLES).await?.join(", ");
-            let (statements, done) = maintenance::statements(class);
-            for statement in statements {
-                connection.query(&statement.replace("TABLES", &tables)).await?;
-            }
-            Ok(done.to_owned())
-        };
-        Box::pin(async move { within(limit, work).await.map_err(|error| error.to_string()) })
-    }
-
-    fn status(&mut self, limit: Duration) -> BoxFuture<'_, Result<NodeStatus, String>> {
-        let ask = async move {
-            let connection = match self.connection.take() {
-                Some(open) => open,
-                None => Connection::open(self.address, &self.login).await?,
-            };
-            let status = match connection.status().await {
-                // An unknown function, an unsupported feature, or missing rights.
-                Err(SqlError::Server { state, .. })
-                    if ["42883", "0A000", "42501"].contains(&&*state) =>
-                {
-                    NodeStatus::of(connection.role().await?, 0)
-                }
-                status => status?,
-            };
-            self.connection = Some(connection);
-            Ok(status)
-        };
-        Box::pin(async move { within(limit, ask).await.map_err(|error| error.to_string()) })
     }
 }

@@ -39,6 +39,8 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
         Postgres::new(&Selection { arguments: Vec::new(), ..selection.clone() }, false);
     let connections = setting(primary, "max_connections").or_else(|| primary.option("-N"));
     system.arguments.extend(connections.map(|most| format!("max_connections={most}")));
+    // These servers may keep too little log for a replica to catch up.
+    system.profile.faults.recovery.is_claimed = false;
     system.login = Some(login.clone());
     system.profile.clients.set_up =
         Some(Arc::new(move |addresses| Box::pin(set_up(login.clone(), addresses))));
@@ -81,12 +83,10 @@ fn is_replica(node: &ServiceConfig, nodes: &[String]) -> bool {
 
 fn login(primary: &ServiceConfig) -> Login {
     let user = variable(primary, "USER", "USERNAME").unwrap_or_else(|| USER.to_owned());
-    // Only the official image makes every user a superuser.
-    let is_superuser = user == USER || primary.variable("BITNAMI_APP_NAME").is_none();
     Login {
         password: variable(primary, "PASSWORD", "PASSWORD").unwrap_or_default(),
         database: variable(primary, "DB", "DATABASE").unwrap_or_else(|| user.clone()),
-        options: tables::session_options(is_superuser),
+        settings: Arc::default(),
         user,
     }
 }
@@ -96,17 +96,17 @@ async fn set_up(login: Login, addresses: BTreeMap<NodeId, SocketAddr>) -> Result
     let advice = "the client logs in without TLS, as POSTGRES_USER with POSTGRES_PASSWORD";
     for (node, address) in addresses.into_iter().rev() {
         let step = async {
-            let sql = Connection::open(address, &login).await?;
+            let mut sql = Connection::open(address, &login).await?;
             let is_primary = sql.role().await? == Role::Leader;
             if is_primary && node == FIRST_PRIMARY {
-                tables::create(&sql).await?;
+                tables::create(&mut sql, &login).await?;
             }
             Ok(is_primary)
         };
         let is_primary = within(SET_UP_LIMIT, step).await;
         let is_primary = is_primary.map_err(|error| tables::explain(node, &error, advice))?;
         if is_primary != (node == FIRST_PRIMARY) {
-            let role = if is_primary { "a primary" } else { "a replica" };
+            let role = if is_primary { "a primary" } else { "a replica or read-only" };
             let why = format!(
                 "{node} is {role}, but n1 must be the only primary; `-- nodes=a,b,c` chooses the servers"
             );

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `installation` | where the programs are, and whether they can be used |
 //! | `sandbox` | how a program is started: without root, and with private shared memory |
-//! | `connection` | a connection to a server, and the server's role |
+//! | `answer`, `connection` | a connection to a server or a pooler, and what its answers say |
+//! | `probe` | a server's role and its position in the log |
 //! | `statements` | the tables, and the SQL of each operation |
 //! | `client` | which server gets a transaction, and what each error proves |
 //! | `maintenance` | checkpoints, vacuums and small thresholds |
@@ -16,12 +17,14 @@
 //! `postgres-failover` does, and loses commits as the manual warns. Not supported: TLS, synchronous and logical
 //! replication.
 
+mod answer;
 mod client;
 mod connection;
 mod containers;
 mod installation;
 mod maintenance;
 pub mod node;
+mod probe;
 pub(super) mod protocol;
 mod sandbox;
 mod statements;
@@ -32,10 +35,11 @@ use super::{
     NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, Selection, Setting,
     System,
 };
-use connection::{Login, StatusProbe};
+use connection::Login;
 use faults::disk::Promises;
 use faults::{Budget, Capability, Target};
 use installation::Installation;
+use probe::StatusProbe;
 use records::plan::built_in::postgres::{FIRST_PRIMARY, REPLICA_LEVEL, primary_level};
 use records::values::exit::Failure;
 use std::net::SocketAddr;
@@ -215,12 +219,15 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
         disk_promises: Promises::Ext4,
         ..FaultProfile::default()
     };
+    // The failover is the harness's own, so PostgreSQL is not to blame if it is slow.
+    faults.recovery.is_claimed = !has_failover;
     faults.capabilities.push(Capability::Clock);
     faults.capabilities.extend((!has_failover).then_some(Capability::Disk));
     Profile {
         nodes: NodeProfile {
             default_count: Some(if has_failover { 3 } else { 1 }),
             has_leaders: has_failover,
+            may_have_replicas: true,
             // The server syncs hundreds of files whenever it creates, copies or recovers a database.
             ready_limit: Some(Duration::from_secs(120)),
             ..NodeProfile::default()

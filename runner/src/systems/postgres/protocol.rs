@@ -3,7 +3,8 @@
 //! The file's own programs may promote any server. So all transactions go to the primary, wherever that is.
 
 use super::client::PostgresClient;
-use super::connection::{Connection, Login, StatusProbe, USER, within};
+use super::connection::{Connection, Login, SqlError, USER, within};
+use super::probe::StatusProbe;
 use super::tables::{self, SET_UP_LIMIT};
 use crate::systems::described::standard::{Protocol, ProtocolSettings};
 use crate::systems::{
@@ -23,7 +24,7 @@ pub(in crate::systems) fn create(
     let login = Login {
         password: settings.password.clone().unwrap_or_default(),
         database: settings.text("database")?.unwrap_or_else(|| user.clone()),
-        options: tables::session_options(user == USER),
+        settings: Arc::default(),
         user,
     };
     let isolation = settings.isolation.unwrap_or(Isolation::Serializable);
@@ -59,13 +60,13 @@ impl Protocol for PostgresProtocol {
 
 /// Creates the tables on the first node that is a primary.
 async fn set_up(login: Login, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(), SetUpError> {
-    let mut last = SetUpError { why: "no node is the primary".to_owned(), is_final: false };
+    let mut last = SetUpError { why: SqlError::NoPrimary.to_string(), is_final: false };
     for (node, address) in nodes {
         let step = async {
-            let sql = Connection::open(address, &login).await?;
+            let mut sql = Connection::open(address, &login).await?;
             let is_primary = sql.role().await? == Role::Leader;
             if is_primary {
-                tables::create(&sql).await?;
+                tables::create(&mut sql, &login).await?;
             }
             Ok(is_primary)
         };

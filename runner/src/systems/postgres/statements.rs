@@ -3,33 +3,53 @@
 //! Each key is a row in one of several tables. Reads and writes take different paths through the server: by index or
 //! by scan, as an upsert or as an update followed by an insert. The path is derived from the numbers in the
 //! transaction, so the seed determines it. Statements contain only numbers and names that a generator has produced.
+//!
+//! Every table is named with its schema, so no search path can lead a statement to a table of the user.
 
 use super::connection::{Connection, SqlError};
 use crate::systems::Isolation;
+use records::values::secrets::masked;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Number, Value, json};
 use std::time::Duration;
 use workloads::Invocation;
 
+pub(super) const SCHEMA: &str = "harness_test";
+const NUMBERS: &str = "harness_test.numbers";
+const ACCOUNTS: &str = "harness_test.accounts";
 const TABLES: u64 = 3;
 /// One in this many transactions reads by an unindexed column, which forces a scan.
 const TRANSACTIONS_PER_SCAN: u64 = 11;
 /// The exclusive upper bound of the pause after a statement. Without pauses, transactions would rarely overlap.
 const PAUSE_LIMIT_MS: u64 = 7;
 
-/// Returns the statements that create the tables of all workloads, one on each line.
+/// Returns the statements that create the schema with its [`tables`], one on each line.
 pub(super) fn schema() -> String {
-    let table = |number| {
-        format!("create table txn{number} (id bigint primary key, unindexed bigint, value text)\n")
-    };
+    format!("create schema {SCHEMA}\n{}", tables())
+}
+
+/// Returns the statements that create the tables of all workloads, one on each line.
+pub(super) fn tables() -> String {
+    let columns = "id bigint primary key, unindexed bigint";
+    let create = |key| format!("create table {} ({columns}, value text)\n", table_of(key));
     let balances = workloads::by_name("bank").map(|bank| bank.initial()).unwrap_or_default();
-    (0..TABLES).map(table).collect::<String>()
-        + "create table numbers (id bigint primary key, unindexed bigint)\n"
-        + "create table accounts (name text primary key, balance bigint)\n"
+    (0..TABLES).map(create).collect::<String>()
+        + &format!("create table {NUMBERS} ({columns})\n")
+        + &format!("create table {ACCOUNTS} (name text primary key, balance bigint)\n")
         + &format!(
-            "insert into accounts select key, value::bigint from json_each_text('{balances}')\n"
+            "insert into {ACCOUNTS} select key, value::bigint from json_each_text('{balances}')\n"
         )
+}
+
+/// Returns the names of all [`tables`], separated by commas.
+pub(super) fn table_names() -> String {
+    let of_keys: Vec<String> = (0..TABLES).map(table_of).collect();
+    format!("{}, {NUMBERS}, {ACCOUNTS}", of_keys.join(", "))
+}
+
+fn table_of(key: u64) -> String {
+    format!("{SCHEMA}.txn{}", key % TABLES)
 }
 
 /// An operation of a workload.
@@ -76,14 +96,12 @@ impl Transaction {
         }
     }
 
-    /// Begins the transaction and executes its statements. Returns the answer for the history.
+    /// Executes the statements in an open transaction. Returns the answer for the history.
     pub(super) async fn execute(
         &self,
-        sql: &Connection,
+        sql: &mut Connection,
         isolation: Isolation,
     ) -> Result<Value, SqlError> {
-        let access = if self.writes() { "read write" } else { "read only" };
-        sql.query(&format!("begin isolation level {} {access}", isolation.sql())).await?;
         let has_snapshot = isolation != Isolation::ReadCommitted;
         match self {
             Self::Steps { steps, has_lists } => {
@@ -111,48 +129,61 @@ impl Transaction {
     }
 }
 
-async fn read(sql: &Connection, key: u64, is_list: bool, choice: u64) -> Result<Value, SqlError> {
+async fn read(
+    sql: &mut Connection,
+    key: u64,
+    is_list: bool,
+    choice: u64,
+) -> Result<Value, SqlError> {
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };
     let rows =
-        sql.query(&format!("select value from txn{} where {column} = {key}", key % TABLES)).await?;
+        sql.select(&format!("select value from {} where {column} = {key}", table_of(key))).await?;
     match (&rows[..], is_list) {
         ([], false) => Ok(Value::Null),
-        ([value], false) => parse(value),
-        ([] | [_], true) => parse(&format!("[{}]", rows.concat())),
+        ([], true) => Ok(json!([])),
+        ([value], false) => parse(value).map(Value::Number),
+        ([list], true) => list.split(',').map(parse::<Number>).collect(),
         _ => Err(SqlError::WrongAnswer(format!("{} rows for the key {key}", rows.len()))),
     }
 }
 
-async fn write(sql: &Connection, key: u64, value: u64, is_list: bool) -> Result<Value, SqlError> {
-    let table = format!("txn{} as t", key % TABLES);
+async fn write(
+    sql: &mut Connection,
+    key: u64,
+    value: u64,
+    is_list: bool,
+) -> Result<Value, SqlError> {
+    let table = format!("{} as t", table_of(key));
     let new = if is_list { format!("t.value || ',{value}'") } else { format!("'{value}'") };
     let insert = format!("insert into {table} values ({key}, {key}, '{value}')");
     let update = format!("update {table} set value = {new} where id = {key} returning id");
     if value.is_multiple_of(2) {
-        sql.query(&format!("{insert} on conflict (id) do update set value = {new}")).await?;
-    } else if sql.query(&update).await?.is_empty() {
-        sql.query(&insert).await?;
+        sql.change(&format!("{insert} on conflict (id) do update set value = {new}")).await?;
+    } else if sql.select(&update).await?.is_empty() {
+        sql.change(&insert).await?;
     }
     Ok(json!(value))
 }
 
 /// Executes the steps of the workload `predicate`, and fills in the rows that each read found.
-async fn on_rows(sql: &Connection, mut steps: Vec<Value>) -> Result<Value, SqlError> {
+async fn on_rows(sql: &mut Connection, mut steps: Vec<Value>) -> Result<Value, SqlError> {
     let choice: u64 =
         steps.iter().filter_map(|step| step[1].as_u64().or(step[1][1].as_u64())).sum();
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };
     for step in &mut steps {
         let (row, low, high) = (&step[1], &step[1][0], &step[1][1]);
-        let statement = match step[0].as_str() {
-            Some("insert") => format!("insert into numbers values ({row}, {row})"),
-            Some("delete") => format!("delete from numbers where {column} = {row} returning id"),
-            _ => format!("select id from numbers where {column} between {low} and {high}"),
-        };
-        let rows = sql.query(&statement).await?;
-        if step[0] == "r" {
-            step[2] = parse(&format!("[{}]", rows.join(",")))?;
-        } else if step[0] == "delete" && rows.is_empty() {
-            return Err(SqlError::NoSuchRow);
+        if step[0] == "insert" {
+            sql.change(&format!("insert into {NUMBERS} values ({row}, {row})")).await?;
+        } else if step[0] == "delete" {
+            let delete = format!("delete from {NUMBERS} where {column} = {row} returning id");
+            if sql.select(&delete).await?.is_empty() {
+                return Err(SqlError::NoSuchRow);
+            }
+        } else {
+            let select =
+                format!("select id from {NUMBERS} where {column} between {low} and {high}");
+            let rows = sql.select(&select).await?;
+            step[2] = rows.iter().map(|id| parse::<Number>(id)).collect::<Result<_, _>>()?;
         }
         tokio::time::sleep(Duration::from_millis(choice % PAUSE_LIMIT_MS)).await;
     }
@@ -162,35 +193,40 @@ async fn on_rows(sql: &Connection, mut steps: Vec<Value>) -> Result<Value, SqlEr
 /// Reads a balance, adds `amount` in the client, and writes the result. Read committed allows lost updates, so at
 /// that level the read must lock the row.
 async fn add(
-    sql: &Connection,
+    sql: &mut Connection,
     account: &str,
     amount: i64,
     has_snapshot: bool,
 ) -> Result<(), SqlError> {
     let lock = if has_snapshot { "" } else { "for update" };
-    let rows =
-        sql.query(&format!("select balance from accounts where name = '{account}' {lock}")).await?;
+    let select = format!("select balance from {ACCOUNTS} where name = '{account}' {lock}");
+    let rows = sql.select(&select).await?;
     let balance = parse::<i64>(&rows.join(","))?.saturating_add(amount);
     if balance < 0 {
         return Err(SqlError::InsufficientFunds);
     }
-    sql.query(&format!("update accounts set balance = {balance} where name = '{account}'"))
-        .await
-        .map(drop)
+    sql.change(&format!("update {ACCOUNTS} set balance = {balance} where name = '{account}'")).await
 }
 
 /// Reads all balances in two statements. At read committed, uses a single statement, because each statement gets its
 /// own snapshot.
-async fn balances(sql: &Connection, has_snapshot: bool) -> Result<Value, SqlError> {
+async fn balances(sql: &mut Connection, has_snapshot: bool) -> Result<Value, SqlError> {
     let parts: &[&str] = if has_snapshot { &["name < 'e'", "name >= 'e'"] } else { &["true"] };
     let mut columns = Vec::new();
     for part in parts {
-        columns
-            .extend(sql.query(&format!("select name, balance from accounts where {part}")).await?);
+        let select = format!("select name, balance from {ACCOUNTS} where {part}");
+        columns.extend(sql.select(&select).await?);
     }
-    columns.as_chunks().0.iter().map(|[name, balance]| Ok((name, parse::<i64>(balance)?))).collect()
+    let mut balances = Map::new();
+    for [name, balance] in columns.as_chunks().0 {
+        if balances.insert(name.clone(), parse::<i64>(balance)?.into()).is_some() {
+            return Err(SqlError::WrongAnswer(format!("two rows for the account {name}")));
+        }
+    }
+    Ok(balances.into())
 }
 
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T, SqlError> {
-    serde_json::from_str(text).map_err(|_| SqlError::WrongAnswer(format!("the value {text:?}")))
+    let parsed = history::parse_value(text).ok().and_then(|value| T::deserialize(value).ok());
+    parsed.ok_or_else(|| SqlError::WrongAnswer(format!("the value {:?}", masked(text))))
 }

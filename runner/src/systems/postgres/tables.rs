@@ -2,40 +2,69 @@
 //!
 //! The tables lie in a schema of their own, so they cannot collide with those of the user.
 
-use super::connection::{Connection, SqlError};
-use super::statements;
+use super::connection::{Connection, Login, SqlError};
+use super::statements::{self, SCHEMA};
 use crate::systems::SetUpError;
 use history::NodeId;
 use std::time::Duration;
 
 /// The timeout of one attempt to create the tables.
 pub(super) const SET_UP_LIMIT: Duration = Duration::from_secs(10);
-const SCHEMA: &str = "harness_test";
-/// The settings of every session. They keep a client that is cut off from blocking the others for long.
-const OPTIONS: &str = "-c idle_in_transaction_session_timeout=1s -c lock_timeout=1500ms";
-/// Resolves the frequent conflicts quickly. Only a superuser may set it.
-const SUPERUSER_OPTIONS: &str = "-c deadlock_timeout=20ms -c log_min_messages=log";
+/// What each transaction sets, as far as the server knows the setting and the user may change it.
+const SETTINGS: [&str; 5] = [
+    // A client that is cut off must not block the others for long.
+    "set local idle_in_transaction_session_timeout = '1s'",
+    "set local lock_timeout = '1500ms'",
+    // A warning can put a commit in doubt.
+    "set local client_min_messages = warning",
+    // Conflicts are frequent. They are resolved quickly, and not logged.
+    "set local deadlock_timeout = '20ms'",
+    "set local log_min_messages = log",
+];
 
-/// Returns the settings of a session that uses these tables.
-pub(super) fn session_options(is_superuser: bool) -> String {
-    let more = if is_superuser { SUPERUSER_OPTIONS } else { "" };
-    format!("-c search_path={SCHEMA} {OPTIONS} {more}")
+/// Creates the tables anew, in one transaction, and notes in `login` which settings the server accepts.
+pub(super) async fn create(sql: &mut Connection, login: &Login) -> Result<(), SqlError> {
+    let settings = accepted_settings(sql).await?;
+    // A user may have been given the schema without the right to create one.
+    let find = format!("select 1 from pg_catalog.pg_namespace where nspname = '{SCHEMA}'");
+    let create = if sql.query(&find).await?.is_empty() {
+        statements::schema()
+    } else {
+        // `cascade` would also drop views and constraints in other schemas.
+        format!("drop table if exists {}\n{}", statements::table_names(), statements::tables())
+    };
+    sql.query(&create.replace('\n', ";")).await?;
+    login.settings.get_or_init(|| settings);
+    Ok(())
 }
 
-/// Creates the schema anew, in one transaction.
-pub(super) async fn create(sql: &Connection) -> Result<(), SqlError> {
-    let tables = statements::schema().replace('\n', ";");
-    let create =
-        format!("drop schema if exists {SCHEMA} cascade; create schema {SCHEMA}; {tables}");
-    sql.query(&create).await.map(drop)
+async fn accepted_settings(sql: &mut Connection) -> Result<Vec<&'static str>, SqlError> {
+    let mut accepted = Vec::new();
+    for setting in SETTINGS {
+        sql.query("begin").await?;
+        match sql.query(setting).await {
+            Ok(_) => accepted.push(setting),
+            Err(SqlError::Server { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        sql.rollback().await?;
+    }
+    Ok(accepted)
 }
 
-/// Converts the error of a node. `advice` says what to do if the node refuses the login.
-pub(super) fn explain(node: NodeId, error: &SqlError, advice: &str) -> SetUpError {
-    // The classes for a refused login and for missing rights.
-    let is_refusal = |state: &str| state.starts_with("28") || state == "42501";
-    let is_final = matches!(error, SqlError::Server { state, .. } if is_refusal(state));
-    let why =
-        if is_final { format!("{node}: {error}; {advice}") } else { format!("{node}: {error}") };
-    SetUpError { why, is_final }
+/// Converts the error of a node. `login_advice` says what to do if the node refuses the login.
+pub(super) fn explain(node: NodeId, error: &SqlError, login_advice: &str) -> SetUpError {
+    let why = format!("{node}: {error}");
+    let SqlError::Server { state, message } = error else {
+        return SetUpError { why, is_final: false };
+    };
+    // PgBouncer has one SQLSTATE for all its errors, so their texts decide.
+    let advice = match state.as_str() {
+        "42501" => &format!("the user must be allowed to create the schema `{SCHEMA}`, or own it"),
+        "2BP01" => &format!("nothing may depend on the tables in `{SCHEMA}`"),
+        _ if message.contains("statement pooling") => "pool transactions or sessions",
+        _ if state.starts_with("28") || message.contains("authentication failed") => login_advice,
+        _ => return SetUpError { why, is_final: false },
+    };
+    SetUpError { why: format!("{why}; {advice}"), is_final: true }
 }

@@ -6,7 +6,8 @@
 mod failover;
 mod folder;
 
-use super::connection::{Connection, Login, StatusProbe, USER, within};
+use super::connection::{Connection, Login, USER, within};
+use super::probe::StatusProbe;
 use super::sandbox::{PASSWORD_VARIABLE, Sandbox};
 use super::{FIRST_PRIMARY, statements};
 use crate::systems::Probe;
@@ -42,7 +43,7 @@ const DROP_TEMPLATES: &str = "update pg_database set datistemplate = false\n\
     drop database template1\n";
 
 /// The settings of every server. None of them weakens isolation or durability.
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 9] = [
     "--unix_socket_directories=",
     "--shared_buffers=16MB",
     // A crash of any process must end the node, so that the run notices it.
@@ -55,6 +56,7 @@ const SETTINGS: [&str; 8] = [
     "--lock_timeout=1500ms",
     // A replica must be able to catch up soon after a fault.
     "--wal_retrieve_retry_interval=200ms",
+    "--wal_receiver_timeout=20s",
 ];
 
 /// The arguments of `harness postgres`.

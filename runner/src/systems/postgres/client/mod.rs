@@ -1,8 +1,11 @@
 //! The PostgreSQL client. Each operation is one transaction, which is never retried.
 //!
 //! A transaction cannot take effect before its `commit` is sent, so every earlier error is definite. Once `commit` is
-//! sent, only a conflict is definite: a server may report other errors, such as a shutdown, even though the
-//! transaction committed.
+//! sent, only a conflict or a rollback is definite: a server may report other errors, such as a shutdown, even though
+//! the transaction committed.
+//!
+//! A primary is a server that accepts writes. Every transaction asks for that as it begins, because a connection can
+//! outlive the role of its server.
 //!
 //! A pinned client reads on its own node. Replicas refuse writes, so the client sends writes to the primary, as a
 //! connection pool on that node would. Other clients use the primary alone. So do all clients of a system file, but a
@@ -20,13 +23,35 @@ use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation,
 };
 
+/// The code of an operation that found no server which accepts writes.
+const READ_ONLY: &str = "read-only";
+const INSUFFICIENT_FUNDS: &str = "insufficient-funds";
+const NOT_APPLIED: &str = "not-applied";
+
+/// A connection, with the role that its server had when it was opened.
+struct Session {
+    node: NodeId,
+    sql: Connection,
+    role: Role,
+}
+
+impl Session {
+    /// Begins a transaction. Returns whether the server still has its role.
+    async fn begin(&mut self, isolation: Isolation, writes: bool) -> Result<bool, SqlError> {
+        let isolation = match self.role {
+            Role::Leader => isolation,
+            _ => isolation.min(Isolation::RepeatableRead),
+        };
+        Ok(self.sql.begin(isolation, writes).await? == self.role)
+    }
+}
+
 /// A client of PostgreSQL; see the [module](self).
 pub(super) struct PostgresClient {
     settings: ClientSettings,
     isolation: Isolation,
     login: Login,
-    /// The idle connections, each with the role that its server had when it was opened.
-    idle: BTreeMap<NodeId, (Connection, Role)>,
+    idle: BTreeMap<NodeId, Session>,
     /// The last known primary, or the next node to try.
     primary: NodeId,
     asked: Option<NodeId>,
@@ -66,60 +91,85 @@ impl PostgresClient {
     ) -> Result<Value, ClientError> {
         let left = || end.saturating_duration_since(Instant::now());
         let routed = within(left(), self.route(transaction.writes())).await;
-        let (node, (sql, role)) = routed.map_err(|error| before_commit(&error))?;
-        let isolation = match role {
-            Role::Leader => self.isolation,
-            _ => self.isolation.min(Isolation::RepeatableRead),
+        let mut session = routed.map_err(|error| before_commit(&error))?;
+        let executed = within(left(), transaction.execute(&mut session.sql, self.isolation)).await;
+        let (outcome, is_idle) = match executed {
+            Ok(answer) => {
+                let ended = within(left(), session.sql.commit()).await;
+                (ended.map(|()| answer).map_err(|error| after_commit(&error)), true)
+            }
+            Err(error @ SqlError::Unanswered(_)) => return Err(before_commit(&error)),
+            Err(error) => {
+                let ended = within(left(), session.sql.rollback()).await;
+                (Err(before_commit(&error)), ended.is_ok())
+            }
         };
-        let executed = within(left(), transaction.execute(&sql, isolation)).await;
-        let last = match &executed {
-            Ok(_) => "commit",
-            Err(error @ SqlError::Unanswered(_)) => return Err(before_commit(error)),
-            Err(_) => "rollback",
-        };
-        let ended = within(left(), sql.query(last)).await.map_err(|error| after_commit(&error));
-        if ended.as_ref().err().is_none_or(|error| error.code == CONFLICT) {
-            self.idle.insert(node, (sql, role));
+        // Any other error may be due to the session, so the next transaction gets a new one.
+        match outcome.as_ref().map_err(|error| error.code) {
+            Ok(_) | Err(CONFLICT | INSUFFICIENT_FUNDS) if is_idle => {
+                self.idle.insert(session.node, session);
+            }
+            Err(READ_ONLY) => self.try_next_node(),
+            _ => {}
         }
-        let answer = executed.map_err(|error| before_commit(&error))?;
-        ended.map(|_| answer)
+        outcome
     }
 
-    /// Chooses the node for a transaction, and returns a connection to it.
-    async fn route(&mut self, writes: bool) -> Result<(NodeId, (Connection, Role)), SqlError> {
-        if let Some(node) = self.pinned().filter(|_| self.reads_replicas && !writes) {
-            return Ok((node, self.connect(node).await?));
+    /// Chooses the node for a transaction, and begins the transaction there.
+    async fn route(&mut self, writes: bool) -> Result<Session, SqlError> {
+        if let Some(node) = self.reading_node(writes) {
+            return self.begin(node, writes).await;
         }
-        let mut last_error = SqlError::Unanswered("no node is the primary".to_owned());
+        let mut last_error = SqlError::NoPrimary;
         for _ in 0..self.settings.addresses.len() {
-            match self.connect(self.primary).await {
-                Ok(found @ (_, Role::Leader)) => return Ok((self.primary, found)),
-                Ok(_) => {}
+            match self.begin(self.primary, writes).await {
+                Ok(session) => return Ok(session),
+                Err(SqlError::NoPrimary) => {}
                 Err(error) if !self.reads_replicas && self.pinned() == Some(self.primary) => {
                     return Err(error);
                 }
                 Err(error) => last_error = error,
             }
-            let mut nodes = self.settings.addresses.keys().copied();
-            let next = nodes.clone().find(|node| *node > self.primary).or(nodes.next());
-            self.primary = next.unwrap_or(self.primary);
+            self.try_next_node();
         }
         Err(last_error)
     }
 
-    async fn connect(&mut self, node: NodeId) -> Result<(Connection, Role), SqlError> {
+    /// Returns the client's own node, if a transaction runs there whatever its role.
+    fn reading_node(&self, writes: bool) -> Option<NodeId> {
+        if self.reads_replicas && !writes { self.pinned() } else { None }
+    }
+
+    fn try_next_node(&mut self) {
+        let mut nodes = self.settings.addresses.keys().copied();
+        let next = nodes.clone().find(|node| *node > self.primary).or(nodes.next());
+        self.primary = next.unwrap_or(self.primary);
+    }
+
+    /// Begins a transaction on a node. Replaces an idle connection that was closed, or whose server has another role.
+    async fn begin(&mut self, node: NodeId, writes: bool) -> Result<Session, SqlError> {
         self.asked = Some(node);
-        if let Some(idle) = self.idle.remove(&node) {
+        let needs_primary = self.reading_node(writes).is_none();
+        let is_suitable = |session: &Session| session.role == Role::Leader || !needs_primary;
+        if let Some(mut idle) = self.idle.remove(&node)
+            && is_suitable(&idle)
+            && matches!(idle.begin(self.isolation, writes).await, Ok(true))
+        {
             return Ok(idle);
         }
+        let mut session = within(self.settings.attempt, self.connect(node)).await?;
+        if is_suitable(&session) && session.begin(self.isolation, writes).await? {
+            return Ok(session);
+        }
+        Err(SqlError::NoPrimary)
+    }
+
+    async fn connect(&self, node: NodeId) -> Result<Session, SqlError> {
         let address = self.settings.addresses.get(&node);
         let address = address.ok_or_else(|| SqlError::Unanswered(format!("there is no {node}")))?;
-        let open = async {
-            let sql = Connection::open(*address, &self.login).await?;
-            let role = sql.role().await?;
-            Ok((sql, role))
-        };
-        within(self.settings.attempt, open).await
+        let mut sql = Connection::open(*address, &self.login).await?;
+        let role = sql.role().await?;
+        Ok(Session { node, sql, role })
     }
 }
 
@@ -150,7 +200,7 @@ impl KvClient for PostgresClient {
 
     /// A client that reads on its own node always reports that node, also for a write that went to the primary.
     fn node(&self) -> Option<NodeId> {
-        self.pinned().filter(|_| self.reads_replicas).or(self.asked)
+        self.reading_node(false).or(self.asked)
     }
 }
 
@@ -162,13 +212,16 @@ fn unsupported() -> ClientError {
 fn before_commit(error: &SqlError) -> ClientError {
     let code = match error {
         SqlError::WrongAnswer(answer) => return ClientError::wrong_answer(answer),
-        SqlError::InsufficientFunds => "insufficient-funds",
+        SqlError::InsufficientFunds => INSUFFICIENT_FUNDS,
+        SqlError::InDoubt(_) => return unconfirmed(error),
+        SqlError::NotApplied(_) => NOT_APPLIED,
+        SqlError::NoPrimary => READ_ONLY,
         SqlError::NoSuchRow => CONFLICT,
         SqlError::Unanswered(_) => "commit-not-sent",
         SqlError::Server { state, .. } => match state.as_str() {
             // A serialization failure, a deadlock, a duplicate key, and a lock that was held for too long.
             "40001" | "40P01" | "23505" | "55P03" => CONFLICT,
-            "25006" => "read-only",
+            "25006" => READ_ONLY,
             "53300" => "refused-by-max_connections",
             "57P03" => "starting-up",
             _ => "server-error",
@@ -180,32 +233,15 @@ fn before_commit(error: &SqlError) -> ClientError {
 /// Converts the error of a `commit`.
 fn after_commit(error: &SqlError) -> ClientError {
     match before_commit(error) {
-        conflict @ ClientError { code: CONFLICT, .. } => conflict,
-        other => ClientError { class: ErrorClass::Indefinite, code: "commit-unconfirmed", ..other },
+        definite @ ClientError { code: CONFLICT | NOT_APPLIED, .. } => definite,
+        _ => unconfirmed(error),
     }
+}
+
+fn unconfirmed(error: &SqlError) -> ClientError {
+    let message = error.to_string();
+    ClientError { class: ErrorClass::Indefinite, code: "commit-unconfirmed", message }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use ErrorClass::{Definite, Indefinite};
-
-    #[test]
-    fn after_the_commit_only_a_conflict_is_definite() {
-        let server =
-            |state: &str| SqlError::Server { state: state.to_owned(), message: String::new() };
-        for (error, class) in [
-            (server("40001"), Definite),
-            (server("40003"), Indefinite),
-            (server("57P01"), Indefinite),
-            (server("58030"), Indefinite),
-            (SqlError::Unanswered(String::new()), Indefinite),
-        ] {
-            assert_eq!(
-                (before_commit(&error).class, after_commit(&error).class),
-                (Definite, class),
-                "{error}"
-            );
-        }
-    }
-}
+mod tests;
