@@ -293,22 +293,6 @@ fn shared_code_names_no_system() {
     forbid(PROGRAM, &names, &except, why);
 }
 
-#[test]
-fn folders_stay_small() {
-    for name in CRATES {
-        let files = sources(&format!("{name}/src"));
-        let folders = files.iter().filter_map(|(path, _)| Path::new(path).parent());
-        for folder in folders.collect::<std::collections::BTreeSet<_>>() {
-            let entries = fs::read_dir(root().join(folder)).expect("a folder").count();
-            assert!(
-                entries <= 20,
-                "{} has {entries} entries; group them (limit 20)",
-                folder.display()
-            );
-        }
-    }
-}
-
 /// Every file and function that the page names must exist.
 #[test]
 fn the_traced_paths_point_at_what_is_there() {

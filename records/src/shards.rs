@@ -2,13 +2,12 @@
 //!
 //! The first line is the header `{"shards":1}`. The nodes are polled, so a brief leader or map may be missing.
 
-use super::{RunFolder, read_lines};
+use crate::record::read_json_lines;
+use crate::{Record, RunFolder};
 use faults::{Shard, ShardMap};
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::BufReader;
 
 /// The first line of `shards.jsonl`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,16 +70,8 @@ pub struct ReplicaReport {
 }
 
 /// Reads the file of a run.
-///
-/// # Errors
-/// The file is missing, malformed or of another version.
-pub fn read(folder: &RunFolder) -> Result<Vec<ShardRecord>, String> {
-    let file = File::open(folder.shards()).map_err(|error| error.to_string())?;
-    match read_lines(BufReader::new(file))? {
-        Some((ShardsHeader::CURRENT, records)) => Ok(records),
-        Some((ShardsHeader { shards }, _)) => Err(format!("its format version is {shards}")),
-        None => Ok(Vec::new()),
-    }
+pub fn read(folder: &RunFolder) -> Record<Vec<ShardRecord>> {
+    read_json_lines(&folder.shards(), "shards", ShardsHeader::CURRENT.shards)
 }
 
 /// What was seen of one group during a run.

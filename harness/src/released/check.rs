@@ -10,4 +10,4 @@ pub mod verb {
     pub use reader::commands::check::execute;
 }
 
-declare_judging! { {} { statements: Vec::new(), waits: None, model: None, } }
+declare_judging! { {} { statements: Vec::new(), waits: None, model: None, further: Default::default(), } }

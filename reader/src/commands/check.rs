@@ -228,6 +228,7 @@ fn judge_and_save(
     let mut judged = judging::judge_run(&folder, recorded, options, limits.started)?;
     let document = &mut judged.document;
     if !is_finished(&folder)
+        && judged.recorded.further.damage.is_empty()
         && let Err(failure) = save(&folder, &judged.recorded, document)
     {
         // A violation that was found is reported even if the verdict file cannot be written.

@@ -1,18 +1,22 @@
 //! The checks that decide the verdict of a run or a foreign history.
 //!
-//! Every check is a pure function of recorded facts, and `list_checks` in [`judging`] says which checks a run has.
+//! Every check is a function from the `evidence` of a run to a result, and `checks` lists them.
 //! `harness run` and `harness check` call the same functions on the same files, so a run can be judged again at any
 //! time. The worst verdict wins. No check reads a clock or the counters of seeded bugs.
 //!
 //! Read `document` first, which is `verdict.json`. [`judging`] loads the files and calls the checks; it is the only
 //! part that does I/O.
 
+mod annotations;
 mod causes;
+mod checks;
 pub(crate) mod clients;
 #[doc(hidden)]
 pub mod coverage;
 pub(crate) mod crashes;
+pub(crate) mod damage;
 mod document;
+pub(crate) mod evidence;
 #[doc(hidden)]
 pub mod explanation;
 pub(crate) mod facts;

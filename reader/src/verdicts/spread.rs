@@ -4,10 +4,10 @@
 //! then until the invocation of the last read that lacks it, as in Jepsen's `set-full` checker. Only reads can show that
 //! a node lacks an element, so the figure is a lower bound. The figures never change a verdict.
 
+use super::evidence::Evidence;
 use super::facts::{completed, ok_operations};
 use super::{Check, CheckName, Verdict};
-use history::{History, NodeId, Operation, Outcome};
-use records::RunFolder;
+use history::{NodeId, Operation, Outcome};
 use records::values::text::duration;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
@@ -16,10 +16,12 @@ use std::collections::{BTreeSet, HashMap};
 const SPREADING: [&str; 2] = ["broadcast", "g-set"];
 
 /// Returns the check `messages`, if the run has counted its messages.
-pub(crate) fn check(folder: &RunFolder, history: &History) -> Option<Check> {
-    let network: Value =
-        serde_json::from_slice(&std::fs::read(folder.network_json()).ok()?).ok()?;
-    let messages = network["messages"].as_u64().filter(|_| !history.operations.is_empty())?;
+pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+    let messages = evidence.messages?;
+    let history = evidence.facts.history;
+    if history.operations.is_empty() {
+        return None;
+    }
     let per_operation = messages as f64 / history.operations.len() as f64;
     let text = format!("{per_operation:.2} between nodes per operation");
     let mut check = Check::of(CheckName::Messages, Verdict::Valid, text)

@@ -459,15 +459,13 @@ fn rounds_that_stop_early_are_no_pass() {
     for (healed, planned, expected) in
         [(28, 30, Verdict::Valid), (3, 30, Verdict::Unknown), (20, 31, Verdict::Unknown)]
     {
-        let mut check = super::Check::new("coverage", Verdict::Valid, "");
         let (history, injections) = (history(&[]), [kill(1, Some(healed), None)]);
-        super::coverage::note_stalled_rounds(
-            &mut check,
+        let stall = super::coverage::stalled_rounds(
             &facts(&history, &injections, &phases, &[]),
             &rounds,
             Duration::from_secs(planned),
         );
-        assert_eq!(check.verdict, expected);
+        assert_eq!(stall.map_or(Verdict::Valid, |part| part.verdict), expected);
     }
 }
 

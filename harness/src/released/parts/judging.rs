@@ -125,6 +125,7 @@ declare_judging! {
         statements: Vec<records::Statement>,
         waits: Option<Vec<records::recovery::WaitRecord>>,
         model: Option<&'static workloads::ExternalModel>,
+        further: judging::FurtherRecords,
     }
     {}
 }

@@ -18,7 +18,7 @@ const GROWTH_ROWS_LIMIT: usize = 10;
 
 /// Returns the table of all groups with their handovers and leaders, or nothing in a run without shards.
 pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
-    let records = folder.and_then(|folder| shards::read(folder).ok()).unwrap_or_default();
+    let records = folder.and_then(|folder| shards::read(folder).present()).unwrap_or_default();
     let groups = shards::groups(&records);
     let last = records.iter().rev().find_map(|record| match &record.what {
         ShardEvent::Map { map, .. } => Some(map),

@@ -2,7 +2,7 @@
 
 use super::clock::{Clock, micros};
 use super::page::{FaultBand, NodeLane, PhaseBand, RoleInterval};
-use crate::verdicts::judging::upgrades;
+use crate::verdicts::coverage::upgrades;
 use faults::{Link, Receipt, Trigger};
 use history::{Event, Nanos, NodeId};
 use records::plan::PlanRecord;

@@ -1,19 +1,27 @@
 //! The check `coverage`: a run has tested only what could have failed.
 //!
+//! `parts` puts the check together from the results of the other files.
+//!
 //! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
 //! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
 
 mod conditions;
+pub mod failover;
+pub(super) mod moments;
 pub(super) mod outages;
+mod parts;
 #[cfg(test)]
 mod tests;
 pub(super) mod unreached;
+pub(crate) mod upgrades;
 mod writes;
 
 pub(super) use conditions::Conditions;
 pub use conditions::needs_surviving_writes;
+pub(super) use parts::{check, stall};
 
 use super::causes::advice;
+use super::evidence::Evidence;
 use super::facts::{Facts, Injection, completed, ok_operations};
 use super::judging::shortfall::{Remedy, Shortfall};
 use super::{Check, CheckName, Coverage, FaultCoverage, Mark, Reason, Verdict};
@@ -199,14 +207,13 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
     check
 }
 
-/// Sets the `coverage` verdict to unknown if the next round kept waiting for the cluster to recover, so that most of
-/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time. Returns whether it did.
-pub(super) fn note_stalled_rounds(
-    check: &mut Check,
+/// Returns an unknown part if the next round kept waiting for the cluster to recover, so that most of
+/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time.
+pub(super) fn stalled_rounds(
     facts: &Facts<'_>,
     rounds: &[faults::Round],
     planned: Duration,
-) -> bool {
+) -> Option<Check> {
     let longest = rounds.iter().map(faults::Round::length).max();
     let waiting_since = |wait: &WaitRecord| match wait {
         WaitRecord::Round { from } => Some(*from),
@@ -222,21 +229,15 @@ pub(super) fn note_stalled_rounds(
     let (Some(usual), [Some(start), Some(since), Some(end)]) =
         (usual, [facts.phase(Phase::Work), since, facts.phase(Phase::Heal)])
     else {
-        return false;
+        return None;
     };
     let is_mostly_idle = time_between(since, end) > time_between(start, since).max(usual);
     // A violation or a signal also ends the work early, but then the run does not settle.
     let has_ended_early =
         facts.phase(Phase::Settle).is_some() && time_between(start, end) < planned;
     let healed = since.as_seconds();
-    if is_mostly_idle || has_ended_early {
-        check.set_reason(None);
-        check.verdict = Verdict::Unknown;
-        check.message = format!(
-            "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
-        );
-    }
-    is_mostly_idle || has_ended_early
+    let text = format!("the cluster was not seen to recover after {healed:.1} s, so no further fault was injected");
+    (is_mostly_idle || has_ended_early).then(|| parts::lack(text))
 }
 
 /// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
@@ -289,6 +290,23 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
     parts.collect::<Vec<_>>().join(" · ")
 }
 
+/// Returns the figures of the verdict document. A history from a file has none.
+pub(super) fn figures(evidence: &Evidence<'_>) -> Coverage {
+    match evidence.plan {
+        Some(_) => measure(&evidence.watched, evidence.properties().reads),
+        None => Coverage::default(),
+    }
+}
+
+pub(super) fn reads_across_leader_change(facts: &Facts<'_>, reads: &[&str]) -> u64 {
+    let changes = facts.leader_changes();
+    let across = ok_operations(&facts.history.operations).filter(|(op, time)| {
+        reads.contains(&op.f.as_str())
+            && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
+    });
+    across.count() as u64
+}
+
 fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     let operations = &facts.history.operations;
     let during = ok_operations(operations).filter(|(op, time)| {
@@ -297,11 +315,6 @@ fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     });
     let after =
         |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
-    let changes = facts.leader_changes();
-    let across = ok_operations(operations).filter(|(op, time)| {
-        reads.contains(&op.f.as_str())
-            && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
-    });
     let totals = counter_totals(facts);
     Coverage {
         faults: by_class(facts),
@@ -310,8 +323,8 @@ fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
         elections_without_winner: totals.map(|totals| totals.leaderless_elections),
         ok_during_faults: during.count() as u64,
         ok_after_heal: facts.last_heal().map_or(0, after) as u64,
-        leader_changes: changes.len() as u64,
-        reads_across_leader_change: across.count() as u64,
+        leader_changes: facts.leader_changes().len() as u64,
+        reads_across_leader_change: reads_across_leader_change(facts, reads),
         marks: marks(facts),
     }
 }

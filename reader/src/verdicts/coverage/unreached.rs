@@ -5,7 +5,6 @@
 use crate::verdicts::{Check, CheckName, Coverage, Verdict, VerdictDocument};
 use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round, Snapshot, registry};
 use records::plan::PlanRecord;
-use records::{RunFolder, moments};
 use serde_json::json;
 
 /// The fact of the check `coverage` that lists the states.
@@ -28,14 +27,14 @@ impl Check {
 pub(in crate::verdicts) fn note(
     document: &mut VerdictDocument,
     plan: &PlanRecord,
-    folder: Option<&RunFolder>,
+    moments: Option<&MomentLog>,
 ) {
     if document.verdict != Verdict::Valid
         || plan.rounds.iter().all(|round| round.name == Round::WRITTEN)
     {
         return;
     }
-    let log = folder.and_then(|folder| moments::read(folder).ok()?).unwrap_or_default();
+    let log = moments.cloned().unwrap_or_default();
     for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Coverage)) {
         for (code, text) in find(plan, &document.coverage, &log) {
             check.push_fact(FACT, json!({ "code": code, "text": text }));

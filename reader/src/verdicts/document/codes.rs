@@ -27,6 +27,7 @@ pub enum CheckName {
     Shards,
     Promises,
     History,
+    Records,
     Run,
 }
 

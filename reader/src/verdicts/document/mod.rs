@@ -72,6 +72,11 @@ impl VerdictDocument {
         Self { verdict: Self::worst(&checks), provisional: false, checks, ..Self::provisional(run) }
     }
 
+    /// Returns whether this verdict is never overwritten. That of a run that failed is not final.
+    pub(super) fn is_final(&self) -> bool {
+        !self.provisional && self.verdict != Verdict::Error
+    }
+
     /// Returns the worst verdict of the checks, or unknown if there are no checks.
     #[must_use]
     pub fn worst(checks: &[Check]) -> Verdict {
@@ -225,6 +230,16 @@ impl Check {
         let of_time = self.facts.get(TIME_WARNINGS).and_then(Value::as_array);
         let is_other = move |at: &usize| of_time.is_none_or(|all| !all.contains(&json!(at)));
         (0..self.warnings.len()).filter(is_other).map(|at| &self.warnings[at])
+    }
+
+    /// Adds the warnings and facts of a part of this check.
+    pub(super) fn absorb(&mut self, mut part: Self) {
+        let of_time = part.facts.remove(TIME_WARNINGS).unwrap_or_default();
+        for position in of_time.as_array().into_iter().flatten().filter_map(Value::as_u64) {
+            self.push_fact(TIME_WARNINGS, self.warnings.len() as u64 + position);
+        }
+        self.warnings.append(&mut part.warnings);
+        self.facts.append(&mut part.facts);
     }
 
     /// Removes the warnings that come from [`Self::warn_of_time`].

@@ -3,22 +3,27 @@
 use super::CheckOptions;
 use super::input::{self, malformed};
 use super::limited::{LimitedReader, ReadLimits};
+use super::stocktaking::{Stock, history_entries};
+use crate::verdicts::damage::{Damage, Dependents};
+use crate::verdicts::evidence::Evidence;
 use crate::verdicts::facts::{Facts, Injection};
-use faults::Receipt;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use faults::{MomentLog, Receipt};
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
+use records::crash_states::StateRecord;
 use records::deployment::DeploymentRecord;
 use records::event::Phase;
+use records::inventory::{self, Inventory};
+use records::limits::LimitNote;
 use records::plan::PlanRecord;
 use records::plan::built_in;
+use records::record::{read_json, read_json_lines};
 use records::recovery::WaitRecord;
+use records::shards::ShardRecord;
 use records::values::exit::{Exit, Failure};
-use records::{
-    Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, Stated,
-    Statement, read_lines,
-};
-use serde::de::{DeserializeOwned, IgnoredAny};
+use records::{Observation, Observed, Record, Revision, RunFolder, Statement};
+use serde::de::DeserializeOwned;
 use std::fs::File;
-use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
 /// The input of the checks: what was recorded about one run, or a history from a file.
@@ -44,6 +49,21 @@ pub struct CheckInput {
     pub model: Option<&'static workloads::ExternalModel>,
     /// Warnings about the files.
     pub notes: Vec<String>,
+    pub further: FurtherRecords,
+}
+
+/// The records that only the checks read. `Evidence` explains them.
+#[derive(Clone, Debug, Default)]
+pub struct FurtherRecords {
+    shards: Option<Vec<ShardRecord>>,
+    states: Option<Vec<StateRecord>>,
+    moments: Option<MomentLog>,
+    messages: Option<u64>,
+    limits: Vec<LimitNote>,
+    has_simulated_disks: bool,
+    run_errors: Vec<Check>,
+    pub(super) inventory: Inventory,
+    pub(crate) damage: Vec<Damage>,
 }
 
 impl CheckInput {
@@ -77,6 +97,28 @@ impl CheckInput {
             statements: Vec::new(),
             waits: None,
             model: None,
+            further: FurtherRecords::default(),
+        }
+    }
+
+    /// Returns the evidence that these records give, before the history is searched.
+    pub(super) fn evidence<'a>(&'a self, facts: Facts<'a>) -> Evidence<'a> {
+        let further = &self.further;
+        Evidence {
+            plan: self.plan.as_ref(),
+            receipts: &self.receipts,
+            statements: &self.statements,
+            revisions: self.revisions.as_deref(),
+            shards: further.shards.as_deref(),
+            states: further.states.as_deref().unwrap_or_default(),
+            tries_states: further.states.is_some(),
+            moments: further.moments.as_ref(),
+            messages: further.messages,
+            limits: &further.limits,
+            has_simulated_disks: further.has_simulated_disks,
+            run_errors: &further.run_errors,
+            damage: &further.damage,
+            ..Evidence::of(facts)
         }
     }
 
@@ -100,13 +142,14 @@ impl CheckInput {
             injections,
             observations: &self.observations,
             waits: self.waits.as_deref(),
+            effects: None,
         }
     }
 
     /// Loads a run folder. The run may be unfinished.
     ///
     /// # Errors
-    /// When a file exists and cannot be parsed.
+    /// When the plan or the history cannot be parsed.
     pub fn from_folder(folder: &RunFolder) -> Result<Self, Failure> {
         Self::from_folder_within(folder, &ReadLimits::new(&CheckOptions::unlimited()))
     }
@@ -122,50 +165,80 @@ impl CheckInput {
                 .map_err(|error| malformed(&folder.history(), &error))
         };
         let history = if folder.history().exists() {
-            match open_history(&folder.history(), limits)? {
+            Record::Present(match open_history(&folder.history(), limits)? {
                 Err(HistoryError::Empty) => nothing()?,
                 other => other.map_err(|error| malformed(&folder.history(), &error))?,
-            }
+            })
         } else {
-            nothing()?
+            Record::Absent
         };
-        let mut notes: Vec<String> =
-            plan.warning.iter().chain(&history.warnings).cloned().collect();
-        let has_revisions = folder.revisions().exists()
-            || built_in::find(plan.adapter()).is_some_and(|one| one.has_revisions);
-        Ok(Self {
-            revisions: has_revisions
-                .then(|| lines::<RevisionHeader, _>(&folder.revisions(), &mut notes)),
-            name: folder.name(),
-            history,
-            receipts: lines::<IgnoredAny, _>(&folder.faults(), &mut notes),
-            observations: until_check(lines::<ObservationHeader, _>(&folder.cluster(), &mut notes)),
-            statements: statements(folder),
-            waits: waits(folder, &mut notes),
-            model: None,
-            plan: Some(plan),
-            notes,
-        })
+        let mut stock = Stock::default();
+        let history = stock.take(folder.history(), Dependents::All, history, history_entries);
+        let mut recorded = Self::of_history(folder.name(), history.map_or_else(nothing, Ok)?);
+        recorded.notes.splice(..0, plan.warning.clone());
+        recorded.read_records(folder, &plan, &mut stock);
+        recorded.read_figures(folder);
+        recorded.plan = Some(plan);
+        recorded.compare_with_verdict(folder, stock);
+        Ok(recorded)
     }
-}
 
-fn waits(folder: &RunFolder, notes: &mut Vec<String>) -> Option<Vec<WaitRecord>> {
-    let problems = notes.len();
-    let waits = lines::<IgnoredAny, _>(&folder.waits(), notes);
-    (folder.waits().exists() && notes.len() == problems).then_some(waits)
-}
+    /// Reads the records that can change a verdict. A record that can excuse any failure has all checks as dependents.
+    fn read_records(&mut self, folder: &RunFolder, plan: &PlanRecord, stock: &mut Stock) {
+        use CheckName::{
+            Assertions, Coverage, Crashes, Programs, Recovery, Revisions, Shards, States,
+        };
+        use Dependents::{All, Only};
+        self.receipts = lines(stock, folder.faults(), All).unwrap_or_default();
+        self.observations = until_check(lines(stock, folder.cluster(), All).unwrap_or_default());
+        self.waits = lines(stock, folder.waits(), Only(&[Crashes, Recovery, Coverage]));
+        self.statements =
+            lines(stock, folder.assertions(), Only(&[Assertions, Programs, Coverage]))
+                .unwrap_or_default();
+        self.revisions = lines(stock, folder.revisions(), Only(&[Revisions]));
+        if built_in::find(plan.adapter()).is_some_and(|system| system.has_revisions) {
+            self.revisions.get_or_insert_default();
+        }
+        let further = &mut self.further;
+        further.states = lines(stock, folder.states(), Only(&[States]));
+        if plan.shards.is_some() {
+            further.shards =
+                Some(lines(stock, folder.shards(), Only(&[Shards, Recovery])).unwrap_or_default());
+        }
+        further.limits = lines(stock, folder.limits(), All).unwrap_or_default();
+        let disks = stock.take(folder.disks(), All, records::disks::read(folder), Vec::len);
+        further.has_simulated_disks = disks.is_some();
+        further.limits.extend(disks.into_iter().flatten().map(LimitNote::from));
+    }
 
-/// Reads what was stated. A file that cannot be read may hide a violation, so it counts as a gap.
-fn statements(folder: &RunFolder) -> Vec<Statement> {
-    let mut problems = Vec::new();
-    let read = lines::<IgnoredAny, Statement>(&folder.assertions(), &mut problems);
-    let gap = |text| Statement {
-        time: history::Nanos(0),
-        source: folder.name(),
-        node: None,
-        what: Stated::Gap { text },
-    };
-    read.into_iter().chain(problems.into_iter().map(gap)).collect()
+    /// Reads the files that only add figures to a verdict, so that a warning suffices if one is unreadable.
+    fn read_figures(&mut self, folder: &RunFolder) {
+        match records::moments::read(folder) {
+            Ok(moments) => self.further.moments = moments,
+            Err(error) => self.notes.push(error.to_string()),
+        }
+        match read_json::<serde_json::Value>(&folder.network_json(), "network", 1) {
+            Record::Present(network) => self.further.messages = network["messages"].as_u64(),
+            Record::Absent => {}
+            Record::Unreadable(why) => self.notes.push(format!("network.json was not used: {why}")),
+        }
+    }
+
+    /// Finds the errors that the run has stored, and the records that were damaged since its verdict.
+    fn compare_with_verdict(&mut self, folder: &RunFolder, mut stock: Stock) {
+        self.further.inventory = stock.inventory();
+        let verdict =
+            read_json::<VerdictDocument>(&folder.verdict(), "format", VerdictDocument::FORMAT);
+        let verdict = stock.take(folder.verdict(), Dependents::Only(&[]), verdict, |_| 1);
+        let expected =
+            stock.take(folder.inventory(), Dependents::Only(&[]), inventory::read(folder), |_| 1);
+        let expected = expected.unwrap_or_else(|| stock.implied(folder, self, verdict.as_ref()));
+        self.further.damage = stock.damage(&expected);
+        let stored = verdict.into_iter().flat_map(|verdict| verdict.checks);
+        self.further.run_errors = stored
+            .filter(|check| check.is(CheckName::Run) && check.verdict == Verdict::Error)
+            .collect();
+    }
 }
 
 /// Drops the observations after the start of the check. The run's own verdict could not see them, and judging the
@@ -182,11 +255,9 @@ fn until_check(mut observations: Vec<Observation>) -> Vec<Observation> {
 
 /// Reads the receipts and observations of a run without its history. An unreadable file counts as empty.
 pub fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Observation>) {
-    let notes = &mut Vec::new();
-    (
-        lines::<IgnoredAny, _>(&folder.faults(), notes),
-        lines::<ObservationHeader, _>(&folder.cluster(), notes),
-    )
+    let receipts = read_json_lines(&folder.faults(), "faults", 1).present();
+    let observations = read_json_lines(&folder.cluster(), "cluster", 1).present();
+    (receipts.unwrap_or_default(), observations.unwrap_or_default())
 }
 
 /// The history files that Jepsen and Maelstrom write, most precise first.
@@ -290,20 +361,12 @@ fn open_history(
     Ok(read_jsonl_parallel(LimitedReader::new(file, limits), crate::verdicts::judging::threads()))
 }
 
-/// Reads the lines of a file that may be missing because the run ended early. If the file is malformed, adds a
-/// warning to `notes`.
-fn lines<H: DeserializeOwned, T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Vec<T> {
-    let read = match File::open(path) {
-        Ok(file) => read_lines::<H, T>(BufReader::new(file)),
-        Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(e.to_string()),
-    };
-    match read {
-        Ok(found) => found.map_or_else(Vec::new, |(_, values)| values),
-        Err(problem) => {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            notes.push(format!("{name} was not used: {problem}"));
-            Vec::new()
-        }
-    }
+/// Reads a record whose header states the version 1 under the name of its file.
+fn lines<T: DeserializeOwned>(
+    stock: &mut Stock,
+    path: PathBuf,
+    dependents: Dependents,
+) -> Option<Vec<T>> {
+    let record = read_json_lines(&path, &path.file_stem().unwrap_or_default().to_string_lossy(), 1);
+    stock.take(path, dependents, record, Vec::len)
 }

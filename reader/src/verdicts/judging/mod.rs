@@ -4,50 +4,43 @@
 //! same result. This module reads the files and passes their contents to the pure checks of [`crate::verdicts`]. The
 //! clock is only used for the time limit of the search. Reaching the limit can only change the verdict to unknown.
 //!
-//! If the harness was killed, the folder is judged by what it contains. Complete lines count, a torn last line does
-//! not, and if a file is missing, its check is unknown.
+//! If the harness was killed, the folder is judged by what it contains. Complete lines count, and a torn last line
+//! does not. `stocktaking` finds the files that were damaged later.
 
 pub mod certificate;
 pub mod crash_states;
-pub mod failover;
 mod figures;
 mod input;
-mod kinds;
 mod limited;
 mod load;
 mod marks;
 mod memory;
 mod model;
-mod moments;
 mod open;
 pub mod shortfall;
+mod stocktaking;
 mod streamed;
-pub(crate) mod upgrades;
 
 pub(crate) use figures::counts;
 pub use input::STDIN;
 pub(crate) use input::name as input_name;
 pub(crate) use limited::ReadLimits;
-pub use load::{CheckInput, original_directory, read_plan};
+pub use load::{CheckInput, FurtherRecords, original_directory, read_plan};
 pub use load::{locate, read_cluster_events};
 pub use memory::resident as resident_bytes;
 pub use model::{model_flag, try_model};
 
-use super::causes::{advice, limits};
-use super::coverage::{Conditions, coverage_of, note_stalled_rounds, outages, unreached};
+use super::causes::advice;
+use super::coverage::{self, failover};
+use super::evidence::Evidence;
 use super::power::note_unseen_answers;
-use super::{clients::clients, crashes::crashes, protocol::protocol};
-use super::{explanation::add_shards, promises, recovery};
-use super::{replicas::shards, workload::restores::restores};
+use super::{annotations, checks};
 use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::{
-    self, Check, CheckName, Coverage, Seconds, Verdict, VerdictDocument, Violation,
-};
+use crate::verdicts::{self, Check, CheckName, Seconds, Verdict, VerdictDocument, Violation};
 use checker::{Halt, Limits, Order};
 use faults::disk::Confined;
 use figures::{harness_facts, seconds};
 use history::{Format, Header, History};
-use records::plan::built_in::{self, KnownBug};
 use records::plan::{self, OwnWorkload};
 use records::values::duration;
 use records::values::exit::Failure;
@@ -236,8 +229,8 @@ pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
     VerdictDocument::of(run, vec![Check::of(CheckName::Run, Verdict::Error, &failure.message)])
 }
 
-/// Writes the verdict and its counterexample to the run folder. If there is no counterexample, removes any that an
-/// earlier verdict left.
+/// Writes the verdict, its counterexample and the inventory to the run folder. If there is no counterexample, removes
+/// any that an earlier verdict left.
 ///
 /// # Errors
 /// When a file cannot be written.
@@ -255,6 +248,9 @@ pub fn save(
         None => Confined::entry(&path).remove(),
     };
     written.map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
+    if recorded.further.damage.is_empty() && !recorded.further.inventory.is_empty() {
+        records::inventory::write(folder, recorded.further.inventory.clone())?;
+    }
     write_json(&folder.verdict(), document).map_err(|e| Failure::environment(e.to_string()))
 }
 
@@ -346,93 +342,30 @@ fn judge_since(
         own.warnings.extend(verdicts::power::unsuccessful(&facts, &counts));
         note_unseen_answers(own, workload.properties().needed_answers, facts.history, &counts);
     }
-    let (mut checks, coverage) = list_checks(recorded, folder, &facts, workload, own, planted);
-    checks[0].warnings.extend(recorded.notes.iter().cloned());
-    name_known_bugs(&mut checks, recorded, &facts);
+    let effects = model::effects(recorded, own.as_ref(), options);
+    let facts = Facts { effects: effects.as_ref(), ..facts };
+    let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
+    let observations = &records::Observation::of_kind(facts.observations, watched_kind);
+    let evidence = Evidence {
+        watched: Facts { observations, ..facts },
+        folder,
+        workload: Some(workload),
+        search: own.as_ref(),
+        planted: planted.as_ref(),
+        ..recorded.evidence(facts)
+    };
+    let checks = checks::judge(&evidence);
     let check = if has_operations { started.elapsed().as_secs_f64() } else { 0.0 };
     let mut document = VerdictDocument {
         counts,
-        coverage,
+        coverage: coverage::figures(&evidence),
         harness: harness_facts(&facts),
         seconds: Seconds { check, ..seconds },
         ..VerdictDocument::of(&recorded.name, checks)
     };
-    recorded.plan.iter().for_each(|plan| unreached::note(&mut document, plan, folder));
-    moments::complete_origin(&mut document, &facts, recorded);
+    document.checks[0].warnings.extend(recorded.notes.iter().cloned());
+    annotations::add(&mut document, &evidence);
     Ok((document, orders.unwrap_or_default()))
-}
-
-/// Returns all checks of a run or history, in the order in which they are shown. `own` is the workload's check, or `None`
-/// if only the user's programs worked, so that there are no operations.
-fn list_checks(
-    recorded: &CheckInput,
-    folder: Option<&RunFolder>,
-    facts: &Facts<'_>,
-    workload: &dyn Workload,
-    own: Option<Check>,
-    planted: Option<Check>,
-) -> (Vec<Check>, Coverage) {
-    let CheckInput { plan, receipts, statements, revisions, history, .. } = recorded;
-    let (has_operations, properties) = (own.is_some(), workload.properties());
-    let (mut checks, mut figures) = (Vec::from_iter(own), Coverage::default());
-    let sharded = plan.as_ref().filter(|plan| plan.shards.is_some());
-    let sharded = sharded.zip(folder).map(|(plan, folder)| (plan, records::shards::read(folder)));
-    let shard_records = sharded.as_ref().and_then(|(_, records)| records.as_deref().ok());
-    let shard_records = shard_records.unwrap_or_default();
-    let disks = folder.and_then(records::disks::read);
-    if let Some(plan) = plan {
-        let observations = &records::Observation::of_kind(facts.observations, plan.watched_kind());
-        let watched = &Facts { observations, ..*facts };
-        let without_clients = &plan::KindProfile::without_clients(&plan.kinds);
-        let is_refuted = checks.iter().any(|own| own.verdict == Verdict::Invalid);
-        let conditions = &Conditions::new(watched, receipts, Some(plan), properties, is_refuted);
-        let mut coverage;
-        (coverage, figures) = match has_operations {
-            true => coverage_of(conditions),
-            false => promises::coverage(statements, watched),
-        };
-        let is_stalled = !promises::note_quiet_periods(&mut coverage, statements, facts)
-            && note_stalled_rounds(&mut coverage, facts, &plan.rounds, plan.time);
-        failover::add_to_coverage(&mut coverage, watched, plan, receipts);
-        upgrades::add_to_coverage(&mut coverage, facts, plan, receipts);
-        moments::add_to_coverage(&mut coverage, plan, receipts, folder);
-        if has_operations {
-            outages::note_durability(&mut coverage, conditions, &plan.fault_budget);
-        }
-        limits::note_unseen_syncs(&mut coverage, receipts, disks.as_deref().unwrap_or_default());
-        let reads = figures.reads_across_leader_change;
-        checks.extend(promises::checks(statements, facts));
-        checks.push(upgrades::name_in_crashes(crashes(facts), facts, plan, receipts));
-        checks
-            .extend(has_operations.then(|| {
-                recovery::recovery_of(facts, &properties, shard_records, without_clients)
-            }));
-        checks.push(coverage);
-        checks.extend(has_operations.then(|| verdicts::power::power(watched, reads)));
-        checks.extend(kinds::replicas(facts, plan));
-        checks.extend(has_operations.then(|| restores(facts, receipts)).flatten());
-        checks.extend((has_operations && !facts.own_clients).then(|| clients(facts)));
-        checks.extend(has_protocol_check(&plan.system).then(|| protocol(facts)));
-        limits::excuse_forced_stop(&mut checks, facts, &plan.fault_budget);
-        advice::drop_useless_time(&mut checks, facts, is_stalled);
-    }
-    checks.extend(revisions.as_deref().filter(|_| has_operations).map(verdicts::revisions));
-    checks.extend(planted);
-    if let Some(folder) = folder {
-        checks.extend(super::spread::check(folder, history));
-        if let Some((plan, records)) = &sharded {
-            add_shards(&mut checks, shard_records);
-            let mut check = shards::shards(records, plan.nodes);
-            check.warnings.extend(shards::map_only_warning(plan));
-            checks.push(check);
-        }
-        crash_states::add(&mut checks, recorded, folder);
-        let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
-        checks.extend(earlier.filter(|c| c.is(CheckName::Run) && c.verdict == Verdict::Error));
-        limits::excuse_missing_files(&mut checks);
-    }
-    limits::excuse(&mut checks, facts, disks.as_deref());
-    (checks, figures)
 }
 
 /// Returns the classes of faults that the run had to test.
@@ -531,35 +464,10 @@ fn judge_options<'a>(
     }
 }
 
-/// Returns whether the harness reads the protocol messages of this system's nodes.
-fn has_protocol_check(name: &str) -> bool {
-    built_in::find(name).is_some_and(|system| system.has_protocol_check)
-}
-
-/// Adds the known bugs of the tested version to the messages of the checks that they explain.
-fn name_known_bugs(checks: &mut [Check], recorded: &CheckInput, facts: &Facts<'_>) {
-    let Some(plan) = &recorded.plan else { return };
-    let (Some(system), Some(version)) = (built_in::find(plan.adapter()), &plan.version) else {
-        return;
-    };
-    for bug in (system.known_bugs)(version) {
-        match (bug, &recorded.revisions) {
-            (KnownBug::StaleReadAfterPause(bug), Some(revisions)) => {
-                verdicts::revisions::name_known_bug(checks, revisions, facts.injections, &bug);
-            }
-            (KnownBug::EarlyLeaseExpiry(bug), _) if !facts.leader_changes().is_empty() => {
-                verdicts::name_lease_bug(checks, &bug);
-            }
-            _ => {}
-        }
-    }
-}
-
 /// Returns whether a run has its final verdict, which is never overwritten. A run that failed has no final verdict.
 #[must_use]
 pub fn is_finished(folder: &RunFolder) -> bool {
-    read_verdict(folder)
-        .is_some_and(|document| !document.provisional && document.verdict != Verdict::Error)
+    read_verdict(folder).is_some_and(|document| document.is_final())
 }
 
 /// Returns the verdict document in the folder, or `None` if it is missing or unreadable.

@@ -1,12 +1,11 @@
 //! Finds what a run in progress has yet to test, by the rules of the checks that will judge it.
 
-use super::{
-    CheckInput, CheckOptions, failover, find_workload, moments, requested_classes, upgrades,
-};
+use super::{CheckInput, CheckOptions, find_workload, model, requested_classes};
+use crate::verdicts::coverage::{failover, moments, upgrades};
 use crate::verdicts::crashes::crashes;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::injection::injections;
-use crate::verdicts::{Check, CheckName, Verdict, coverage, power, promises};
+use crate::verdicts::{Verdict, coverage, power, promises};
 use faults::Receipt;
 use history::Nanos;
 use records::event::Phase;
@@ -49,7 +48,10 @@ pub fn find(
     let (receipts, ended) = (&recorded.receipts, injections(&recorded.receipts, &[]));
     let (requested, functions) = (requested_classes(&recorded, &ended), plan.functions(workload));
     let observations = &Observation::of_kind(&recorded.observations, plan.watched_kind());
-    let facts = &Facts { observations, ..recorded.facts(&requested, &functions, &ended) };
+    let options = CheckOptions::default();
+    let effects = own.model.map(|model| model::brief_effects(model, &recorded.history, &options));
+    let effects = effects.as_ref();
+    let facts = &Facts { observations, effects, ..recorded.facts(&requested, &functions, &ended) };
     let stated = promises::checks(&recorded.statements, facts);
     let has_failed =
         stated.iter().chain([&crashes(facts)]).any(|one| one.verdict == Verdict::Invalid);
@@ -81,12 +83,11 @@ pub fn find(
 
 /// Returns the failovers, upgrades and moments that the plan calls for, and that have not come.
 fn unplayed(facts: &Facts<'_>, plan: &PlanRecord, receipts: &[Receipt]) -> Vec<Shortfall> {
-    let mut checks = [(); 3].map(|()| Check::of(CheckName::Coverage, Verdict::Valid, ""));
-    failover::add_to_coverage(&mut checks[0], facts, plan, receipts);
-    upgrades::add_to_coverage(&mut checks[1], facts, plan, receipts);
-    moments::add_to_coverage(&mut checks[2], plan, receipts, None);
-    let remedies =
-        [Remedy::Round(Some("partition".to_owned())), Remedy::Patience, Remedy::Round(None)];
-    let unknown = checks.into_iter().zip(remedies).filter(|(one, _)| one.verdict != Verdict::Valid);
+    let mut parts = vec![
+        (failover::part(facts, plan, receipts), Remedy::Round(Some("partition".to_owned()))),
+        (upgrades::part(facts, plan, receipts), Remedy::Patience),
+    ];
+    parts.extend(moments::missed(plan, receipts).map(|part| (part, Remedy::Round(None))));
+    let unknown = parts.into_iter().filter(|(part, _)| part.verdict != Verdict::Valid);
     unknown.map(|(check, remedy)| Shortfall { remedy, text: check.message }).collect()
 }

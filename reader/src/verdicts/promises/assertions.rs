@@ -8,7 +8,7 @@ use records::values::text::{first_of, label};
 use records::{Assertion, AssertionKind, Stated, Statement};
 use std::collections::BTreeMap;
 
-pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
+pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
     let mut by_id: BTreeMap<_, Vec<(&Statement, &Assertion)>> = BTreeMap::new();
     let mut gaps = Vec::new();
     for statement in statements {

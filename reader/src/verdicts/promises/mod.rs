@@ -4,8 +4,8 @@
 //! Their violations have no operations, only a moment. If programs are the whole workload, the history is empty, and
 //! `coverage` says in their terms how much was tested.
 
-mod assertions;
-mod programs;
+pub(super) mod assertions;
+pub(super) mod programs;
 #[cfg(test)]
 mod tests;
 
@@ -62,24 +62,17 @@ pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, C
     (check, coverage)
 }
 
-/// Says that quiet periods may be why `coverage` is unknown. Returns whether one has followed or caused the last heal,
-/// so that the lack of further faults says nothing about the system.
-pub(super) fn note_quiet_periods(
-    coverage: &mut Check,
-    statements: &[Statement],
-    facts: &Facts<'_>,
-) -> bool {
-    let ends = statements.iter().filter_map(|one| match one.what {
-        Stated::Quiet { seconds } => Some(one.time.as_seconds() + seconds),
+/// Says that quiet periods may be why `coverage` is unknown.
+pub(super) const QUIET_HINT: &str = "no fault is injected in the quiet periods that the programs asked for with \
+    `ANTITHESIS_STOP_FAULTS`; shorter or fewer periods leave more time for faults";
+
+/// Returns the second in which the last quiet period ended.
+pub(super) fn quiet_until(statements: &[Statement]) -> Option<f64> {
+    let ends = statements.iter().filter_map(|statement| match statement.what {
+        Stated::Quiet { seconds } => Some(statement.time.as_seconds() + seconds),
         _ => None,
     });
-    let Some(end) = ends.reduce(f64::max) else { return false };
-    if coverage.verdict == Verdict::Unknown {
-        let hint = "no fault is injected in the quiet periods that the programs asked for with \
-            `ANTITHESIS_STOP_FAULTS`; shorter or fewer periods leave more time for faults";
-        coverage.hints.insert(0, hint.to_owned());
-    }
-    facts.injections.iter().all(|fault| fault.start.as_seconds() <= end)
+    ends.reduce(f64::max)
 }
 
 /// Something that went wrong at one moment.

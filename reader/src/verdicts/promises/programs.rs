@@ -23,7 +23,7 @@ pub(super) fn has_result(run: &ProgramRun) -> bool {
     matches!(run.ending, Ending::Passed | Ending::Failed { .. })
 }
 
-pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
+pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
     runs(statements).next()?;
     let (mut breaches, mut doubts) = (Vec::new(), Vec::new());
     let (mut drivers, mut checks, mut has_failed_driver) = (0, 0, false);

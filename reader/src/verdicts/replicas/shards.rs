@@ -75,13 +75,9 @@ fn first_value<T: Copy>(values: &mut BTreeMap<u64, T>, key: u64, value: T) -> T 
     first
 }
 
-/// Judges the lines of `shards.jsonl`, or the reason why they could not be read.
-pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, nodes: u16) -> Check {
+/// Judges the lines of `shards.jsonl`.
+pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check {
     let check = |verdict, message: String| Check::of(CheckName::Shards, verdict, message);
-    let records = match records {
-        Ok(records) => records,
-        Err(why) => return check(Verdict::Unknown, format!("shards.jsonl was not used: {why}")),
-    };
     let mut comparison = ShardComparison::default();
     let (mut end, mut has_faults) = (None, false);
     let (mut while_prepared, mut while_in_transit) = (0_u64, 0_u64);
@@ -160,7 +156,7 @@ mod tests {
     }
 
     fn judged(events: &[ShardEvent]) -> String {
-        let check = shards(&Ok(timed([&split(), events].concat())), 3);
+        let check = shards(&timed([&split(), events].concat()), 3);
         format!("{}: {}", check.verdict, check.message)
     }
 
@@ -197,7 +193,7 @@ mod tests {
     fn faults_that_met_no_prepared_transaction_are_a_warning() {
         let warnings = |prepared| {
             let fault = ShardEvent::Fault { id: 1, prepared, in_transit: false };
-            shards(&Ok(timed([fault])), 3).warnings.len()
+            shards(&timed([fault]), 3).warnings.len()
         };
         assert_eq!([warnings(0), warnings(1)], [1, 0]);
     }
@@ -211,6 +207,6 @@ mod tests {
             is_stuck: false,
         };
         assert!(judged(&[&equal[..], &[stuck]].concat()).starts_with("unknown: group 1 had no"));
-        assert_eq!(shards(&Err("gone".to_owned()), 3).verdict, Verdict::Unknown);
+        assert_eq!(shards(&[], 3).verdict, Verdict::Unknown);
     }
 }

@@ -156,18 +156,7 @@ fn history(
 }
 
 fn verdict(history: History) -> Verdict {
-    let input = CheckInput {
-        name: String::new(),
-        plan: None,
-        history,
-        receipts: Vec::new(),
-        observations: Vec::new(),
-        revisions: None,
-        waits: None,
-        model: None,
-        statements: Vec::new(),
-        notes: Vec::new(),
-    };
+    let input = CheckInput::of_history(String::new(), history);
     judging::judge(&input, &CheckOptions::default()).expect("operations of the workload").0.verdict
 }
 

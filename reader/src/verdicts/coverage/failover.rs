@@ -1,7 +1,8 @@
 //! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
 //! test what happens when they do.
 
-use crate::verdicts::coverage::warn_of_one_leader;
+use super::parts::summary;
+use super::warn_of_one_leader;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Receipt;
@@ -44,14 +45,14 @@ pub(in crate::verdicts) fn required_classes(
     [required, omitted]
 }
 
-/// Adds the failovers of the run to the check `coverage`. It becomes unknown if the system is known to fail over, and no
-/// partition lasted that long.
-pub(super) fn add_to_coverage(
-    check: &mut Check,
+/// Describes the failovers of the run. The part is unknown if the system is known to fail over, and no partition lasted
+/// that long.
+pub(in crate::verdicts) fn part(
     facts: &Facts<'_>,
     plan: &PlanRecord,
     receipts: &[Receipt],
-) {
+) -> Check {
+    let mut check = summary("");
     let [_, omitted] = required_classes(plan, facts.injections);
     if !omitted.is_empty() {
         check.warn_of_time(format!(
@@ -73,13 +74,11 @@ pub(super) fn add_to_coverage(
     if plan.pacing.is_leaderless {
         let warning = "the leader changed, although the system states that it has no failover; \
             faults last until a new leader is elected only without that statement";
-        return check.warnings.extend((!changes.is_empty()).then(|| warning.to_owned()));
+        check.warnings.extend((!changes.is_empty()).then(|| warning.to_owned()));
+        return check;
     }
-    warn_of_one_leader(check, facts);
-    let Some(longest) = partitions(facts).map(length).max() else { return };
-    if check.verdict != Verdict::Valid {
-        return;
-    }
+    warn_of_one_leader(&mut check, facts);
+    let Some(longest) = partitions(facts).map(length).max() else { return check };
     let known = plan.pacing.failover.or(median);
     let has_failovers = known.is_some() || plan.pacing.scales_rounds && !changes.is_empty();
     let has_outlasted = known.is_some_and(|time| longest >= time)
@@ -95,10 +94,11 @@ pub(super) fn add_to_coverage(
         check.hints.push(hint(plan, known));
     } else if let Some(median) = median {
         let plural = if times.len() == 1 { "" } else { "s" };
-        check.message += &format!(" · {} failover{plural} of {}", times.len(), short(median));
+        check.message = format!("{} failover{plural} of {}", times.len(), short(median));
     } else if !facts.has_leaders() {
-        check.message += &format!(" · no failover seen in up to {}", short(longest));
+        check.message = format!("no failover seen in up to {}", short(longest));
     }
+    check
 }
 
 fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
@@ -172,9 +172,7 @@ mod tests {
             observations,
             ..Facts::of(&history)
         };
-        let mut check = Check::new("coverage", Verdict::Valid, "faults");
-        add_to_coverage(&mut check, &facts, &plan, receipts);
-        check
+        super::super::parts::combine([summary("faults"), part(&facts, &plan, receipts)])
     }
 
     #[test]

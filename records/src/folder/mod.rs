@@ -250,6 +250,30 @@ impl RunFolder {
         self.root.join("waits.jsonl")
     }
 
+    /// Returns the path of the limits of the harness that the run has met.
+    #[doc(hidden)]
+    pub fn limits(&self) -> PathBuf {
+        self.root.join("limits.jsonl")
+    }
+
+    /// Returns the path of the limitations of the simulated disks.
+    #[doc(hidden)]
+    pub fn disks(&self) -> PathBuf {
+        self.root.join("disks.json")
+    }
+
+    /// Returns the path of the crash states that were tried.
+    #[doc(hidden)]
+    pub fn states(&self) -> PathBuf {
+        self.root.join("states.jsonl")
+    }
+
+    /// Returns the path of the lengths that the records had at the verdict.
+    #[doc(hidden)]
+    pub fn inventory(&self) -> PathBuf {
+        self.root.join("inventory.json")
+    }
+
     /// Returns the path of the verdict document.
     #[must_use]
     pub fn verdict(&self) -> PathBuf {
@@ -506,6 +530,8 @@ pub fn about(path: &str) -> &'static str {
         "capture.pcapng" => "the packets, for Wireshark",
         "assertions.jsonl" => "what nodes and programs asserted, and how the programs ended",
         "disks.json" => "where the simulated disks differed from real ones",
+        "limits.jsonl" => "the limits of the harness that the run has met",
+        "inventory.json" => "how many entries each judged file had at the verdict",
         "deployment.json" => "ports, processes and versions",
         "faults.jsonl" => "a receipt for each fault: asked, in effect, evidence, healed",
         "clients.log" => "what client processes wrote to their standard error, up to a mebibyte",
@@ -542,30 +568,4 @@ pub fn node_assertions(data: &Path, has_work_folder: bool) -> PathBuf {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{RunFolder, list_runs, write_json};
-    use crate::values::seed::Seed;
-
-    #[test]
-    fn two_runs_of_one_second_get_two_folders() {
-        let results = tempfile::tempdir().unwrap();
-        let make = || RunFolder::create(results.path(), "20261120-152419", "kv", Seed(7)).unwrap();
-        let (first, second) = (make(), make());
-        assert_eq!(first.name(), "20261120-152419-kv-7");
-        assert_eq!(second.name(), "20261120-152419-kv-7-2");
-        write_json(&second.plan_json(), &1).unwrap();
-        let latest = RunFolder::open(&results.path().join("latest")).unwrap();
-        assert_eq!(latest.name(), second.name());
-        write_json(&first.plan_json(), &1).unwrap();
-        let names: Vec<String> =
-            list_runs(results.path()).unwrap().iter().map(RunFolder::name).collect();
-        assert_eq!(names, [first.name(), second.name()]);
-    }
-
-    #[test]
-    fn a_folder_without_a_run_is_refused() {
-        let empty = tempfile::tempdir().unwrap();
-        let error = RunFolder::open(empty.path()).unwrap_err().to_string();
-        assert!(error.ends_with("is not a run folder: it has neither plan.json nor history.jsonl"));
-    }
-}
+mod tests;

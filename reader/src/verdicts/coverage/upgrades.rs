@@ -1,6 +1,7 @@
 //! What the checks say about upgrades: `coverage` says which nodes were upgraded, and `crashes` names the upgrade that
 //! a node did not survive.
 
+use super::parts::summary;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::{Check, Verdict};
 use faults::{Fault, Receipt, Upgrade};
@@ -34,16 +35,16 @@ pub(crate) fn changes(receipts: &[Receipt]) -> Vec<VariantChange> {
     changes
 }
 
-/// Adds the progress of the upgrade to the check `coverage`. A node that was left out makes it unknown, unless the
-/// user has chosen the nodes.
-pub(super) fn add_to_coverage(
-    check: &mut Check,
+/// Describes the progress of the upgrade. A node that was left out makes the part unknown, unless the user has chosen
+/// the nodes.
+pub(in crate::verdicts) fn part(
     facts: &Facts<'_>,
     plan: &PlanRecord,
     receipts: &[Receipt],
-) {
+) -> Check {
+    let mut check = summary("");
     if plan.upgrade.is_none() {
-        return;
+        return check;
     }
     let changes = changes(receipts);
     let end = facts.phase(Phase::Heal).unwrap_or_else(|| facts.end());
@@ -87,12 +88,13 @@ pub(super) fn add_to_coverage(
         }
     }
     if check.verdict == Verdict::Valid && mixed_seconds > 0.0 {
-        check.message = format!("{} · {mixed_seconds:.1} s of mixed versions", check.message);
+        check.message = format!("{mixed_seconds:.1} s of mixed versions");
     }
+    check
 }
 
 /// Names the upgrade in a failed check `crashes`, if an upgrade had started the first process that failed.
-pub(super) fn name_in_crashes(
+pub(in crate::verdicts) fn name_in_crashes(
     mut check: Check,
     facts: &Facts<'_>,
     plan: &PlanRecord,
@@ -151,25 +153,11 @@ mod tests {
         };
         let receipts: Vec<Receipt> = (1..).zip(steps).map(receipt).collect();
         let time = Nanos(9_000_000_000);
-        let facts = Facts {
-            has_revisions: false,
-            requested: &[],
-            nodes: 3,
-            own_clients: true,
-            recovery_limit: std::time::Duration::ZERO,
-            recovery_claimed: false,
-            functions: &[],
-            history: &History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap(),
-            injections: &[],
-            waits: None,
-            observations: &[records::Observation {
-                time,
-                what: Observed::Phase { phase: Phase::Heal },
-            }],
-        };
-        let mut check = Check::new("coverage", Verdict::Valid, "faults");
-        add_to_coverage(&mut check, &facts, &plan, &receipts);
-        check
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let observations =
+            &[records::Observation { time, what: Observed::Phase { phase: Phase::Heal } }];
+        let facts = Facts { nodes: 3, observations, ..Facts::of(&history) };
+        super::super::parts::combine([summary("faults"), part(&facts, &plan, &receipts)])
     }
 
     #[test]

@@ -1,0 +1,177 @@
+//! Finds the records of a run folder that are not as the run wrote them.
+//!
+//! The inventory says how many entries each record had at the verdict. Without an inventory, as in the runs of earlier
+//! releases, the stored verdict and the other records tell much the same.
+
+use super::CheckInput;
+use crate::verdicts::damage::{Damage, Dependents};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument};
+use history::{History, Outcome};
+use records::event::Phase;
+use records::inventory::Inventory;
+use records::{Record, RunFolder};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+/// The records that have been read, each with its number of entries.
+#[derive(Default)]
+pub(super) struct Stock(Vec<(PathBuf, Dependents, Record<u64>)>);
+
+impl Stock {
+    /// Notes the state of a record, and returns its content if it is present.
+    pub(super) fn take<T>(
+        &mut self,
+        path: PathBuf,
+        dependents: Dependents,
+        record: Record<T>,
+        count: impl FnOnce(&T) -> usize,
+    ) -> Option<T> {
+        let mut content = None;
+        let entries = record.map(|present| count(content.insert(present)) as u64);
+        self.0.push((path, dependents, entries));
+        content
+    }
+
+    pub(super) fn inventory(&self) -> Inventory {
+        let present = self
+            .0
+            .iter()
+            .filter_map(|(path, _, entries)| Some((name(path), entries.clone().present()?)));
+        present.collect()
+    }
+
+    /// Returns the records that are unreadable, or have fewer entries than `expected`.
+    pub(super) fn damage(&self, expected: &Inventory) -> Vec<Damage> {
+        let damaged = self.0.iter().filter_map(|(path, dependents, entries)| {
+            let file = name(path);
+            let problem = match (entries, expected.get(&file)) {
+                (Record::Unreadable(why), _) => format!("cannot be read: {why}"),
+                (Record::Absent, Some(_)) => "is missing".to_owned(),
+                (Record::Present(found), Some(least)) if found < least => "is cut short".to_owned(),
+                _ => return None,
+            };
+            Some(Damage { file, problem, dependents: *dependents })
+        });
+        damaged.collect()
+    }
+
+    /// Returns how many entries the records of a run without an inventory must have at least.
+    pub(super) fn implied(
+        &self,
+        folder: &RunFolder,
+        recorded: &CheckInput,
+        verdict: Option<&VerdictDocument>,
+    ) -> Inventory {
+        /// Stands for a file that had more entries than it has, however many.
+        const MORE: u64 = u64::MAX;
+        let facts = recorded.facts(&[], &[], &[]);
+        let mut least = Vec::new();
+        if !recorded.history.operations.is_empty() {
+            least.push((folder.cluster(), 1));
+        }
+        if !recorded.history.nemesis.is_empty() {
+            least.push((folder.faults(), 0));
+        }
+        if facts.phase(Phase::Work).is_some() {
+            least.push((folder.history(), 0));
+        }
+        if let Some(verdict) = verdict.filter(|verdict| verdict.is_final()) {
+            least.extend(counted_by(verdict, folder));
+            if lacks_observations(recorded, verdict) {
+                least.push((folder.cluster(), MORE));
+            }
+            if lacks_statements(recorded, verdict) {
+                least.push((folder.assertions(), MORE));
+            }
+            // Only a harness that is killed leaves a torn line, or a healed fault without a receipt.
+            if facts.phase(Phase::Stop).is_some() {
+                let healed = verdict.coverage.faults.values().map(|class| class.healed).sum();
+                least.push((folder.faults(), healed));
+                let paths = self.0.iter().map(|(path, ..)| path);
+                least.extend(
+                    paths.filter(|path| has_torn_line(path)).map(|path| (path.clone(), MORE)),
+                );
+            }
+        }
+        // Of several bounds for one file, the last and highest counts.
+        least.sort();
+        least.into_iter().map(|(path, entries)| (name(&path), entries)).collect()
+    }
+}
+
+/// Counts the invocations and the definite answers of a history.
+pub(super) fn history_entries(history: &History) -> usize {
+    let open = history
+        .operations
+        .iter()
+        .filter(|operation| matches!(operation.outcome, Outcome::Info { .. }));
+    2 * history.operations.len() - open.count()
+}
+
+/// Returns the entries that a verdict has counted.
+fn counted_by(verdict: &VerdictDocument, folder: &RunFolder) -> Vec<(PathBuf, u64)> {
+    let totals = verdict.totals();
+    let mut counted = Vec::new();
+    if totals.total() > 0 {
+        counted.push((folder.history(), 2 * totals.total() - totals.info));
+    }
+    for check in &verdict.checks {
+        let count = |fact| check.facts.get(fact).and_then(|count| count.as_u64()).unwrap_or(0);
+        let failed = u64::from(check.verdict == Verdict::Invalid);
+        counted.push(match check.known_name() {
+            Some(CheckName::States) => {
+                (folder.states(), count("started") + count("undecided") + failed)
+            }
+            Some(CheckName::Revisions) => (folder.revisions(), count("answers")),
+            Some(CheckName::Shards) => (folder.shards(), 0),
+            Some(CheckName::Assertions | CheckName::Programs) => (folder.assertions(), 1),
+            _ => continue,
+        });
+    }
+    counted
+}
+
+/// Returns whether the observations end before those that the verdict rests on.
+fn lacks_observations(recorded: &CheckInput, verdict: &VerdictDocument) -> bool {
+    /// Allows for the rounding of the stored time.
+    const TOLERANCE_SECONDS: f64 = 1e-6;
+    let facts = recorded.facts(&[], &[], &[]);
+    // Only these checks read what is observed during the stop.
+    let needs_stop = verdict.checks.iter().any(|check| {
+        check.verdict != Verdict::Valid
+            && (check.is(CheckName::Crashes) || check.is(CheckName::Protocol))
+    });
+    let last_phase = if needs_stop { Phase::Check } else { Phase::Stop };
+    let was_complete = verdict
+        .checks
+        .iter()
+        .any(|check| check.is(CheckName::Coverage) && check.verdict == Verdict::Valid);
+    let ends_sooner = facts.end().as_seconds() + TOLERANCE_SECONDS < verdict.seconds.run;
+    facts.phase(last_phase).is_none() && (was_complete || ends_sooner)
+}
+
+/// Returns whether the statements end before the one that has failed.
+fn lacks_statements(recorded: &CheckInput, verdict: &VerdictDocument) -> bool {
+    let last = recorded.statements.iter().map(|statement| statement.time).max();
+    let mut stated = verdict
+        .checks
+        .iter()
+        .filter(|check| check.is(CheckName::Assertions) || check.is(CheckName::Programs));
+    stated.any(|check| check.moment(0) > last)
+}
+
+fn has_torn_line(path: &Path) -> bool {
+    let last_byte = || {
+        let file = File::open(path).ok()?;
+        let mut byte = [0];
+        file.read_at(&mut byte, file.metadata().ok()?.len().saturating_sub(1)).ok()?;
+        Some(byte[0])
+    };
+    path.extension().is_some_and(|extension| extension == "jsonl")
+        && last_byte().is_some_and(|byte| byte != b'\n')
+}
+
+fn name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
