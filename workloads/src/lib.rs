@@ -67,7 +67,7 @@ pub use decode::DecodeError;
 pub use decode::datum::Datum;
 pub use decode::online::{OnlineError, OnlineJudge};
 pub use evidence::NeededAnswer;
-pub use external::ExternalModel;
+pub use external::{ExternalModel, ModelEffects};
 pub use generator::mix::Argument;
 pub use generator::settings::Settings;
 pub use generator::{Caller, Completion, Emphasis, Generator, Invocation};

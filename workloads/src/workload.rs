@@ -56,6 +56,18 @@ pub trait Workload: Sync {
         change_and_read(node, "write", attempt, "read")
     }
 
+    /// Returns whether `answer` says that the system has not made the change of [`Self::recovery`].
+    #[doc(hidden)]
+    fn is_declined(&self, _recovery: &Invocation, _answer: &Value) -> bool {
+        false
+    }
+
+    /// Returns the functions that cannot complete in some state, if it is known that all others can.
+    #[doc(hidden)]
+    fn waiting_functions(&self) -> Option<BTreeSet<&'static str>> {
+        None
+    }
+
     /// Returns whether every operation is a read, write, compare-and-set or delete of one key.
     fn is_key_value(&self) -> bool {
         false

@@ -138,14 +138,18 @@ fn deployed(nodes: &[NodeId]) -> Event {
     Event::Deployed { nodes: nodes.to_vec(), links: nodes.len() * nodes.len().saturating_sub(1) }
 }
 
-/// Starts to ask the nodes for their status, except those that have no leaders.
+/// Starts to ask the nodes for their status, except those that have neither leaders nor replicas.
 fn observer(plan: &Plan, deployment: &Deployment, journal: &Arc<Journal>) -> Observer {
     let profile = &plan.system().profile().nodes;
     let further = profile.kinds.iter().skip(1).map(|kind| kind.has_probe);
     let are_polled = [profile.has_leaders].into_iter().chain(further);
     let kinds = plan.system().kinds(plan.nodes).into_iter().map(|kind| kind.nodes);
     let nodes: Arc<dyn Nodes> = Arc::new(deployment.clone());
-    Observer::of_kinds(kinds.zip(are_polled), &nodes, journal)
+    let mut observer = Observer::of_kinds(kinds.zip(are_polled), &nodes, journal);
+    if profile.may_have_replicas && !profile.has_leaders && observer.kinds[0].nodes.len() > 1 {
+        observer.record_replicas(&nodes, journal);
+    }
+    observer
 }
 
 fn claim(plan: &Plan, workload: &dyn Workload) -> Claim {

@@ -8,7 +8,7 @@ use records::recovery::{LostTime, WaitRecord};
 use records::{Observation, Observed, Role};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use workloads::{Properties, Workload};
+use workloads::{ModelEffects, Properties, Workload};
 
 /// The input of all checks.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) observations: &'a [Observation],
     /// The lines of `waits.jsonl`. `None` if the run has no such file.
     pub(crate) waits: Option<&'a [WaitRecord]>,
+    /// What the operations did, in a run with a model.
+    pub(crate) effects: Option<&'a ModelEffects>,
 }
 
 /// A fault that was injected, with the facts from its receipt and its events.
@@ -103,7 +105,18 @@ impl<'a> Facts<'a> {
             injections: &[],
             observations: &[],
             waits: None,
+            effects: None,
         }
+    }
+
+    /// Returns whether the model says that `f` cannot complete in some state.
+    pub(super) fn may_wait(&self, f: &str) -> bool {
+        self.effects.is_some_and(|effects| effects.waiting.contains(f))
+    }
+
+    /// Returns whether the model says that this answered change has left the state as it was.
+    pub(super) fn changed_nothing(&self, operation: &Operation) -> bool {
+        self.effects.is_some_and(|effects| effects.unchanged.contains(&operation.index))
     }
 
     /// Returns the name of the number that says how far a replica has come.

@@ -4,7 +4,7 @@
 //! whichever node. A *relapse* is a streak that no fault precedes, or that begins after the key had recovered. The load
 //! alone can cause one, so it counts only if it lasts to the end of the run.
 
-use super::{Access, Attempt, CalmPeriod, Claim, Delay, Duty, Streak};
+use super::{Access, Attempt, CalmPeriod, Claim, DECLINED, Delay, Duty, Streak};
 use history::Nanos;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ impl KeyDuties {
         if attempt.f == "delete" && !self.reads_null {
             self.deleted.extend(subject.0.iter().cloned());
         }
-        if attempt.is_ok() {
+        if attempt.is_ok() || [workloads::MISMATCH, DECLINED].contains(&attempt.error) {
             return self.succeed(attempt, subject, claim.limit);
         }
         let may_be_gone = |key| is_read && !self.reads_null && self.deleted.contains(key);
@@ -94,6 +94,14 @@ impl KeyDuties {
             .chain(self.served_late.clone())
             .filter(|delay| delay.attempts.as_ref().is_some_and(is_repeated))
             .max_by_key(|delay| delay.wait.length())
+    }
+
+    pub(super) fn streaks(&self) -> impl Iterator<Item = &Streak> {
+        let open = self
+            .streaks
+            .iter()
+            .filter(|(subject, (streak, _))| !self.is_served(subject, streak.from));
+        open.map(|(_, (streak, _))| streak)
     }
 
     pub(super) fn begin_period(&mut self) {

@@ -11,36 +11,46 @@
 //! ```
 //!
 //! A *calm period* lasts from a heal that leaves no fault in effect to the next fault. In each, the system has
-//! [duties](Duty): every node serves (`service`), no key stays stuck (`keys`), replicas catch up (`health`), and shards
-//! end what they began (`shards`). One rule holds for all of them: a duty is late if it stayed open for the recovery
-//! limit, not counting the time that the nodes lost to a busy machine (`lost_time`). A duty that the next fault cuts
-//! short proves nothing.
+//! [duties](Duty): every node serves (`service`), every function works again (`functions`), no key stays stuck (`keys`),
+//! replicas catch up (`health`) and keep their roles and their pace (`replicas`), and shards end what they began
+//! (`shards`). One rule holds for all of them: a duty is late if it stayed open for the recovery limit, not counting the
+//! time that the nodes lost to a busy machine (`lost_time`). A duty that the next fault cuts short proves nothing.
 
+mod functions;
 mod health;
 mod keys;
 mod lost_time;
 mod redirect;
+mod replicas;
 mod service;
 mod shards;
 mod streak;
 
+pub use functions::{Function, LEAST_EXPLAINED};
 pub use health::{Baseline, Progress};
 pub use lost_time::{Loss, LostTime, Wait, time_between};
-pub use redirect::{is_redirect, is_refusal};
+pub use redirect::{error_of_declined, is_redirect, is_refusal};
+pub use replicas::{Deficit, PROBE_START_DELAY};
 pub use shards::ShardDuty;
 pub use streak::{Access, Attempt, Streak};
 
 use super::event::Phase;
 use super::shards::ShardEvent;
 use super::{ExitCause, Observed};
+use functions::FunctionDuties;
 use health::Health;
 use history::{Nanos, NodeId};
 use keys::KeyDuties;
+use redirect::DECLINED;
+use replicas::ReplicaDuties;
 use serde::{Deserialize, Serialize};
 use service::ServiceDuties;
 use shards::ShardDuties;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+/// How often a client is replaced within one limit, at most. Its start may be expensive.
+const CLIENTS_PER_LIMIT: u32 = 10;
 
 /// A line of `waits.jsonl`, after the header `{"waits":1}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,12 +72,22 @@ pub struct Claim {
     pub serving: Vec<NodeId>,
     /// The nodes whose log indexes can be compared.
     pub replicas: Vec<NodeId>,
+    /// The nodes of each kind. Each kind has its own roles and its own log.
+    pub kinds: Vec<Vec<NodeId>>,
     /// The functions that only read.
     pub reads: &'static [&'static str],
     /// The functions that wait for changes, such as a watch.
     pub subscriptions: &'static [&'static str],
+    /// The functions that cannot complete in some state. `None` without a model.
+    pub waiting: Option<BTreeSet<&'static str>>,
     /// Whether the nodes may divide the work. They then need neither serve everything nor catch up in time.
     pub may_redirect: bool,
+}
+
+impl Claim {
+    fn may_wait(&self, f: &str) -> bool {
+        self.waiting.as_ref().is_some_and(|waiting| waiting.contains(f))
+    }
 }
 
 /// Something that happened in a run.
@@ -110,7 +130,9 @@ pub enum RecoveryState {
 pub enum Duty {
     Serve(Service),
     Key(Vec<String>, Access),
+    Function { function: Function, is_explained: bool },
     CatchUp { node: NodeId, index: u64, target: u64 },
+    Rejoin(NodeId, Deficit),
     Replace(NodeId),
     Shard(ShardDuty),
 }
@@ -147,10 +169,27 @@ pub struct Delay {
 }
 
 impl Delay {
-    /// Returns whether the attempts were too far apart, or may rightly have been refused.
     pub fn is_doubtful(&self) -> bool {
-        self.duty == Duty::Serve(Service::ConditionalChange)
-            || self.attempts.as_ref().is_some_and(|streak| streak.wait() != self.wait)
+        self.doubt().is_some()
+            || matches!(self.duty, Duty::Rejoin(_, deficit) if deficit.is_doubtful())
+    }
+
+    /// Returns why the attempts do not prove the delay, as the end of a sentence.
+    pub fn doubt(&self) -> Option<&'static str> {
+        let streak = self.attempts.as_ref()?;
+        let is_explained = matches!(self.duty, Duty::Function { is_explained: true, .. });
+        if is_explained || streak.errors.contains_key(DECLINED) {
+            Some("; but a healthy system may answer so")
+        } else if streak.errors.keys().any(|error| workloads::wrong_answer(error).is_some()) {
+            Some("; but the client did not understand the answers")
+        } else if self.duty == Duty::Serve(Service::ConditionalChange) || streak.wait() != self.wait
+        {
+            Some("; but too few attempts had to succeed; try a higher `--rate`")
+        } else if streak.may_be_dead_connection() {
+            Some("; but the first retry succeeded, so only a connection may have hung")
+        } else {
+            None
+        }
     }
 }
 
@@ -169,7 +208,9 @@ pub struct Recovery {
     down: BTreeMap<NodeId, ExitCause>,
     service: ServiceDuties,
     keys: KeyDuties,
+    functions: FunctionDuties,
     shards: ShardDuties,
+    replicas: ReplicaDuties,
     health: Health,
     /// The duties of this period that the harness stopped waiting for.
     given_up: Vec<Delay>,
@@ -181,7 +222,8 @@ pub struct Recovery {
 impl Recovery {
     #[doc(hidden)]
     pub fn new(claim: Claim, lost: LostTime) -> Self {
-        Self { claim, lost, ..Self::default() }
+        let replicas = ReplicaDuties::new(&claim.kinds, claim.limit);
+        Self { claim, lost, replicas, ..Self::default() }
     }
 
     #[doc(hidden)]
@@ -228,7 +270,9 @@ impl Recovery {
         self.period = CalmPeriod { from: time.max(self.period.from), to: None, after };
         (self.service, self.given_up) = Default::default();
         self.keys.begin_period();
+        self.functions.begin_period();
         self.shards.begin_period();
+        self.replicas.begin_period(after.is_some());
         self.health.begin_period();
     }
 
@@ -238,14 +282,20 @@ impl Recovery {
             return;
         }
         let counts = self.is_calm() && attempt.invoked >= self.period.from;
+        let is_undisturbed = counts && self.active.is_empty();
+        self.functions.add(attempt, is_undisturbed.then_some(self.period), &self.claim);
+        if attempt.may_have_waited(&self.claim) {
+            return;
+        }
         self.keys.add(attempt, counts.then_some(self.period), &self.claim);
         self.health.add(attempt, counts);
-        if counts && self.active.is_empty() {
+        if is_undisturbed {
             self.service.add(attempt, self.is_working, &self.claim);
         }
     }
 
     fn observe(&mut self, time: Nanos, what: &Observed) {
+        self.replicas.observe(time, what, self.is_healed() && self.down.is_empty());
         match what {
             Observed::Phase { phase: Phase::Work } if self.period.after.is_none() => {
                 self.is_working = true;
@@ -279,7 +329,17 @@ impl Recovery {
 
     #[doc(hidden)]
     pub fn is_healthy(&self) -> bool {
-        self.active.is_empty() && self.health.is_restored
+        // The next fault must not repair a node that is about to miss its limit.
+        let may_miss =
+            self.claim.is_stated && self.replicas.open().any(|delay| !delay.is_doubtful());
+        self.active.is_empty() && self.health.is_restored && !may_miss
+    }
+
+    /// Returns whether some node lacks its role or is behind, and has time left.
+    #[doc(hidden)]
+    pub fn awaits_replicas(&self) -> bool {
+        let mut waits = self.replicas.open().map(|delay| delay.wait);
+        waits.any(|wait| !self.lost.has_expired(wait.from, wait.to, self.claim.limit))
     }
 
     #[doc(hidden)]
@@ -326,9 +386,33 @@ impl Recovery {
             let wait = streak.long_wait(self.claim.limit)?;
             Some(Delay { wait, ..streak.delay(Duty::Serve(service)) })
         }));
+        if is_whole {
+            delays.extend(self.keys.longest_delay(self.claim.limit, has_run_ended));
+            delays.extend(self.functions.delays(&self.claim));
+        }
+        delays.extend(self.replicas.delays());
         delays
-            .extend(self.keys.longest_delay(self.claim.limit, has_run_ended).filter(|_| is_whole));
-        delays
+    }
+
+    /// Returns the functions that must be tried again before they can be judged.
+    pub fn suspect_functions(&self) -> Vec<Function> {
+        if !self.is_healed() || !self.down.is_empty() || self.has_missed_limit() {
+            return Vec::new();
+        }
+        self.functions.suspects(self.claim.limit, &self.lost)
+    }
+
+    /// Returns a function that has stopped working, with the number of its failures.
+    pub fn failing_function(&self) -> Option<(&Function, u64)> {
+        self.functions.failing().next()
+    }
+
+    /// Returns whether a failing client from this time must be replaced, so that its own state causes no delay.
+    pub fn needs_client_after(&self, created: Nanos) -> bool {
+        let services = self.services().map(|(_, streak)| streak);
+        let mut streaks = services.chain(self.functions.streaks()).chain(self.keys.streaks());
+        time_between(created, self.now) >= self.claim.limit / CLIENTS_PER_LIMIT
+            && streaks.any(|streak| streak.last_renewal(self.claim.limit) > Some(created))
     }
 
     /// Returns the periods that have ended with delays.
@@ -371,10 +455,11 @@ impl Recovery {
     #[doc(hidden)]
     pub fn newly_behind(&self, node: NodeId) -> Option<Observed> {
         let (since, index, target) = self.health.lag(node)?;
+        let is_recorded = |delay: &Delay| matches!(delay.duty, Duty::CatchUp { node: other, .. } if other == node);
         let is_judged = self.is_healed()
             && self.claim.replicas.contains(&node)
             && !self.claim.may_redirect
-            && self.given_up.is_empty();
+            && !self.given_up.iter().any(is_recorded);
         (is_judged && self.lost.has_expired(since, self.now, self.claim.limit))
             .then_some(Observed::Behind { node, index, target })
     }

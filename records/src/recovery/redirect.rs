@@ -1,6 +1,10 @@
 //! Recognizes refusals, and those by which a healthy node sends its clients to another node.
 
+use serde_json::Value;
 use workloads::{CONFLICT, MISMATCH};
+
+/// Stands for an `ok` with which a system declined a change that its model allowed.
+pub(super) const DECLINED: &str = "ok, but no change";
 
 /// Parts of such errors, in lower case and without punctuation.
 const WORDS: [&str; 14] = [
@@ -36,6 +40,11 @@ pub fn is_redirect(error: &str) -> bool {
 pub fn is_refusal(error: &str) -> bool {
     // `txn-conflict` is what Maelstrom calls a conflict.
     ![MISMATCH, CONFLICT, "txn-conflict"].contains(&error)
+}
+
+/// Returns the error that stands for the answer to a declined change.
+pub fn error_of_declined(answer: &Value) -> &str {
+    answer.as_str().filter(|text| is_redirect(text)).unwrap_or(DECLINED)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The changes that no state of the data makes fail. Others, such as a dequeue, may rightly be refused for ever.
-const UNCONDITIONAL: [&str; 10] =
+pub(super) const UNCONDITIONAL: [&str; 10] =
     ["write", "put", "append", "txn", "add", "enqueue", "send", "broadcast", "generate", "echo"];
 
 /// What clients have asked in one calm period.

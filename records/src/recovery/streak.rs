@@ -14,6 +14,10 @@ const PAUSES_PER_LIMIT: u32 = 3;
 const LEAST_SCATTERED: u64 = 5;
 /// How many different errors a streak counts. Errors may contain numbers that never repeat.
 const MAX_ERRORS: usize = 1000;
+/// After these shares of the limit, clients that still fail are replaced. Lost time may extend a wait beyond the limit.
+const RENEWALS: [f64; 5] = [0.5, 0.75, 0.9, 1.5, 3.0];
+/// A success came at once if it took less than this share of the wait.
+const QUICK_SHARE: f64 = 0.25;
 
 /// Returns whether clients were silent for so long that failures before and after prove nothing about the time between.
 pub(super) fn is_long_pause(from: Nanos, to: Nanos, limit: Duration) -> bool {
@@ -64,6 +68,12 @@ impl Attempt<'_> {
         self.kind == Kind::Fail && is_redirect(self.error)
     }
 
+    /// Returns whether the state may have kept the operation from completing. That of a recovery key never does.
+    pub(super) fn may_have_waited(&self, claim: &Claim) -> bool {
+        let is_of_recovery = self.key.is_some_and(|key| key.starts_with("recovery-"));
+        claim.may_wait(self.f) && !self.is_ok() && !self.was_redirected() && !is_of_recovery
+    }
+
     /// Returns the steps of a transaction.
     pub(super) fn steps(&self) -> Option<&[Value]> {
         (self.f == "txn").then(|| self.input.as_array().map_or(&[][..], Vec::as_slice))
@@ -90,6 +100,10 @@ pub struct Streak {
     pub errors: BTreeMap<String, u64>,
     /// The span and the number of all failures, including those before a pause.
     scattered: Option<(Wait, u64)>,
+    /// When the first failed attempt ended.
+    first_failure: Option<Nanos>,
+    /// Whether an attempt that began after that has failed too.
+    has_failed_again: bool,
 }
 
 impl Streak {
@@ -127,6 +141,8 @@ impl Streak {
             self.success = Some((attempt.invoked, attempt.ended));
             return;
         }
+        let first_failure = *self.first_failure.get_or_insert(attempt.ended);
+        self.has_failed_again |= attempt.invoked >= first_failure;
         self.failed_until = self.failed_until.max(attempt.ended);
         self.asked_until = self.asked_until.max(attempt.ended);
         if self.success.is_none() {
@@ -140,6 +156,25 @@ impl Streak {
         } else if !attempt.error.is_empty() && self.errors.len() < MAX_ERRORS {
             self.errors.insert(attempt.error.to_owned(), 1);
         }
+    }
+
+    /// Returns the number of failures before the first success.
+    pub(super) fn failures(&self) -> u64 {
+        self.scattered.map_or(0, |(_, count)| count)
+    }
+
+    /// Returns the last time at which the failures called for new clients.
+    pub(super) fn last_renewal(&self, limit: Duration) -> Option<Nanos> {
+        let times = RENEWALS
+            .map(|share| Nanos(self.from.0.saturating_add(limit.mul_f64(share).as_nanos() as u64)));
+        times.into_iter().rfind(|time| self.success.is_none() && *time <= self.failed_until)
+    }
+
+    /// Returns whether only the first attempts hung, and the next one was served at once.
+    pub(super) fn may_be_dead_connection(&self) -> bool {
+        let quick = self.wait().length().mul_f64(QUICK_SHARE);
+        !self.has_failed_again
+            && self.success.is_some_and(|(invoked, ended)| time_between(invoked, ended) < quick)
     }
 
     /// Returns the time from the first attempt to the end of the first success.

@@ -3,7 +3,7 @@
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use records::Observed;
-use records::recovery::{Claim, Input, LostTime, Progress, Recovery, RecoveryState};
+use records::recovery::{Claim, Function, Input, LostTime, Progress, Recovery, RecoveryState};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -44,8 +44,20 @@ impl LiveRecovery {
         self.machine.lock().state()
     }
 
+    pub fn awaits_replicas(&self) -> bool {
+        self.machine.lock().awaits_replicas()
+    }
+
     pub fn has_missed_limit(&self) -> bool {
         self.machine.lock().has_missed_limit()
+    }
+
+    pub fn suspect_functions(&self) -> Vec<Function> {
+        self.machine.lock().suspect_functions()
+    }
+
+    pub fn needs_client_after(&self, created: Nanos) -> bool {
+        self.machine.lock().needs_client_after(created)
     }
 
     /// Completes when the next round of faults may begin.

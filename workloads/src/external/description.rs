@@ -1,4 +1,4 @@
-//! The first line of a model: its initial state and its operations. The generator needs nothing else, so a run never
+//! The first line of a model: its initial state and its operations. The generator needs nothing else, so the work never
 //! waits for the model, and a seed fixes its operations.
 
 use super::program::quoted;
@@ -18,6 +18,8 @@ const RECENT: &str = "$recent";
 const RECENT_NUMBERS: u64 = 8;
 /// The maximum number of final reads of one key.
 const MAX_FINAL_READS: usize = 8;
+/// How many arguments of a function the survey tries.
+const MAX_EXAMPLES: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with `initial` and `operations`")]
@@ -70,12 +72,16 @@ impl Description {
         Ok(Self { initial, functions, reads, rows })
     }
 
-    /// Returns one operation that may change `key` and one read, as far as the model has them.
-    pub(super) fn change_and_read(&self, key: &str, attempt: u64) -> Vec<Invocation> {
-        let find = |is_read| self.rows.iter().find(|row| row.is_read == is_read);
-        let invocation =
-            |row: &Row| Invocation::on_key(row.f, key, filled(&row.arguments[0], &mut |_| attempt));
-        [false, true].into_iter().filter_map(find).map(invocation).collect()
+    /// Returns functions with arguments for a key whose last unique number is `latest`.
+    pub(super) fn examples(&self, latest: u64) -> Vec<(&'static str, Value)> {
+        let mut number = |placeholder: &str| latest + u64::from(placeholder == UNIQUE);
+        let mut examples = Vec::new();
+        for row in self.rows.iter() {
+            for argument in row.arguments.iter().take(MAX_EXAMPLES) {
+                examples.push((row.f, filled(argument, &mut number)));
+            }
+        }
+        examples
     }
 }
 

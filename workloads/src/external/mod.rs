@@ -10,16 +10,22 @@
 //! | `spec` | how do the checker's [`Spec`](crate::Spec) and a history map to steps? |
 //! | `sweep`, `excerpt` | how does a counterexample get short without knowledge of the operations? |
 //! | `planting` | would the model notice a wrong answer? |
+//! | `survey` | which operations must succeed, and which may wait? |
+//! | `effects` | which answers of a history changed the state, and did any observe it? |
 //!
 //! Only the checker decides a verdict. Invariant: once the program has failed, every verdict is unknown.
 
 mod description;
+mod effects;
 mod evaluator;
 mod excerpt;
 mod planting;
 mod program;
 mod spec;
+mod survey;
 mod sweep;
+
+pub use effects::ModelEffects;
 
 use crate::decode::{self, answer};
 use crate::{
@@ -31,15 +37,22 @@ use description::{Description, ModelGenerator};
 use evaluator::Evaluator;
 use history::{History, NodeId, Operation, value_text};
 use program::Program;
+use serde_json::Value;
 use spec::Decoder;
+use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use survey::Survey;
+
+/// The memory for the states of the survey.
+const SURVEY_BYTES: u64 = 16 << 20;
 
 /// A workload in which each key holds one object of a model, and every object must be linearizable.
 pub struct ExternalModel {
     source: String,
     description: Description,
     program: Arc<Program>,
+    survey: OnceLock<Survey>,
 }
 
 impl ExternalModel {
@@ -63,7 +76,7 @@ impl ExternalModel {
     ) -> Result<Self, String> {
         let description = Description::parse(first_line)?;
         let program = Arc::new(Program::new(Box::new(ask)));
-        Ok(Self { source: source.to_owned(), description, program })
+        Ok(Self { source: source.to_owned(), description, program, survey: OnceLock::new() })
     }
 
     /// Returns the name of the program.
@@ -76,7 +89,7 @@ impl ExternalModel {
     /// model accepts.
     ///
     /// # Errors
-    /// Says how the program has failed. The history must then not count as valid.
+    /// Says how the program has failed, or why the history shows nothing. The history must then not count as valid.
     pub fn warnings(
         &self,
         history: &History,
@@ -85,9 +98,36 @@ impl ExternalModel {
         let evaluator = Evaluator::new(&self.program, options.limits.bytes);
         let warnings = evaluator.watching(options.stop, || {
             let decoder = Decoder::new(&self.description, &evaluator, history);
-            planting::warnings(&decoder)
+            match effects::why_nothing_shown(&decoder) {
+                Some(why) => Err(why.to_owned()),
+                None => Ok(planting::warnings(&decoder)),
+            }
         });
-        self.failure().map_or(Ok(warnings), Err)
+        self.failure().map_or(warnings, Err)
+    }
+
+    /// Returns what the operations of a run did. Nothing is known about the keys without a legal order.
+    #[doc(hidden)]
+    pub fn effects(&self, history: &History, options: &JudgeOptions<'_>) -> ModelEffects {
+        let waiting = self.survey().waiting.clone();
+        let mut effects = ModelEffects { waiting, ..ModelEffects::default() };
+        if !self.survey().has_change() {
+            return effects;
+        }
+        let options = &JudgeOptions { certify: true, ..search_options(options) };
+        let evaluator = Evaluator::new(&self.program, options.limits.bytes);
+        evaluator.watching(options.stop, || {
+            let orders = self.search(&evaluator, history, options).ok()?.orders;
+            let decoder = Decoder::new(&self.description, &evaluator, history);
+            effects.follow(&decoder, &orders, self.functions())
+        });
+        effects
+    }
+
+    fn survey(&self) -> &Survey {
+        self.survey.get_or_init(|| {
+            Survey::new(&self.description, &Evaluator::new(&self.program, SURVEY_BYTES))
+        })
     }
 
     fn failure(&self) -> Option<String> {
@@ -152,7 +192,15 @@ impl Workload for ExternalModel {
     }
 
     fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
-        self.description.change_and_read(&format!("recovery-{node}"), attempt)
+        self.survey().change_and_read(&format!("recovery-{node}"), attempt)
+    }
+
+    fn is_declined(&self, recovery: &Invocation, answer: &Value) -> bool {
+        self.survey().is_declined(recovery.f, answer)
+    }
+
+    fn waiting_functions(&self) -> Option<BTreeSet<&'static str>> {
+        Some(self.survey().waiting.clone())
     }
 
     fn judge(
@@ -160,10 +208,8 @@ impl Workload for ExternalModel {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
-        // The cache and the search share the memory. The program answers one request at a time.
-        let limits = Limits { bytes: options.limits.bytes / 2, ..options.limits };
-        let options = &JudgeOptions { limits, threads: 1, ..options.clone() };
-        let evaluator = Evaluator::new(&self.program, limits.bytes);
+        let options = &search_options(options);
+        let evaluator = Evaluator::new(&self.program, options.limits.bytes);
         let result =
             evaluator.watching(options.stop, || self.search(&evaluator, history, options))?;
         evaluator.ask_again(result.ruling);
@@ -191,11 +237,18 @@ impl fmt::Debug for ExternalModel {
     }
 }
 
+/// The cache and the search share the memory. The program answers one request at a time.
+fn search_options<'a>(options: &JudgeOptions<'a>) -> JudgeOptions<'a> {
+    let limits = Limits { bytes: options.limits.bytes / 2, ..options.limits };
+    JudgeOptions { limits, threads: 1, ..options.clone() }
+}
+
 /// Describes the first step in which a run's only client got an answer that the model does not allow.
 fn solo_disagreement(history: &History, violations: &[Violation]) -> Option<String> {
     // Only a run has a seed. Its very first operations are the recovery operations of node 0.
     history.header.seed.as_ref()?;
-    let is_solo = |key: &str| key.starts_with(ExternalModel::SOLO_PREFIX) || key == "recovery-n0";
+    let is_solo =
+        |key: &str| key.starts_with(ExternalModel::SOLO_PREFIX) || key.starts_with("recovery-n0");
     let solo = violations.iter().filter(|one| one.key.as_deref().is_some_and(is_solo));
     let first = solo.min_by_key(|one| one.operations.last())?;
     let step = first.blocked.last().map(|blocked| {

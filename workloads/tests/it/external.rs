@@ -3,7 +3,7 @@
 
 use crate::oracle::random::Random;
 use checker::{CheckResult, Halt, Limits, Verdict};
-use history::{History, read_jsonl};
+use history::{ForeignOptions, Format, History, NodeId, read_foreign, read_jsonl};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -345,4 +345,76 @@ fn a_coarse_clock_accuses_no_system_with_several_keys() {
 fn only_a_model_with_reads_can_test_durability() {
     assert!(of_registers(register).properties().shows_lost_writes);
     assert!(!model(&json!({"initial": null}), register).properties().shows_lost_writes);
+}
+
+#[test]
+fn a_model_may_list_a_set_in_any_order() {
+    let state = json!({"tags": [[3, 2.0], "b", "a"]});
+    let model = model(&json!({"initial": state}), register);
+    for (tags, verdict) in [
+        ("#{:a :b [3.0 2]}", Verdict::Valid),
+        ("#{:a :b #{2 3}}", Verdict::Valid),
+        ("#{:a :b [2 3]}", Verdict::Invalid),
+        ("#{:a [3 2]}", Verdict::Invalid),
+        ("[:a :b [3 2]]", Verdict::Invalid),
+    ] {
+        let edn =
+            "{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value {:tags _}}";
+        let txt = "0 :invoke :read nil\n0 :ok :read {:tags _}\n";
+        for (format, text) in [(Format::Edn, edn), (Format::Txt, txt)] {
+            let workload = Some(ExternalModel::NAME.to_owned());
+            let options = ForeignOptions { workload, ..ForeignOptions::new(format) };
+            let history = read_foreign(text.replace('_', tags).as_bytes(), &options).unwrap();
+            assert_eq!(judge(&model, &history).ruling, verdict, "{format}: {tags}");
+        }
+    }
+}
+
+/// A stock of items. `buy` and `ask` wait for an item, and `supply` may be declined.
+fn stock() -> ExternalModel {
+    let operations = json!({"ask": [], "buy": [], "clear": [], "count": [], "supply": []});
+    let first_line = json!({"initial": 0, "operations": operations, "reads": ["ask", "count"]});
+    model(&first_line, |state, f, _| match (f, state.as_u64().unwrap()) {
+        ("ask" | "buy", 0) => json!([]),
+        ("buy", items) => json!([[null, items - 1]]),
+        ("clear", _) => json!([[null, 0]]),
+        ("supply", items) => json!([["done", items + 1], ["busy", items]]),
+        (_, items) => json!([[items, items]]),
+    })
+}
+
+fn of_stock(answers: &[(&'static str, Value)]) -> History {
+    let operations = answers.iter().map(|(f, answer)| (*f, Value::Null, answer.clone()));
+    history(&header(), in_turn("k", operations))
+}
+
+#[test]
+fn a_node_recovers_by_operations_that_must_succeed() {
+    let stock = stock();
+    let steps = stock.recovery(NodeId(1), 1);
+    assert_eq!(Vec::from_iter(steps.iter().map(|step| step.f)), ["supply", "count"]);
+    assert_ne!(stock.recovery(NodeId(1), 2)[0].key, steps[0].key);
+    assert_eq!(stock.waiting_functions(), Some(["ask", "buy"].into()));
+    assert!(stock.is_declined(&steps[0], &json!("busy")));
+    assert!(!stock.is_declined(&steps[0], &json!("done")));
+}
+
+#[test]
+fn the_state_decides_whether_an_answer_was_a_change() {
+    let clear = || ("clear", Value::Null);
+    let history =
+        of_stock(&[clear(), ("supply", json!("busy")), ("supply", json!("done")), clear()]);
+    let effects = stock().effects(&history, &options());
+    assert_eq!(effects.unchanged, [0, 2].into());
+    assert_eq!(effects.declined, [2].into());
+}
+
+#[test]
+fn a_history_without_a_change_or_an_observation_shows_nothing() {
+    let review = |answer: &str, last| {
+        stock().warnings(&of_stock(&[("supply", json!(answer)), last]), &options())
+    };
+    assert!(review("busy", ("count", json!(0))).unwrap_err().contains("every change was refused"));
+    assert!(review("done", ("clear", Value::Null)).unwrap_err().contains("depends on the state"));
+    assert_eq!(review("done", ("buy", Value::Null)), Ok(Vec::new()));
 }

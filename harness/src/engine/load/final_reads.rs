@@ -10,6 +10,7 @@ use crate::engine::worker::{Session, WorkerContext};
 use history::NodeId;
 use runner::recording::recorder::{RecordError, Recorder};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -33,7 +34,8 @@ const AGREEMENT_PAUSE: Duration = Duration::from_secs(1);
 pub(in crate::engine) struct ReadCounts {
     /// Reads that succeeded.
     pub(in crate::engine) ok: u64,
-    /// Reads that were planned: keys times nodes, except those that a node redirected and another one served.
+    /// Reads that were planned: keys times nodes, except those that a node redirected and another one served,
+    /// and those that may have waited for another state.
     pub(in crate::engine) asked: u64,
 }
 
@@ -54,7 +56,7 @@ pub(in crate::engine) async fn final_reads(
         let ok = key.ok.load(Ordering::Relaxed);
         let excused = if ok > 0 { key.redirected.load(Ordering::Relaxed) } else { 0 };
         counts.ok += ok;
-        counts.asked += nodes.len() as u64 - excused;
+        counts.asked += if key.may_wait { ok } else { nodes.len() as u64 - excused };
     }
     Ok(counts)
 }
@@ -99,7 +101,9 @@ async fn read_everywhere(
     limit: Duration,
     patience: Option<Duration>,
 ) -> Result<Arc<[FinalRead]>, RecordError> {
-    let keys: Arc<[FinalRead]> = keys.into_iter().map(FinalRead::new).collect();
+    let waiting = context.workload.waiting_functions().unwrap_or_default();
+    let keys: Arc<[FinalRead]> =
+        keys.into_iter().map(|read| FinalRead::new(read, &waiting)).collect();
     let through =
         |node: &NodeId| read_through(context.clone(), *node, Arc::clone(&keys), limit, patience);
     join_all(nodes.iter().filter(|_| !keys.is_empty()).map(through).collect()).await?;
@@ -109,6 +113,8 @@ async fn read_everywhere(
 /// A read, and through how many nodes it succeeded or was redirected.
 struct FinalRead {
     invocation: Invocation,
+    /// Whether the state of the key may keep the read from completing.
+    may_wait: bool,
     ok: AtomicU64,
     redirected: AtomicU64,
     first_answer: OnceLock<Value>,
@@ -117,9 +123,10 @@ struct FinalRead {
 }
 
 impl FinalRead {
-    fn new(invocation: Invocation) -> Self {
+    fn new(invocation: Invocation, waiting: &BTreeSet<&str>) -> Self {
+        let may_wait = waiting.contains(invocation.f);
         let (ok, redirected, first_answer, is_disputed) = Default::default();
-        Self { invocation, ok, redirected, first_answer, is_disputed }
+        Self { invocation, may_wait, ok, redirected, first_answer, is_disputed }
     }
 }
 
@@ -164,14 +171,16 @@ async fn read_through(
     let end = end.min(Instant::now() + patience);
     for read in reads.keys.iter() {
         let answers = read.ok.load(Ordering::Relaxed) + read.redirected.load(Ordering::Relaxed);
-        if answers == 0 && Instant::now() < end {
+        if answers == 0 && !read.may_wait && Instant::now() < end {
             insist(&mut Session::open(context.clone(), Some(node)), read, end).await?;
         }
     }
     Ok(())
 }
 
-async fn join_all(mut tasks: JoinSet<Result<(), RecordError>>) -> Result<(), RecordError> {
+pub(super) async fn join_all(
+    mut tasks: JoinSet<Result<(), RecordError>>,
+) -> Result<(), RecordError> {
     while let Some(ended) = tasks.join_next().await {
         // A panic would be a harness bug. The reads of that task then count as unanswered.
         ended.unwrap_or(Ok(()))?;
@@ -200,6 +209,9 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
             let is_last = attempt == ATTEMPTS || read.ok.load(Ordering::Relaxed) > 0;
             if is_last && session.was_redirected(&completion) {
                 read.redirected.fetch_add(1, Ordering::Relaxed);
+                break;
+            }
+            if read.may_wait {
                 break;
             }
             if attempt < ATTEMPTS {

@@ -1,12 +1,13 @@
 //! The two kinds of run: the harness's clients work and leave a history, or only the user's programs work.
 //!
-//! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle` and `final_reads` are the last
-//! operations of the clients, and `extension` decides when their work ends. `crash_states` tries second servers meanwhile.
-//! `solo` compares a model with the system before the work.
+//! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle`, `retries` and `final_reads` are
+//! the last operations of the clients, and `extension` decides when their work ends. `crash_states` tries second servers
+//! meanwhile. `solo` compares a model with the system before the work.
 
 pub(super) mod crash_states;
 pub(super) mod extension;
 pub(super) mod final_reads;
+mod retries;
 pub(super) mod settle;
 pub(super) mod solo;
 
@@ -176,6 +177,15 @@ impl Load for ClientLoad {
                 let late = Vec::from_iter(settled.late.iter().map(ToString::to_string)).join(", ");
                 self.has_late_nodes.set(true);
                 run.warn(format!("{late} did not serve a {asked} within {} s", limit.as_secs()));
+            }
+            // The final reads of weak registers take the writes of the recovery for the last ones.
+            let weak_model =
+                workloads::register_model(run.workload, run.plan.consistency.as_deref());
+            if settled.late.is_empty()
+                && weak_model.is_none()
+                && let Some(generator) = self.generator.get()
+            {
+                retries::retry_functions(&run.worker_context, generator, run.plan, &live).await?;
             }
             let must_converge = run.workload.check() == "isolation"
                 && run.plan.consistency.as_deref() == Some("eventual");

@@ -10,6 +10,7 @@
 
 use crate::engine::worker::{Session, WorkerContext};
 use history::NodeId;
+use records::recovery::error_of_declined;
 use runner::recording::recorder::RecordError;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -85,14 +86,21 @@ async fn recover_node(
         attempt += 1;
         let steps = workload.recovery(node, attempt);
         let Some(step) = steps.get(done) else { break };
-        let completion = session.perform(step).await?;
+        let is_new_client = session.is_renewed();
+        let completion = match session.perform(step).await? {
+            Completion::Ok(answer) if workload.is_declined(step, &answer) => {
+                Completion::Fail { error: error_of_declined(&answer).to_owned() }
+            }
+            completion => completion,
+        };
         if matches!(completion, Completion::Ok(_)) {
             served.first_ok.get_or_insert_with(Instant::now);
             served_steps.fetch_max(done + 1, Ordering::Relaxed);
         } else if !session.was_redirected(&completion)
             || served_steps.load(Ordering::Relaxed) <= done
         {
-            if context.recorder.has_expired(asked.elapsed(), limit) {
+            let must_ask_again = session.is_renewed() && !is_new_client;
+            if !must_ask_again && context.recorder.has_expired(asked.elapsed(), limit) {
                 break;
             }
             tokio::time::sleep(PAUSE).await;

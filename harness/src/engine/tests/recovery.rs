@@ -103,3 +103,19 @@ fn a_written_schedule_is_played_to_its_end() {
     let run = Simulation::default().schedule(TWO_FAULTS).run("--min-time 1s --rate 10");
     assert_eq!(run.expect(Exit::Valid).verdict().seconds.work as u64, 26);
 }
+
+#[test]
+fn a_function_that_fails_on_one_node_is_tried_for_the_whole_limit() {
+    let kill = "[[entry]]\nat = '6s'\nfault = 'kill'\ntarget = 'n3'\nfor = '1s'\n";
+    let run = |outage: Duration| {
+        let system = Simulation::of_file("recovery_limit = '10s'").replying(move |call| {
+            let is_cas = matches!(call.operation, KvOperation::Cas { .. });
+            let is_late = call.node == N3 && call.heals > 0 && call.since_heal < outage;
+            if is_cas && is_late { Reply::Refuse("no-script") } else { Reply::Serve }
+        });
+        system.schedule(kill).run("--time 11s --rate 100")
+    };
+    run(SECOND * 8).expect(Exit::Valid);
+    let stuck = run(Duration::MAX).expect(Exit::Invalid);
+    assert!(stuck.check("recovery").message.starts_with("no cas through n3 succeeded"));
+}

@@ -33,6 +33,12 @@ impl Clients for ClientPool {
         idle.unwrap_or_else(|| self.clients.client(node, reader))
     }
 
+    fn new_client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
+        // The idle clients are as old as the one that failed.
+        self.idle.lock().remove(&node);
+        self.clients.client(node, reader)
+    }
+
     fn session_nodes(&self) -> &[NodeId] {
         self.clients.session_nodes()
     }
@@ -65,6 +71,12 @@ pub(super) struct HeldClient {
 impl HeldClient {
     pub(super) fn new(clients: &Arc<dyn Clients>, node: Option<NodeId>, reader: bool) -> Self {
         Self { client: Some(clients.client(node, reader)), node, clients: Arc::clone(clients) }
+    }
+
+    /// Ends the client, and takes one that was never used.
+    pub(super) fn renew(&mut self, node: Option<NodeId>, reader: bool) {
+        self.node = node;
+        self.client = Some(self.clients.new_client(node, reader));
     }
 }
 

@@ -2,10 +2,12 @@
 //!
 //! If the order within each process is judged, a process must stay with one node; see [`super::affinity`]. A client that
 //! would follow the leader is then pinned to one node after the other, and is a new process on each.
+//!
+//! A client may fail by itself, as on a dead connection. So it is replaced before its failures can accuse a node.
 
 use super::reuse::HeldClient;
 use super::role::ClientRole;
-use history::{NodeId, Process};
+use history::{Nanos, NodeId, Process};
 use records::recovery::{is_redirect, is_refusal};
 use runner::recording::recorder::{RecordError, Recorder};
 use std::collections::BTreeMap;
@@ -24,6 +26,12 @@ pub trait Clients: Send + Sync {
     /// Creates a client with its own session. The client is pinned to `node`, or follows the leader if `node` is
     /// `None`. With `reader` set, it is read-only for the whole work phase and may use lease reads.
     fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient>;
+
+    /// Like [`Self::client`], but never returns a client that was released.
+    #[doc(hidden)]
+    fn new_client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
+        self.client(node, reader)
+    }
 
     /// Returns all nodes if each process must stay with one node. Empty if a process may move.
     fn session_nodes(&self) -> &[NodeId] {
@@ -73,6 +81,10 @@ pub struct Session {
     client: HeldClient,
     /// Whether the client has been waited for since the last operation.
     is_ready: bool,
+    /// When the client was last replaced because a recovery took long.
+    renewed: Nanos,
+    /// Whether that has happened since the last operation.
+    is_renewed: bool,
 }
 
 impl Session {
@@ -104,6 +116,8 @@ impl Session {
             other_processes: BTreeMap::new(),
             client,
             is_ready: false,
+            renewed: Nanos(0),
+            is_renewed: false,
         }
     }
 
@@ -121,6 +135,11 @@ impl Session {
             self.client.ready().await;
             self.is_ready = true;
         }
+    }
+
+    /// Returns whether a new client has yet to try what the last one failed at.
+    pub(crate) fn is_renewed(&self) -> bool {
+        self.is_renewed
     }
 
     /// Returns whether the last operation, which ended with `completion`, was refused because another node is in charge.
@@ -146,6 +165,7 @@ impl Session {
         let period = self.context.recorder.period_without_message_faults();
         let answer =
             workloads::perform(self.context.workload, self.client.as_mut(), invocation, deadline);
+        let answer = self.context.recorder.follow(&operation, answer);
         let completion = match tokio::time::timeout(deadline + GRACE, answer).await {
             Ok(Completion::Fail { error })
                 if invocation.f != "read"
@@ -161,7 +181,12 @@ impl Session {
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
         let is_refused = matches!(&completion, Completion::Fail { error } if is_refusal(error));
         self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
-        if is_retired || self.can_move && self.refusals >= REFUSALS_PER_MOVE {
+        self.is_renewed = (is_retired || is_refused)
+            && self.context.recorder.recovery().needs_client_after(self.renewed);
+        if self.is_renewed {
+            self.renewed = self.context.recorder.now();
+        }
+        if is_retired || self.is_renewed || self.can_move && self.refusals >= REFUSALS_PER_MOVE {
             self.restart();
         }
         Ok(completion)
@@ -192,7 +217,9 @@ impl Session {
         self.refusals = 0;
         self.process = self.context.recorder.new_process();
         self.other_processes.clear();
-        if self.can_move || !self.client.is_reusable() {
+        if self.is_renewed {
+            self.client.renew(self.node, self.reader);
+        } else if self.can_move || !self.client.is_reusable() {
             self.client = HeldClient::new(&self.context.clients, self.node, self.reader);
         }
         if self.single_attempts {

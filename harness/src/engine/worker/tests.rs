@@ -1,10 +1,13 @@
 //! Tests a worker with scripted clients.
 
 use super::*;
+use history::Header;
 use history::{Event, Kind};
 use history::{NodeId, Process};
+use records::recovery::{Claim, Input};
 use records::values::seed::Seed;
 use runner::recording::recorder::Recorder;
+use runner::recording::recorder::RunClock;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -282,6 +285,27 @@ async fn a_reusable_client_outlives_unknown_outcomes_and_its_session() {
         let events = context.recorder.events_from(0);
         let processes: BTreeSet<Process> = events.iter().map(|event| event.process).collect();
         assert_eq!((events.len(), processes.len()), (12, 6));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_client_is_replaced_before_the_recovery_limit() {
+    let (heavy, context) = heavy(true);
+    let file = tempfile::tempfile().unwrap();
+    let recorder =
+        Arc::new(Recorder::start_on(RunClock::simulated(), file, &Header::new("kv")).unwrap());
+    let limit = Duration::from_secs(100);
+    recorder.recovery().set_claim(Claim { limit, serving: vec![NodeId(1)], ..Claim::default() });
+    recorder.recovery().step(recorder.now(), Input::Healed { id: 1 });
+    let mut session = Session::open(WorkerContext { recorder, ..context }, Some(NodeId(1)));
+    let write = Invocation { f: "write", key: Some("k1".to_owned()), value: json!(1) };
+    let start = Instant::now();
+    for (until, clients) in [(limit / 2, 1), (limit, 4)] {
+        while start.elapsed() < until {
+            session.perform(&write).await.unwrap();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(heavy.created.load(Ordering::Relaxed), clients);
     }
 }
 

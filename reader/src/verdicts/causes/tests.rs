@@ -71,6 +71,7 @@ impl Run {
             injections: &self.injections,
             observations: &self.observations,
             waits: None,
+            effects: None,
         }
     }
 

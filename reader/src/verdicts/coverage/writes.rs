@@ -36,7 +36,10 @@ impl<'a> WriteTrace<'a> {
         let operations =
             if facts.injections.is_empty() { &[][..] } else { &facts.history.operations[..] };
         for operation in operations.iter().filter(|one| Some(one.invoked) >= work) {
-            if let Outcome::Ok { time, value, .. } = &operation.outcome {
+            if facts.changed_nothing(operation) {
+                // Its answer may still depend on the state.
+                trace.last_whole_read = Some(operation.invoked);
+            } else if let Outcome::Ok { time, value, .. } = &operation.outcome {
                 trace.add(operation, value, *time, properties);
             }
         }
@@ -82,7 +85,7 @@ impl<'a> WriteTrace<'a> {
             }
             (Object::Register, "write") => self.write(register, input, done),
             // A system that has lost everything also shows a deleted key as empty.
-            (Object::Register, _) => {}
+            (Object::Register, _) | (Object::Set, "remove") => {}
             (Object::Queue | Object::UnorderedQueue, "enqueue") => {
                 self.write((key, input), input, done);
                 self.queued.insert((key, input), done);

@@ -3,14 +3,17 @@
 
 use super::{CheckInput, CheckOptions, judge_options, stop};
 use crate::verdicts::{Check, Verdict, VerdictDocument};
+use history::History;
 use records::RunFolder;
 use records::values::exit::Failure;
 use records::values::text::{printable, shell_path};
-use std::time::Instant;
-use workloads::{ExternalModel, Workload};
+use std::time::{Duration, Instant};
+use workloads::{ExternalModel, ModelEffects, Workload};
 
 /// The fact of a check that names its model.
 const MODEL: &str = "model";
+/// The time for the effects of a history that is unfinished or not valid. They cannot make its verdict valid.
+const BRIEF_SEARCH: Duration = Duration::from_secs(3);
 
 impl CheckInput {
     /// Lets a model judge the history. The model states what is correct, so nothing is assumed any longer.
@@ -48,6 +51,30 @@ pub(super) fn review(check: &mut Check, recorded: &CheckInput, options: &CheckOp
             Err(why) => (check.verdict, check.message) = (Verdict::Unknown, why),
         }
     }
+}
+
+/// Returns what the operations of a run with a model did. `search` is the model's check.
+pub(super) fn effects(
+    recorded: &CheckInput,
+    search: Option<&Check>,
+    options: &CheckOptions,
+) -> Option<ModelEffects> {
+    let model = recorded.plan.as_ref().and(recorded.model)?;
+    if search?.verdict != Verdict::Valid {
+        return Some(brief_effects(model, &recorded.history, options));
+    }
+    let stop = stop(options, Instant::now());
+    Some(model.effects(&recorded.history, &judge_options(options, &stop)))
+}
+
+pub(super) fn brief_effects(
+    model: &ExternalModel,
+    history: &History,
+    options: &CheckOptions,
+) -> ModelEffects {
+    let began = Instant::now();
+    let stop = || began.elapsed() >= BRIEF_SEARCH;
+    model.effects(history, &judge_options(options, &stop))
 }
 
 /// Returns the flag that names the model of a verdict, after a space. Empty if there is no model.

@@ -61,7 +61,9 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
         let is_from_node = facts.own_clients || operation.node != Some(node);
         let is_answered = is_answer(&operation.outcome, is_from_node);
         heard.extend([Some(node), operation.node].into_iter().flatten().filter(|_| is_answered));
-        if operation.invoked >= settle {
+        let is_of_recovery =
+            operation.key.as_deref().is_some_and(|key| key.starts_with("recovery-"));
+        if operation.invoked >= settle && (is_of_recovery || !facts.may_wait(&operation.f)) {
             *at_end.entry((&operation.f, node)).or_default() |= is_answered;
         }
     }

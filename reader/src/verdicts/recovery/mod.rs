@@ -14,6 +14,7 @@ use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
 use history::NodeId;
 use records::event::Phase;
+use records::plan::KindProfile;
 use records::recovery::{Access, Claim, Duty, Recovery, Service, Streak, time_between};
 use records::shards::ShardRecord;
 use records::values::duration::short;
@@ -26,15 +27,15 @@ pub(crate) fn recovery(facts: &Facts<'_>) -> Check {
     recovery_of(facts, &facts.properties(), &[], &[])
 }
 
-/// Like [`recovery`], for a workload that need not be built in, and with the lines of `shards.jsonl`. Nodes
-/// `without_clients` need not serve.
+/// Like [`recovery`], for a workload that need not be built in, and with the lines of `shards.jsonl`. `kinds` is
+/// empty if all nodes are alike.
 pub(super) fn recovery_of(
     facts: &Facts<'_>,
     properties: &Properties,
     shards: &[ShardRecord],
-    without_clients: &[NodeId],
+    kinds: &[KindProfile],
 ) -> Check {
-    let machine = replay::replay(facts, claim(facts, properties, without_clients), shards);
+    let machine = replay::replay(facts, claim(facts, properties, kinds), shards);
     let required = required(facts, properties, &machine);
     // After the work, a node is asked until its limit has passed, even if its client then hangs.
     let (settle, end) = (facts.phase(Phase::Settle), facts.end());
@@ -55,7 +56,8 @@ pub(super) fn recovery_of(
         .fact("limit_seconds", facts.recovery_limit.as_secs_f64())
 }
 
-fn claim(facts: &Facts<'_>, properties: &Properties, without_clients: &[NodeId]) -> Claim {
+fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> Claim {
+    let without_clients = KindProfile::without_clients(kinds);
     Claim {
         limit: facts.recovery_limit,
         is_stated: facts.recovery_claimed,
@@ -64,8 +66,13 @@ fn claim(facts: &Facts<'_>, properties: &Properties, without_clients: &[NodeId])
             .filter(|node| !without_clients.contains(node))
             .collect(),
         replicas: Vec::new(),
+        kinds: match kinds {
+            [] => vec![(1..=facts.nodes).map(NodeId).collect()],
+            _ => kinds.iter().map(|profile| profile.kind.nodes.clone()).collect(),
+        },
         reads: properties.reads,
         subscriptions: properties.subscriptions,
+        waiting: facts.effects.map(|effects| effects.waiting.clone()),
         may_redirect: !facts.own_clients && !facts.lacks_opening(),
     }
 }
@@ -73,7 +80,10 @@ fn claim(facts: &Facts<'_>, properties: &Properties, without_clients: &[NodeId])
 /// Returns what must be seen to succeed after the last heal. A workload may be read-only or write-only.
 fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> Vec<Service> {
     let has = |access: &Access| {
-        facts.functions.iter().any(|f| Access::new(properties.reads.contains(f)) == *access)
+        facts.functions.iter().any(|f| match access {
+            Access::Read => properties.reads.contains(f) && !facts.may_wait(f),
+            Access::Write => !properties.reads.contains(f),
+        })
     };
     let accesses = || [Access::Write, Access::Read].into_iter().filter(has);
     let nodes = (1..=facts.nodes).map(NodeId).filter(|node| machine.must_serve(*node));
@@ -115,6 +125,8 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
         format!("no client was ready to see {what} within {limit} of the last heal")
     } else if !down.is_empty() {
         format!("{} still down at the end, due to an injected fault", down.join(", "))
+    } else if let Some((function, count)) = machine.failing_function() {
+        format!("{function} worked before, but its last {count} attempts without a fault failed")
     } else if let Some(took) = streaks.values().filter_map(|streak| streak.took()).max() {
         let mut message = format!("{} after the last heal, limit {limit}", short(took));
         if machine.longest_earlier > took.max(facts.recovery_limit / 2) {

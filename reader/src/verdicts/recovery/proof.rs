@@ -2,10 +2,12 @@
 
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::facts::Facts;
+use crate::verdicts::replicas::rejoin;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
 use records::values::duration::short;
 use records::values::text::{capitalized, label, printable};
+use std::collections::BTreeSet;
 
 /// The maximum length of the keys in a sentence, in characters.
 const KEYS_LIMIT: usize = 60;
@@ -18,18 +20,17 @@ pub(super) fn judge(
     required: &[Service],
 ) -> Option<Check> {
     let (limit, lost) = (facts.recovery_limit, facts.lost_time());
-    let is_doubtful = |delay: &&Delay| delay.is_doubtful();
+    let is_doubtful = |delay: &&Delay| delay.is_doubtful() || rejoin::doubt(facts, delay).is_some();
     let unexcused =
         delays.iter().filter(|delay| !lost.explains(delay.wait, limit)).min_by_key(is_doubtful);
     let delay = unexcused.or(delays.first())?;
-    let (verdict, excuse) = match (unexcused, facts.recovery_claimed) {
-        (None, _) => (Verdict::Unknown, "; but a machine of the run was starved"),
-        (_, false) => (Verdict::Unknown, "; but the system claims no limit"),
-        _ if is_doubtful(&delay) => {
-            (Verdict::Unknown, "; but too few attempts had to succeed; try a higher `--rate`")
-        }
-        _ => (Verdict::Invalid, ""),
+    let excuse = match (unexcused, facts.recovery_claimed) {
+        (None, _) => "; but a machine of the run was starved",
+        (_, false) => "; but the system claims no limit",
+        _ => rejoin::doubt(facts, delay).or(delay.doubt()).unwrap_or_default(),
     };
+    let is_proven = excuse.is_empty() && !delay.is_doubtful();
+    let verdict = if is_proven { Verdict::Invalid } else { Verdict::Unknown };
     let (from, limit) = (period.from.as_seconds(), short(limit));
     let heal = period.to.map_or("the last heal".to_owned(), |_| format!("the heal at {from:.1} s"));
     let (reason, message, evidence) =
@@ -54,11 +55,14 @@ pub(super) fn judge(
     let node = |delay: &Delay| match delay.duty {
         Duty::Serve(Service::Through(node, _))
         | Duty::CatchUp { node, .. }
+        | Duty::Rejoin(node, _)
         | Duty::Replace(node) => Some(node),
+        Duty::Function { ref function, .. } => function.node,
         _ => None,
     };
     let mut nodes = Vec::from_iter(delays.iter().filter_map(node));
-    nodes.dedup();
+    let mut named = BTreeSet::new();
+    nodes.retain(|node| named.insert(*node));
     Some(check.at_nodes(&nodes))
 }
 
@@ -91,6 +95,11 @@ fn describe(
             format!("{} {within}", unserved(all, required)),
             errors(&name(*service)),
         ),
+        Duty::Function { function, .. } => (
+            Reason::NotServed,
+            format!("no {function} succeeded {within}, although it had worked before"),
+            errors(&function.to_string()),
+        ),
         Duty::Key(keys, access) => {
             let what = match keys.join(", ") {
                 keys if keys.is_empty() => noun(*access).to_owned(),
@@ -99,20 +108,7 @@ fn describe(
             let message = format!("no {what} succeeded for {}", short(delay.wait.length()));
             (Reason::StuckKey, message, errors(&what))
         }
-        Duty::CatchUp { node, index, target } => {
-            let place = format!(
-                "it reached only {} {index}, and others had reached {target}",
-                facts.position()
-            );
-            let meaning = facts.has_revisions.then(|| {
-                format!("a revision counts changes and is no index of the log, so {node} either lags or has skipped entries")
-            });
-            (
-                Reason::NodeBehind,
-                format!("{node} did not catch up {within}: {place}"),
-                Vec::from_iter(meaning),
-            )
-        }
+        Duty::CatchUp { .. } | Duty::Rejoin(..) => rejoin::describe(facts, delay, all, within),
         Duty::Replace(node) => {
             (Reason::StuckChange, format!("{node} could not be replaced {within}"), Vec::new())
         }

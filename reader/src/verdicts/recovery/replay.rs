@@ -3,7 +3,7 @@
 use crate::verdicts::facts::{Facts, completed, is_handover};
 use faults::Cause;
 use history::{Kind, Nanos, NodeId, Operation, Outcome};
-use records::recovery::{Attempt, Claim, Input, Recovery};
+use records::recovery::{Attempt, Claim, Input, Recovery, error_of_declined};
 use records::shards::ShardRecord;
 use std::collections::BTreeMap;
 
@@ -23,8 +23,12 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
         while let Some((time, input)) = others.next_if(|(other, _)| *other <= time) {
             machine.step(time, input);
         }
-        machine
-            .step(time, ended.map_or(Input::Invoked, |one| Input::Completed(attempt(one, time))));
+        machine.step(
+            time,
+            ended.map_or(Input::Invoked, |operation| {
+                Input::Completed(attempt(facts, operation, time))
+            }),
+        );
     }
     others.for_each(|(time, input)| machine.step(time, input));
     machine
@@ -48,8 +52,17 @@ fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
     inputs
 }
 
-fn attempt(operation: &Operation, ended: Nanos) -> Attempt<'_> {
+/// An `ok` that changed nothing becomes a mismatch if the state forced that, and otherwise a refusal.
+fn attempt<'a>(facts: &Facts<'_>, operation: &'a Operation, ended: Nanos) -> Attempt<'a> {
+    let is_declined =
+        facts.effects.is_some_and(|effects| effects.declined.contains(&operation.index));
     let (kind, error, found_nothing) = match &operation.outcome {
+        Outcome::Ok { value, .. } if is_declined => {
+            (Kind::Fail, Some(error_of_declined(value)), false)
+        }
+        Outcome::Ok { .. } if facts.changed_nothing(operation) => {
+            (Kind::Fail, Some(workloads::MISMATCH), false)
+        }
         Outcome::Ok { value, .. } => (Kind::Ok, None, value.is_null()),
         Outcome::Fail { error, .. } => (Kind::Fail, error.as_deref(), false),
         Outcome::Info { error, .. } => (Kind::Info, error.as_deref(), false),

@@ -13,7 +13,7 @@ use records::{ExitCause, Observation, Observed};
 use serde_json::json;
 use std::ops::Range;
 use std::time::Duration;
-use workloads::Properties;
+use workloads::{ModelEffects, Properties};
 
 fn at(second: u64) -> Nanos {
     Nanos(second * 1_000_000_000)
@@ -39,6 +39,7 @@ struct Run {
     shards: Vec<ShardRecord>,
     is_claimed: bool,
     waits: Option<Vec<WaitRecord>>,
+    effects: Option<ModelEffects>,
 }
 
 impl Run {
@@ -51,6 +52,7 @@ impl Run {
             shards: Vec::new(),
             is_claimed: true,
             waits: None,
+            effects: None,
         }
     }
 
@@ -100,6 +102,7 @@ impl Run {
             injections: &self.injections,
             observations: &self.observations,
             waits: self.waits.as_deref(),
+            effects: self.effects.as_ref(),
         })
     }
 
@@ -327,4 +330,46 @@ fn failures_with_pauses_between_them_are_no_pass() {
     assert_eq!(paused().with(14..19, "cas b fail loading").result(), "invalid not-served");
     let close = failing().with(14..19, "write b fail loading").check().message;
     assert!(close.ends_with("8.0 s after an earlier one"), "{close}");
+}
+
+/// Returns a run in which `worked` came before the fault, and `fails` in each of `seconds`.
+fn function(worked: &'static str, seconds: Range<u64>, fails: &'static str) -> Run {
+    Run::new().with(2..3, worked).with(seconds, fails)
+}
+
+#[test]
+fn a_function_that_worked_must_work_again() {
+    let cas = |seconds| function("cas a ok", seconds, "cas a fail no-script");
+    let dequeue = |seconds| function("dequeue a ok 1", seconds, "dequeue a fail broken");
+    assert!(cas(10..21).check().message.starts_with("no cas succeeded within 10.0 s"));
+    for (run, result, why) in [
+        (cas(10..21).with(10..21, "cas a fail mismatch"), "invalid not-served", "no change"),
+        (cas(10..21).with(21..22, "cas a ok"), "invalid not-served", "too late"),
+        (cas(10..18).with(18..19, "cas a ok"), "valid -", "in time"),
+        (cas(10..18), "unknown -", "the run ended first"),
+        (cas(10..12).with(30..32, "cas a fail no-script"), "valid -", "chance"),
+        (cas(10..21).with(3..4, "cas a fail no-script"), "valid -", "a usual error"),
+        (function("read a ok", 10..40, "cas a fail no-script"), "valid -", "it never worked"),
+        (function("cas a ok", 10..40, "cas a fail mismatch"), "valid -", "an answer"),
+        (function("cas a ok", 10..21, "cas a fail conflict"), "valid -", "contention"),
+        (dequeue(10..21), "valid -", "the queue may be empty"),
+        (dequeue(10..40).with(10..40, "dequeue b ok"), "unknown not-served", "no item came"),
+    ] {
+        assert_eq!(run.result(), result, "{why}");
+    }
+}
+
+#[test]
+fn a_model_says_what_may_wait_and_what_is_a_write() {
+    let result =
+        |run: Run, effects: &ModelEffects| Run { effects: Some(effects.clone()), ..run }.result();
+    let mut effects = ModelEffects::default();
+    let take = || function("take a ok", 10..21, "take a info timeout");
+    assert_eq!(result(take(), &effects), "invalid not-served");
+    effects.waiting.extend(["take", "read"]);
+    assert_eq!(result(take().with(10..40, "read a info timeout"), &effects), "valid -");
+    effects.unchanged.extend(2..100);
+    effects.declined.extend(2..100);
+    let busy = Run { operations: vec![(1, "write a ok")], ..Run::new() };
+    assert_eq!(result(busy.with(10..21, "write a ok busy"), &effects), "unknown not-served");
 }

@@ -1,0 +1,83 @@
+//! Goes on with the workload while a function that worked before still fails.
+//!
+//! The last calm period of the work is often shorter than the recovery limit. Only the generator knows arguments with
+//! which any function can succeed, so one client for each node draws further operations from it.
+
+use super::SharedGenerator;
+use super::final_reads::join_all;
+use crate::engine::worker::{Session, WorkerContext};
+use history::NodeId;
+use records::recovery::{LEAST_EXPLAINED, is_refusal};
+use runner::plans::Plan;
+use runner::recording::recorder::RecordError;
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use workloads::{Caller, Completion};
+
+/// Time between two operations.
+const PAUSE: Duration = Duration::from_millis(10);
+/// A client gives up after this many operations in a row that were no failure of a suspect function.
+const MAX_FRUITLESS: u32 = 200;
+
+/// Tries the suspect functions through `nodes`, until each has succeeded or has had its limit.
+pub(super) async fn retry_functions(
+    context: &WorkerContext,
+    generator: &SharedGenerator,
+    plan: &Plan,
+    nodes: &[NodeId],
+) -> Result<(), RecordError> {
+    let patience = plan.recovery_limit * 2 + plan.deadline * LEAST_EXPLAINED;
+    let retry = |node: &NodeId| {
+        let worker = plan.clients.total() + usize::from(node.0);
+        retry_through(context.clone(), Arc::clone(generator), *node, worker, patience)
+    };
+    join_all(nodes.iter().filter(|node| !suspects(context, **node).is_empty()).map(retry).collect())
+        .await
+}
+
+fn suspects(context: &WorkerContext, node: NodeId) -> Vec<String> {
+    let all = context.recorder.recovery().suspect_functions().into_iter();
+    let own = all.filter(|function| function.node.is_none_or(|suspect| suspect == node));
+    own.map(|function| function.name).collect()
+}
+
+async fn retry_through(
+    context: WorkerContext,
+    generator: SharedGenerator,
+    node: NodeId,
+    worker: usize,
+    patience: Duration,
+) -> Result<(), RecordError> {
+    let generator = || generator.lock().unwrap_or_else(PoisonError::into_inner);
+    let subscriptions = context.workload.properties().subscriptions;
+    let mut session = Session::open(context.clone(), Some(node));
+    let start = Instant::now();
+    // The check `power` wants an answer to every function that a node is asked for after the work.
+    let mut answered = BTreeMap::<&'static str, bool>::new();
+    let mut fruitless = 0;
+    while fruitless < MAX_FRUITLESS && !context.recorder.has_expired(start.elapsed(), patience) {
+        let suspects = suspects(&context, node);
+        let is_done = suspects.is_empty() && answered.values().all(|is_answered| *is_answered);
+        if is_done || context.recorder.recovery().has_missed_limit() {
+            break;
+        }
+        // A generator may give subscriptions only to readers.
+        let reads_only = suspects.iter().any(|f| subscriptions.contains(&f.as_str()));
+        let caller = Caller { worker, reads_only };
+        let invocation = generator().next(&caller);
+        let completion = session.perform(&invocation).await?;
+        generator().complete(&caller, &invocation, &completion);
+        let is_answered = match &completion {
+            Completion::Ok(_) => true,
+            Completion::Fail { error } => !is_refusal(error) || session.was_redirected(&completion),
+            Completion::Info { .. } => false,
+        };
+        *answered.entry(invocation.f).or_default() |= is_answered;
+        let is_evidence = !is_answered && suspects.iter().any(|f| f == invocation.f);
+        fruitless = if is_evidence { 0 } else { fruitless + 1 };
+        sleep(PAUSE).await;
+    }
+    Ok(())
+}

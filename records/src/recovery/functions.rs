@@ -1,0 +1,174 @@
+//! Finds a function that worked before a fault, and fails after it although its node serves other functions.
+//!
+//! A failure is *explained* if a healthy system may answer so: it is a conflict or a redirect, the state may forbid the
+//! operation, or the function had the same error before the first fault. Only unexplained failures prove a delay. A
+//! mismatch or an empty queue is neither a success nor a failure.
+
+use super::service::UNCONDITIONAL;
+use super::{
+    Access, Attempt, CalmPeriod, Claim, DECLINED, Delay, Duty, LostTime, Streak, is_refusal,
+};
+use history::{Kind, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+use workloads::MISMATCH;
+
+/// The built-in changes that may do nothing, but have an answer for that.
+const ALWAYS_ANSWERED: [&str; 3] = ["cas", "delete", "remove"];
+/// The built-in changes that return null if they did nothing.
+const NULL_IF_IDLE: [&str; 2] = ["dequeue", "acquire"];
+/// Fewer failures in a row are taken for chance.
+const LEAST_UNEXPLAINED: u64 = 5;
+pub const LEAST_EXPLAINED: u32 = 20;
+
+/// A function through one node, or through any.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Function {
+    pub name: String,
+    pub node: Option<NodeId>,
+}
+
+impl fmt::Display for Function {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.node {
+            Some(node) => write!(f, "{} through {node}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+/// A function, and whether the failures are explained.
+type Subject = (Function, bool);
+
+#[derive(Debug, Default)]
+pub(super) struct FunctionDuties {
+    worked: BTreeSet<Function>,
+    /// The errors of each function before the first fault.
+    usual_errors: BTreeSet<(String, String)>,
+    /// The number of failures since the last success, over all calm periods.
+    failures: BTreeMap<Subject, u64>,
+    /// What each node has served in this period. A node that makes changes must also read.
+    serving: BTreeSet<(Option<NodeId>, Access)>,
+    /// The functions that have succeeded in this period.
+    recovered: BTreeSet<Function>,
+    streaks: BTreeMap<Subject, Streak>,
+}
+
+impl FunctionDuties {
+    /// `period` is the time without any fault in which the whole attempt lies.
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
+        let through = |node| Function { name: attempt.f.to_owned(), node };
+        let access =
+            Access::new(attempt.only_reads(claim) || claim.subscriptions.contains(&attempt.f));
+        if attempt.is_ok() && period.is_some() {
+            self.serving.extend([(attempt.node, access), (attempt.node, Access::Read)]);
+        }
+        let is_idle =
+            claim.waiting.is_none() && attempt.found_nothing && NULL_IF_IDLE.contains(&attempt.f);
+        if is_idle || attempt.error == MISMATCH {
+            return;
+        }
+        if attempt.is_ok() {
+            self.worked.extend([None, attempt.node].map(through));
+            for node in BTreeSet::from([None, attempt.node, attempt.asked]) {
+                self.succeed(through(node), attempt, period.is_some());
+            }
+            return;
+        }
+        if attempt.was_redirected() && attempt.node.is_some() {
+            self.succeed(through(attempt.node), attempt, period.is_some());
+        }
+        let Some(period) = period else { return };
+        if !self.serving.contains(&(attempt.node, access)) {
+            return;
+        }
+        let error = (attempt.f.to_owned(), attempt.error.to_owned());
+        if period.after.is_none() {
+            self.usual_errors.insert(error);
+            return;
+        }
+        let is_explained = self.usual_errors.contains(&error) || may_be_right(attempt, claim);
+        for function in BTreeSet::from([None, attempt.node].map(through)) {
+            if self.worked.contains(&function) && !self.recovered.contains(&function) {
+                self.fail((function, is_explained), attempt, claim.limit);
+            }
+        }
+    }
+
+    fn succeed(&mut self, function: Function, attempt: &Attempt<'_>, is_in_period: bool) {
+        self.failures.retain(|(failed, _), _| *failed != function);
+        if is_in_period && self.recovered.insert(function.clone()) {
+            let streaks = self.streaks.iter_mut().filter(|((failed, _), _)| *failed == function);
+            streaks.for_each(|(_, streak)| streak.add(attempt, true));
+        }
+    }
+
+    fn fail(&mut self, subject: Subject, attempt: &Attempt<'_>, limit: Duration) {
+        *self.failures.entry(subject.clone()).or_default() += 1;
+        let streak = self.streaks.entry(subject).or_insert_with(|| Streak::new(attempt.invoked));
+        if streak.has_lapsed(attempt.invoked, limit) {
+            streak.restart(attempt.invoked);
+        }
+        streak.add(attempt, false);
+    }
+
+    pub(super) fn delays(&self, claim: &Claim) -> Vec<Delay> {
+        let delay = |(subject, streak): (&Subject, &Streak)| {
+            let wait = streak.long_wait(claim.limit)?;
+            let (function, is_explained) = subject.clone();
+            let counts = streak.failures() >= least(subject) && !claim.may_wait(&function.name);
+            counts
+                .then(|| Delay { wait, ..streak.delay(Duty::Function { function, is_explained }) })
+        };
+        self.streaks.iter().filter_map(delay).collect()
+    }
+
+    /// Returns the functions whose last attempt failed, and which have not had their whole limit.
+    pub(super) fn suspects(&self, limit: Duration, lost: &LostTime) -> Vec<Function> {
+        let is_decided = |subject: &Subject| {
+            self.streaks.get(subject).is_some_and(|streak| {
+                streak.failures() >= least(subject)
+                    && lost.has_expired(streak.from, streak.failed_until, limit)
+            })
+        };
+        let open = self.failures.keys().filter(|subject| !is_decided(subject));
+        open.map(|(function, _)| function.clone()).collect()
+    }
+
+    /// Returns the functions that have failed too often for chance since their last success.
+    pub(super) fn failing(&self) -> impl Iterator<Item = (&Function, u64)> {
+        let frequent = self.failures.iter().filter(|(subject, count)| **count >= least(subject));
+        frequent.map(|((function, _), count)| (function, *count))
+    }
+
+    pub(super) fn streaks(&self) -> impl Iterator<Item = &Streak> {
+        self.streaks.values()
+    }
+
+    pub(super) fn begin_period(&mut self) {
+        self.serving.clear();
+        self.recovered.clear();
+        self.streaks.clear();
+    }
+}
+
+fn least((_, is_explained): &Subject) -> u64 {
+    if *is_explained { LEAST_EXPLAINED.into() } else { LEAST_UNEXPLAINED }
+}
+
+/// Returns whether a healthy system may fail like this.
+fn may_be_right(attempt: &Attempt<'_>, claim: &Claim) -> bool {
+    let must_answer = match &claim.waiting {
+        Some(waiting) => !waiting.contains(attempt.f),
+        None => [claim.reads, &UNCONDITIONAL, &ALWAYS_ANSWERED]
+            .iter()
+            .any(|list| list.contains(&attempt.f)),
+    };
+    let names_other_node = attempt.kind == Kind::Fail && attempt.asked != attempt.node;
+    !must_answer
+        || !is_refusal(attempt.error)
+        || attempt.error == DECLINED
+        || attempt.was_redirected()
+        || names_other_node
+}
