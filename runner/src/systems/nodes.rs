@@ -46,6 +46,9 @@ pub struct NodeProfile {
     /// Whether the nodes of the main kind report a leader through their probe. If not, the harness does not wait for a
     /// leader, and faults that target the leader have no target.
     pub has_leaders: bool,
+    /// Whether the probe may show the replicas of a fixed primary. Its answers are then recorded even without `has_leaders`.
+    #[doc(hidden)]
+    pub may_have_replicas: bool,
     /// Whether the port for clients is unknown, and the one in `addressing` only stands in for it.
     #[doc(hidden)]
     pub is_port_unknown: bool,
@@ -106,6 +109,7 @@ impl Default for NodeProfile {
             default_count: None,
             max_count: 9,
             has_leaders: false,
+            may_have_replicas: false,
             is_port_unknown: false,
             is_probe_a_program: false,
             is_main_probe_built_in: false,

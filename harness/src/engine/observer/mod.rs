@@ -5,7 +5,8 @@
 //! the leader.
 //!
 //! The answers are not reliable: a deposed leader still claims to lead, and a paused one does not answer. If several
-//! nodes claim to lead, the one with the highest term counts, and among equal terms the newest claim. No check of the clients' history uses any of this.
+//! nodes claim to lead, the one with the highest term counts, and among equal terms the newest claim. No check of the
+//! clients' history uses any of this, but `recovery` judges a role or an index that stays wrong.
 //! If nodes report their exact Raft state, `safety` looks for contradictions in it. `groups` says what else a run
 //! knows of the consensus groups, and `shards` observes it in a cluster with shards.
 
@@ -44,6 +45,8 @@ const PERIOD_WATCHED: Duration = Duration::from_millis(8);
 const WATCH_DURATION: Duration = Duration::from_millis(130);
 /// The timeout of a status request.
 const LIMIT: Duration = Duration::from_millis(250);
+/// A node whose answer looks stuck for this long is asked on a new connection. This is also the longest timeout.
+const PATIENCE: Duration = Duration::from_secs(2);
 /// The minimum interval between recorded samples of a node when only its log indexes have changed.
 const WRITE_EVERY: Duration = Duration::from_millis(500);
 
@@ -292,13 +295,25 @@ impl Observer {
         let (kinds, mut tasks) = (Vec::from_iter(kinds.into_iter().map(new)), JoinSet::new());
         for kind in kinds.iter().filter(|kind| kind.is_polled) {
             for &node in &kind.nodes {
-                let (view, nodes, journal) =
-                    (Arc::clone(&kind.view), Arc::clone(nodes), Arc::clone(journal));
-                let poller = NodePoller { node, nodes, view, journal, probe: None, written: None };
-                tasks.spawn(poller.run());
+                tasks.spawn(NodePoller::new(node, nodes, &kind.view, journal).run());
             }
         }
         Self { kinds, tasks }
+    }
+
+    /// Records the status of a main kind without elections. Only `recovery` needs it, so faults do not learn of it.
+    pub(super) fn record_replicas(&mut self, nodes: &Arc<dyn Nodes>, journal: &Arc<Journal>) {
+        let view = Arc::new(ClusterView::new());
+        for &node in &self.kinds[0].nodes {
+            let mut poller = NodePoller::new(node, nodes, &view, journal);
+            self.tasks.spawn(async move {
+                loop {
+                    let status = poller.poll().await;
+                    poller.write(status);
+                    tokio::time::sleep(WRITE_EVERY).await;
+                }
+            });
+        }
     }
 
     /// Stops polling. Called before the nodes are stopped.
@@ -322,14 +337,35 @@ struct NodePoller {
     probe: Option<(SocketAddr, Box<dyn Probe>)>,
     /// The last sample that was written, and when.
     written: Option<(Observed, Instant)>,
+    /// When the answer last changed, or the node was last down.
+    changed: Instant,
+    /// When the probe was created.
+    connected: Instant,
 }
 
 impl NodePoller {
+    fn new(
+        node: NodeId,
+        nodes: &Arc<dyn Nodes>,
+        view: &Arc<ClusterView>,
+        journal: &Arc<Journal>,
+    ) -> Self {
+        Self {
+            node,
+            nodes: Arc::clone(nodes),
+            view: Arc::clone(view),
+            journal: Arc::clone(journal),
+            probe: None,
+            written: None,
+            changed: Instant::now(),
+            connected: Instant::now(),
+        }
+    }
+
     async fn run(mut self) {
         loop {
             let asked = Instant::now();
-            let status = self.ask().await;
-            self.view.update(self.node, status.as_ref());
+            let status = self.poll().await;
             let progress = |&NodeStatus { role, commit, applied, last, .. }: &NodeStatus| {
                 Progress { role, commit, applied, last }
             };
@@ -339,15 +375,36 @@ impl NodePoller {
         }
     }
 
+    /// Asks the node, and updates the view.
+    async fn poll(&mut self) -> Option<NodeStatus> {
+        let status = self.ask().await;
+        if status != self.view.status(self.node) {
+            self.changed = Instant::now();
+        } else if status.as_ref().is_some_and(may_be_stuck)
+            && self.changed.max(self.connected).elapsed() >= PATIENCE
+        {
+            self.probe = None;
+        }
+        self.view.update(self.node, status.as_ref());
+        status
+    }
+
     /// Returns the node's status, or `None` if it is down or does not answer in time.
     async fn ask(&mut self) -> Option<NodeStatus> {
-        let address = self.nodes.address(self.node)?;
+        let Some(address) = self.nodes.address(self.node) else {
+            self.changed = Instant::now();
+            return None;
+        };
+        let mut limit = LIMIT;
         if self.probe.as_ref().is_none_or(|(known, _)| *known != address) {
             self.probe = Some((address, self.nodes.probe(address)));
+            self.connected = Instant::now();
+            // A node that is slow to accept connections must not look silent for good.
+            limit = (self.changed.elapsed() / 4).clamp(LIMIT, PATIENCE);
         }
         let (_, probe) = self.probe.as_mut()?;
         let asked = self.view.safety.lock().answers();
-        let limit = LIMIT + self.nodes.travel_time();
+        let limit = limit + self.nodes.travel_time();
         let answer = tokio::time::timeout(2 * limit, probe.status(limit)).await;
         match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * limit))) {
             Ok(status) => {
@@ -376,7 +433,8 @@ impl NodePoller {
                 role: status.role.to_string(),
                 term: status.term,
                 leader: status.leader,
-                commit: status.commit,
+                // Some probes know only the applied index, which is committed too.
+                commit: status.commit.max(status.applied),
                 last: status.last,
                 counters: status.counters,
             },
@@ -390,6 +448,11 @@ impl NodePoller {
             self.written = Some((seen, Instant::now()));
         }
     }
+}
+
+/// Returns whether `recovery` might accuse a node that keeps giving this answer to a built-in probe.
+fn may_be_stuck(status: &NodeStatus) -> bool {
+    status.role == Role::Candidate || status.role == Role::Follower && status.applied > 0
 }
 
 /// Returns whether two samples differ in more than their log indexes.

@@ -9,7 +9,8 @@
 //! * [`observe`] asks after all clients have stopped. The nodes get some time to apply the last
 //!   entries.
 //!
-//! This module only records the answers; the check `replicas` judges them.
+//! This module only records the answers; the check `replicas` judges them. [`await_rejoin`] keeps the run going until
+//! the check `recovery` can judge the roles and indexes of the nodes.
 
 mod breaks;
 
@@ -19,7 +20,8 @@ use crate::engine::observer::{ClusterView, Nodes};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::Observed;
-use runner::recording::recorder::Journal;
+use records::recovery::PROBE_START_DELAY;
+use runner::recording::recorder::{Journal, Recorder};
 use runner::systems::ReplicaState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -149,6 +151,16 @@ pub(super) async fn observe(
         }
         tokio::time::sleep(PAUSE).await;
         answers = ask(nodes, ids).await;
+    }
+}
+
+/// Waits until every node has its role and has caught up, or has had the recovery `limit` for that.
+pub(super) async fn await_rejoin(recorder: &Recorder, limit: Duration) {
+    let start = Instant::now();
+    // Nodes that take turns at falling short must not keep the run going for ever.
+    let longest = (limit + PROBE_START_DELAY) * 2;
+    while recorder.recovery().awaits_replicas() && !recorder.has_expired(start.elapsed(), longest) {
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

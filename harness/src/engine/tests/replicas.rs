@@ -1,12 +1,13 @@
-//! Tests replicas of a system file that differ for a while, in simulated time.
+//! Tests replicas that differ, lag or lose their roles, in simulated time.
 
-use super::simulation::Simulation;
+use super::simulation::{Reply, Simulation};
 use history::NodeId;
 use records::values::exit::Exit;
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 const FLAGS: &str = "--faults all --time 70s";
+const KILL: &str = "[[entry]]\nat = '2s'\nfault = 'kill'\ntarget = 'n2'\nfor = '1s'\n";
 
 /// Returns a system in which n2 reports a wrong digest for `time`, starting 20 s into the run.
 fn diverging_for(time: Duration) -> Simulation {
@@ -52,4 +53,46 @@ fn a_replica_of_an_eventual_workload_may_lag_for_the_recovery_limit() {
     let took = lagging_until(25).expect(Exit::Valid).took;
     assert!(took < SECOND * 28, "{took:?}");
     lagging_until(40).expect(Exit::Invalid);
+}
+
+#[test]
+fn a_run_waits_for_a_node_to_rejoin_for_as_long_as_the_system_claims() {
+    let outside_until = |claim: &str, seconds| {
+        Simulation::of_file(&format!("probe = 'x'\n{claim}"))
+            .schedule(KILL)
+            .at(SECOND * 3, |cluster| cluster.set_candidate(NodeId(2), true))
+            .at(SECOND * seconds, |cluster| cluster.set_candidate(NodeId(2), false))
+            .run("--time 6s")
+    };
+    let claim = "recovery_limit = '10s'";
+    assert_eq!(outside_until(claim, 12).expect(Exit::Valid).took.as_secs(), 12);
+    outside_until("", 99).expect(Exit::Unknown);
+    let run = outside_until(claim, 99).expect(Exit::Invalid);
+    assert!(run.check("recovery").message.starts_with("n2 did not rejoin within 10"));
+    assert!(run.judge_again().checks.contains(run.check("recovery")));
+}
+
+#[test]
+fn the_replicas_of_a_fixed_primary_are_all_named_if_they_stop() {
+    let run = Simulation::of_file("failover = 'none'\nrecovery_limit = '10s'")
+        .printing_digests()
+        .schedule(KILL)
+        .at(SECOND * 5, |cluster| cluster.set_lagging(NodeId(2), true))
+        .at(SECOND * 5, |cluster| cluster.set_lagging(NodeId(3), true))
+        .run("--time 8s")
+        .expect(Exit::Invalid);
+    let message = &run.check("recovery").message;
+    assert!(message.starts_with("n2 and n3 did not catch up"), "{message}");
+}
+
+#[test]
+fn the_crash_of_the_only_serving_node_is_not_told_as_a_crash_of_all() {
+    let run = Simulation::of_file("")
+        .replying(|call| if call.node.0 == 2 { Reply::Serve } else { Reply::Refuse("not-leader") })
+        .schedule(KILL)
+        .losing_writes()
+        .run("--time 6s --keys 30")
+        .expect(Exit::Invalid);
+    let told = serde_json::to_string(run.verdict()).unwrap();
+    assert!(told.contains("only by n2, which had crashed"), "{told}");
 }

@@ -35,6 +35,9 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
             Some(Reason::StuckTransaction | Reason::StuckHandover | Reason::StuckShard) => {
                 "Shards finish their transactions and handovers whenever all faults have ended."
             }
+            Some(Reason::NodeBehind) => {
+                "Every node rejoins and catches up whenever all faults have ended."
+            }
             _ => "Every node serves clients again whenever all faults have ended.",
         },
         Some(Replicas) => "Nodes agree on their log and on the state that it leads to.",

@@ -7,8 +7,9 @@
 //! The nodes are compared at the end of a run, and some systems also allow it while clients work. The check also
 //! reports any Raft safety violation that the observer saw.
 //!
-//! `shards` has the same check for the groups of a cluster with shards.
+//! `shards` has the same check for the groups of a cluster with shards. `rejoin` describes replicas that fail `recovery`.
 
+pub(super) mod rejoin;
 pub(super) mod shards;
 
 use super::facts::Facts;

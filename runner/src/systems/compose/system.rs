@@ -224,6 +224,7 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
     // Containers restart slowly, so drawn faults rarely come to an outage by themselves.
     profile.faults.opens_with_outage = true;
     profile.nodes.has_leaders = theirs.nodes.has_leaders;
+    profile.nodes.may_have_replicas = theirs.nodes.may_have_replicas;
     profile.nodes.is_probe_a_program = false;
     profile.nodes.timing = adapter.timing.unwrap_or(theirs.nodes.timing);
     profile.nodes.crash_marks.extend(theirs.nodes.crash_marks.clone());

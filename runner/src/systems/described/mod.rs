@@ -239,11 +239,10 @@ impl DescribedSystem {
         }
         self.profile.secrets = settings.secrets();
         let (main, nodes) = (file.main(), &mut self.profile.nodes);
-        nodes.is_main_probe_built_in = protocol.has_roles()
-            && main.probe.is_none()
-            && main.ports.client.is_some()
-            && !self.profile.is_leaderless;
-        nodes.has_leaders |= nodes.is_main_probe_built_in;
+        nodes.is_main_probe_built_in =
+            protocol.has_roles() && main.probe.is_none() && main.ports.client.is_some();
+        nodes.may_have_replicas = nodes.is_main_probe_built_in;
+        nodes.has_leaders |= nodes.is_main_probe_built_in && !self.profile.is_leaderless;
         nodes.kinds.iter_mut().take(1).for_each(|main| main.has_probe = nodes.has_leaders);
         self.protocol = Some(protocol);
         Ok(())

@@ -70,6 +70,7 @@ pub(super) struct Node {
     pub(super) is_paused: bool,
     pub(super) copy: Arc<Replica>,
     pub(super) has_diverged: bool,
+    pub(super) is_candidate: bool,
     is_lagging: bool,
     log: PathBuf,
 }
@@ -156,6 +157,11 @@ impl Cluster {
     /// Stops or resumes the updates of a node's own copy. The node goes on serving through the leader.
     pub(crate) fn set_lagging(&self, node: NodeId, is_lagging: bool) {
         self.lock().node(node).is_lagging = is_lagging;
+    }
+
+    /// Makes a node report the role `candidate`, or its real role again. The node goes on serving.
+    pub(crate) fn set_candidate(&self, node: NodeId, is_candidate: bool) {
+        self.lock().node(node).is_candidate = is_candidate;
     }
 
     /// Makes the digests of a node wrong, or right again.

@@ -34,6 +34,7 @@ impl FakeSystem {
             profile.nodes.lifecycle.clone_from(&file.nodes.lifecycle);
             profile.nodes.ready_limit = file.nodes.ready_limit;
             profile.nodes.has_leaders = file.nodes.has_leaders;
+            profile.nodes.may_have_replicas = cluster.lock().behaviour.prints_digests;
             profile.clients.operations.clone_from(&file.clients.operations);
             profile.clients.workloads.clone_from(&file.clients.workloads);
             profile.faults = file.faults.clone();
@@ -189,16 +190,12 @@ impl Probe for FakeProbe {
         let leader = state.reaches_leader(self.node).then_some(state.leader);
         let role = if leader == Some(self.node) { Role::Leader } else { Role::Follower };
         let last = if self.has_log { state.node(self.node).copy.index } else { 0 };
+        let has_index = self.has_log || state.behaviour.prints_digests;
+        let applied = if has_index { state.node(self.node).copy.index } else { 0 };
+        let role = if state.node(self.node).is_candidate { Role::Candidate } else { role };
         let status = NodeStatus::of(role, state.term);
         drop(state);
-        self.answer(NodeStatus {
-            leader,
-            commit: last,
-            applied: last,
-            durable: last,
-            last,
-            ..status
-        })
+        self.answer(NodeStatus { leader, commit: last, applied, durable: last, last, ..status })
     }
 
     fn state(&mut self, _: Duration) -> BoxFuture<'_, Result<Option<ReplicaState>, String>> {

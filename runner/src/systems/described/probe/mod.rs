@@ -5,13 +5,14 @@
 //! the object also describes the node's state after it applied the entry 812.
 //!
 //! A command may print one object and end, and then runs again after [`PERIOD`]. Or it keeps running,
-//! and each line replaces the answer at once. A command that falls silent is ended and started again.
+//! and each line replaces the answer at once. A command that falls silent is ended and started again. So is one
+//! that keeps printing `unknown` or `candidate`, because its connection may be at fault.
 //!
 //! The observer creates a new probe after each error. The process and its last answer therefore
 //! belong to [`Answers`], and the process ends when no probe has asked for [`IDLE_LIMIT`].
 //!
-//! An answer is never older than [`MAX_AGE`]. Reports show the role and faults use it to find their
-//! targets. Digests are compared only at the same index, so their age does not matter.
+//! An answer is never older than [`MAX_AGE`]. Faults use the role to find their targets, and `recovery`
+//! judges it. Digests are compared only at the same index, so their age does not matter.
 
 use super::client::child::{Process, Reply};
 use super::process::Program;
@@ -178,7 +179,12 @@ impl ProbeRun {
                 Ok(Reply::Line(line)) if line.trim().is_empty() => {}
                 Ok(Reply::Line(line)) => {
                     if let Some(answer) = self.add(&line)? {
-                        (heard, limit, first) = (Instant::now(), SILENCE_LIMIT, None);
+                        let has_role = answer.as_ref().is_ok_and(|new| new.role != Role::Candidate);
+                        if has_role || self.objects == 1 {
+                            heard = Instant::now();
+                        }
+                        limit = SILENCE_LIMIT;
+                        first = None;
                         match self.objects {
                             1 => first = Some(answer),
                             _ => self.last.lock().set(answer),
@@ -260,7 +266,8 @@ struct ProbeOutput {
 
 impl ProbeOutput {
     fn status(&self) -> NodeStatus {
-        NodeStatus::of(self.role, self.term.unwrap_or(0))
+        let applied = self.applied.unwrap_or(0);
+        NodeStatus { applied, ..NodeStatus::of(self.role, self.term.unwrap_or(0)) }
     }
 
     fn state(&self) -> Option<ReplicaState> {

@@ -128,6 +128,13 @@ async fn a_silent_process_is_replaced_and_its_role_expires() {
 }
 
 #[tokio::test]
+async fn a_process_that_keeps_finding_no_role_is_replaced() {
+    let unknown = r#"lost() { echo '{"role":"unknown"}'; }"#;
+    let first = "[ -e once ] || { : > once; wait_for never lost; }";
+    Script::new(&format!("{unknown}; {first}; {FOLLOWER}")).until("is follower").await;
+}
+
+#[tokio::test]
 async fn a_failure_quotes_standard_error() {
     let script = Script::new(&format!("{LEADER}; echo 'no such module' >&2; exit 3"));
     script.until("ended with exit code 3; its standard error ends with `no such module`").await;

@@ -29,7 +29,7 @@ fn a_protocol_probes_the_main_kind_unless_the_file_says_otherwise() {
     for (keys, has_leaders, are_programs) in [
         ("", true, [false, true]),
         ("probe = 'p'", true, [true, true]),
-        ("failover = 'none'", false, [true, true]),
+        ("failover = 'none'", false, [false, true]),
     ] {
         let kind = "kind.other = { start = 's', probe = 'p' }";
         let system = load(&format!("client.protocol = 'etcd'\n{keys}\n{kind}"), &[]).unwrap();

@@ -1,0 +1,261 @@
+//! The duty of every node to take its place in the cluster again: it has a role, and it follows the leader's log.
+//!
+//! Clients cannot see this, because a node that has dropped out may still redirect them or serve old data. So this
+//! duty is judged from the recorded answers of the probes. Each kind of node is compared with how it looked before the
+//! first fault. Nodes may swap their roles, and a node that never had a role or a moving index owes none.
+
+#[cfg(test)]
+mod tests;
+
+use super::{Delay, Duty, Wait};
+use crate::event::Phase;
+use crate::{Observed, Role};
+use history::{Nanos, NodeId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The limit begins this much later, because an answer may be old, and the probe must first connect anew.
+const ANSWER_DELAY: Duration = Duration::from_secs(4);
+/// The same for a probe without an answer, whose program may take long to start.
+pub const PROBE_START_DELAY: Duration = Duration::from_secs(12);
+/// A replica owes the oldest of so many latest indexes of the leader. It may learn of the newer ones only with the
+/// next write.
+const RECENT_INDEXES: usize = 3;
+
+/// How a node falls short of the cluster before the faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deficit {
+    /// The probe reports no role.
+    Silent,
+    /// The node neither leads nor follows.
+    Role(Role),
+    /// The node is one of several leaders, where there was only one.
+    RivalLeader,
+    /// The node is behind, and its index stands still.
+    Stalled { index: u64, target: u64 },
+    /// The node is behind although the clients have stopped writing.
+    Slow { index: u64, target: u64 },
+}
+
+impl Deficit {
+    /// Returns whether a correct system may look like this.
+    pub fn is_doubtful(self) -> bool {
+        matches!(self, Self::RivalLeader | Self::Slow { .. })
+    }
+
+    fn is_like(self, other: Self) -> bool {
+        std::mem::discriminant(&self) == std::mem::discriminant(&other)
+    }
+}
+
+#[derive(Debug, Default)]
+struct Node {
+    /// The last role that the node reported.
+    role: Option<Role>,
+    /// The role before the first fault.
+    usual: Option<Role>,
+    is_silent: bool,
+    index: u64,
+    /// Whether the last answer changed the index.
+    is_moving: bool,
+    /// Whether the index ever changed. That of a witness does not.
+    has_moved: bool,
+    has_led: bool,
+    /// Whether this is a former leader that keeps its log, but is set up to follow no other node.
+    is_retired: bool,
+    open: Vec<(Deficit, Wait)>,
+}
+
+impl Node {
+    fn current_role(&self) -> Option<Role> {
+        if self.is_silent { None } else { self.role }
+    }
+
+    fn leads_or_follows(&self) -> bool {
+        matches!(self.current_role(), Some(Role::Leader | Role::Follower))
+    }
+
+    fn report(&mut self, role: Option<Role>, commit: u64, last: u64) {
+        let index = if commit > 0 { commit } else { last };
+        self.is_moving = self.role.is_some() && index != self.index;
+        self.has_moved |= self.is_moving;
+        self.has_led |= role == Some(Role::Leader);
+        self.is_retired = self.has_led && commit == 0 && last > 0;
+        self.is_silent = false;
+        self.index = index;
+        self.role = role;
+    }
+
+    /// Extends or begins a wait for each of `deficits`. Returns the waits that have ended.
+    fn track(&mut self, now: Nanos, deficits: &[Deficit]) -> Vec<(Deficit, Wait)> {
+        let mut others = std::mem::take(&mut self.open);
+        for &deficit in deficits {
+            let delay = if deficit == Deficit::Silent { PROBE_START_DELAY } else { ANSWER_DELAY };
+            let from = match others.iter().position(|(other, _)| other.is_like(deficit)) {
+                Some(place) => others.remove(place).1.from,
+                None => Nanos(now.0.saturating_add(delay.as_nanos() as u64)),
+            };
+            self.open.push((deficit, Wait { from, to: now, has_ended: false }));
+        }
+        // Silence neither ends nor extends what the node last reported.
+        if deficits.contains(&Deficit::Silent) {
+            self.open.append(&mut others);
+        }
+        others
+    }
+}
+
+/// The nodes of one kind.
+#[derive(Debug, Default)]
+struct Group {
+    nodes: BTreeMap<NodeId, Node>,
+    /// The latest indexes of the leader, in ascending order.
+    recent: Vec<u64>,
+}
+
+impl Group {
+    fn count(&self, role: Option<Role>) -> usize {
+        self.nodes.values().filter(|node| node.current_role() == role).count()
+    }
+
+    fn usual_count(&self, role: Option<Role>) -> usize {
+        self.nodes.values().filter(|node| node.usual == role).count()
+    }
+
+    /// Notes the usual roles. A cluster that was still forming at the first fault shows them later.
+    fn learn_roles(&mut self, has_had_faults: bool) {
+        let is_formed = self.nodes.values().all(Node::leads_or_follows)
+            && self.count(Some(Role::Leader)) == self.usual_count(Some(Role::Leader));
+        if is_formed || !has_had_faults {
+            self.nodes.values_mut().for_each(|node| node.usual = node.role);
+        }
+    }
+
+    /// Returns the index of the only leader, or the highest index of a system without leaders. Several leaders may each
+    /// have a log of their own.
+    fn front(&self) -> Option<u64> {
+        let with = |role| self.nodes.values().filter(move |node| node.role == Some(role));
+        let role = match (with(Role::Leader).count(), self.usual_count(Some(Role::Leader))) {
+            (0, 0) => Role::Running,
+            (1, 0 | 1) => Role::Leader,
+            _ => return None,
+        };
+        with(role).map(|node| node.index).max()
+    }
+
+    fn follow_front(&mut self, have_writes_ended: bool) {
+        let Some(front) = self.front() else { return self.recent.clear() };
+        // A failover or a restore may set the index back.
+        self.recent.retain(|index| *index <= front);
+        if !have_writes_ended && self.recent.last() != Some(&front) {
+            self.recent.push(front);
+        }
+        if self.recent.len() > RECENT_INDEXES {
+            self.recent.remove(0);
+        }
+    }
+
+    fn role_deficit(&self, node: &Node) -> Option<Deficit> {
+        let role = node.current_role();
+        if node.usual.is_none() || self.count(role) <= self.usual_count(role) {
+            return None;
+        }
+        match role {
+            None => Some(Deficit::Silent),
+            Some(Role::Follower) => None,
+            Some(Role::Leader) => {
+                let had_one_leader = self.usual_count(role) == 1 && self.usual_count(None) == 0;
+                had_one_leader.then_some(Deficit::RivalLeader)
+            }
+            Some(Role::Running) if node.usual == Some(Role::Candidate) => None,
+            Some(other) => (role != node.usual).then_some(Deficit::Role(other)),
+        }
+    }
+
+    fn deficits(&self, node: &Node, have_writes_ended: bool) -> Vec<Deficit> {
+        let mut deficits = Vec::from_iter(self.role_deficit(node));
+        let index = node.index;
+        let target = if self.recent.len() == RECENT_INDEXES { self.recent[0] } else { 0 };
+        // A node that has lost its leader may report no index.
+        let has_index = !node.is_silent && (index > 0 || node.role != Some(Role::Candidate));
+        if has_index && index < target && node.has_moved && !node.is_retired {
+            deficits.extend((!node.is_moving).then_some(Deficit::Stalled { index, target }));
+            deficits.extend(have_writes_ended.then_some(Deficit::Slow { index, target }));
+        }
+        deficits
+    }
+}
+
+/// What the probes have shown of all nodes.
+#[derive(Debug, Default)]
+pub(super) struct ReplicaDuties {
+    limit: Duration,
+    groups: Vec<Group>,
+    has_had_faults: bool,
+    have_writes_ended: bool,
+    /// The waits of this period that took the limit, and have ended.
+    late: Vec<Delay>,
+}
+
+impl ReplicaDuties {
+    pub(super) fn new(kinds: &[Vec<NodeId>], limit: Duration) -> Self {
+        let group = |nodes: &Vec<NodeId>| Group {
+            nodes: nodes.iter().map(|id| (*id, Node::default())).collect(),
+            recent: Vec::new(),
+        };
+        Self { limit, groups: kinds.iter().map(group).collect(), ..Self::default() }
+    }
+
+    pub(super) fn begin_period(&mut self, follows_fault: bool) {
+        self.has_had_faults |= follows_fault;
+        self.late.clear();
+        for group in &mut self.groups {
+            group.nodes.values_mut().for_each(|node| node.open.clear());
+        }
+    }
+
+    /// Takes an observation. `is_due` says that all faults are healed and all nodes run.
+    pub(super) fn observe(&mut self, time: Nanos, what: &Observed, is_due: bool) {
+        self.have_writes_ended |= *what == Observed::Phase { phase: Phase::FinalReads };
+        let (Observed::Status { node: id, .. } | Observed::Silent { node: id }) = what else {
+            return;
+        };
+        for group in &mut self.groups {
+            let Some(node) = group.nodes.get_mut(id) else { continue };
+            match what {
+                Observed::Status { role, commit, last, .. } => {
+                    node.report(Role::named(role), *commit, *last);
+                }
+                _ => node.is_silent = true,
+            }
+            group.learn_roles(self.has_had_faults);
+            group.follow_front(self.have_writes_ended);
+            let deficits = |node| group.deficits(node, self.have_writes_ended);
+            let deficits = Vec::from_iter(group.nodes.values().map(deficits));
+            for ((id, node), deficits) in group.nodes.iter_mut().zip(deficits) {
+                for (deficit, wait) in node.track(time, if is_due { &deficits } else { &[] }) {
+                    if wait.length() >= self.limit && !deficit.is_doubtful() {
+                        self.late.push(delay(*id, deficit, Wait { has_ended: true, ..wait }));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the waits that go on, however short.
+    pub(super) fn open(&self) -> impl Iterator<Item = Delay> {
+        let nodes = self.groups.iter().flat_map(|group| &group.nodes);
+        nodes.flat_map(|(id, node)| {
+            node.open.iter().map(|(deficit, wait)| delay(*id, *deficit, *wait))
+        })
+    }
+
+    pub(super) fn delays(&self) -> impl Iterator<Item = Delay> {
+        let open = self.open().filter(|delay| delay.wait.length() >= self.limit);
+        open.chain(self.late.iter().cloned())
+    }
+}
+
+fn delay(node: NodeId, deficit: Deficit, wait: Wait) -> Delay {
+    Delay { duty: Duty::Rejoin(node, deficit), wait, attempts: None }
+}
