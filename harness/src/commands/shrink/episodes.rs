@@ -5,7 +5,7 @@
 use super::candidate::{delayed, lead_in};
 use faults::{Entry, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
-use reader::verdicts::judging::failover;
+use reader::verdicts::coverage::failover;
 use records::{Observation, Role};
 use runner::plans::Plan;
 use std::ops::Range;
@@ -90,7 +90,7 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
             Some(_) => Target::Leader,
             // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
             None if plan.shards.is_some() => receipt.target,
-            None => role(receipt, leader_at(plan, observations, receipt)),
+            None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
         };
         let follows = matches!(target, Target::Follower | Target::Followers)
             || receipt.aim().is_some()
@@ -152,16 +152,17 @@ fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration
     failover::measured(receipt).map_or(duration, |time| duration.min(time * 2 + plan.attempt))
 }
 
-/// Replaces a random target with the role that it hit, or with the node itself if there was no leader.
-fn role(receipt: &Receipt, leader: Option<NodeId>) -> Target {
-    match (receipt.target, leader.map(|leader| receipt.nodes.contains(&leader)), &receipt.nodes[..])
-    {
-        (Target::One, Some(true), _) => Target::Leader,
+/// Returns the role of the nodes that a fault really hit, or the node itself if no leader was observed.
+fn role(target: Target, hit: &[NodeId], leader: Option<NodeId>) -> Target {
+    match (target, leader.map(|leader| hit.contains(&leader)), hit) {
+        (Target::One | Target::Follower, Some(true), _) => Target::Leader,
         (Target::One, Some(false), _) => Target::Follower,
-        (Target::Minority, Some(true), _) => Target::LeaderMinority,
+        (Target::Minority | Target::Followers, Some(true), _) => Target::LeaderMinority,
         (Target::Minority, Some(false), _) => Target::Followers,
-        (Target::One | Target::Leader | Target::Follower, None, [node]) => Target::Node(*node),
-        (target, ..) => target,
+        (Target::All, ..) => target,
+        (_, None, [node]) => Target::Node(*node),
+        (Target::Followers, None, _) => Target::Minority,
+        _ => target,
     }
 }
 
@@ -184,6 +185,17 @@ fn between(from: Nanos, to: Nanos) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use super::{NodeId, Target, role};
+
+    #[test]
+    fn a_node_is_called_a_follower_only_if_another_one_led() {
+        let [n1, n2] = [1, 2].map(NodeId);
+        assert_eq!(role(Target::Followers, &[n1], None), Target::Node(n1));
+        assert_eq!(role(Target::Followers, &[n1, n2], None), Target::Minority);
+        assert_eq!(role(Target::Follower, &[n1], Some(n1)), Target::Leader);
+        assert_eq!(role(Target::Follower, &[n1], Some(n2)), Target::Follower);
+    }
+
     #[test]
     fn the_last_episode_is_tried_first_and_all_faults_last() {
         assert_eq!(super::ranges(&[0, 2, 3], 5), [3..5, 2..3, 2..5, 0..2, 0..5]);

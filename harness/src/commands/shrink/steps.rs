@@ -55,7 +55,8 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
             .filter(|version| *version != "unknown")
             .map(|version| format!("version {version}")),
         flag("bin", "the program {}"),
-        (!plan.arguments.is_empty()).then(|| format!("the arguments {}", plan.arguments.join(" "))),
+        (!plan.arguments.is_empty())
+            .then(|| format!("the arguments {}", plan.without_secrets().arguments.join(" "))),
         plan.shards.map(|shards| count(shards.into(), "shard")),
         plan.relays.map(|relays| count(relays.into(), "relay")),
         flag("bug", "the seeded bug {}"),

@@ -10,7 +10,7 @@ use crate::engine::worker::{ClientRole, Pace, WorkerContext, suspects};
 use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
-use reader::verdicts::judging::failover::FAILOVER_EVIDENCE;
+use reader::verdicts::coverage::failover::FAILOVER_EVIDENCE;
 use reader::verdicts::{detail, is_handover};
 use records::event::{Event, Sink};
 use records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
@@ -343,7 +343,7 @@ impl RunObserver for NemesisHooks {
         }
         drop(state);
         let reported = self.view.leader().map(|leader| leader.node);
-        reported.or_else(|| self.recorder.service().sole_writer(self.recorder.now()))
+        reported.or_else(|| self.recorder.service().sole_writer())
     }
 
     fn leader_changes(&self) -> u64 {

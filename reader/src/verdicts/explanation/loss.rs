@@ -10,6 +10,7 @@ use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
 use super::register::{observed, written};
 use crate::verdicts::facts::{Injection, completed};
 use history::{Nanos, NodeId, Operation, Outcome};
+use records::{Observation, Observed};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -120,12 +121,16 @@ fn evidence(
                 .is_some_and(|old| old.1 != new.1 && change.node != Some(new.1))
     });
     let old = old.filter(|old| !old.is_null()).map_or("no value".to_owned(), shown);
+    let all = &nodes | &started_nodes(observations);
+    let have_crashed = |nodes| has_outage(nodes, last, culprit.invoked, injections);
     let (evidence, is_proof) = match successor {
-        _ if has_outage(&nodes, last, culprit.invoked, injections) => {
-            ("Every node had crashed in between".to_owned(), true)
+        _ if have_crashed(&all) => ("Every node had crashed in between".to_owned(), true),
+        _ if have_crashed(&nodes) => {
+            let names = Vec::from_iter(nodes.iter().flatten().map(ToString::to_string)).join(", ");
+            (format!("Clients were served only by {names}, which had crashed in between"), true)
         }
         _ if is_retested && nodes.iter().all(|node| has_missed(*node)) => {
-            let place = if nodes.len() > 1 { ", on every node" } else { "" };
+            let place = if nodes.len() > 1 && nodes == all { ", on every node" } else { "" };
             (format!("Further reads found {old} too{place}"), true)
         }
         Some((_, leader)) if is_retested && has_missed(Some(leader)) => {
@@ -135,6 +140,14 @@ fn evidence(
         None => return None,
     };
     Some(Loss::new(&evidence, is_proof, rest.next().is_some()))
+}
+
+fn started_nodes(observations: &[Observation]) -> BTreeSet<Option<NodeId>> {
+    let started = observations.iter().filter_map(|observation| match observation.what {
+        Observed::Ready { node } => Some(node),
+        _ => None,
+    });
+    started.map(Some).collect()
 }
 
 /// Returns whether an operation is a compare-and-set that expected `value` and found another.

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 /// How long a node must have been the only one to accept writes before it is taken for the leader, in nanoseconds.
 const SOLE_WRITER_NANOS: u64 = 1_000_000_000;
+/// The same if no other node has turned a write down. They may just not have been asked.
+const UNCONTESTED_WRITER_NANOS: u64 = 5_000_000_000;
 
 /// When the latest operations of each outcome were invoked, for each node that answered them.
 #[derive(Clone, Debug, Default)]
@@ -68,15 +70,16 @@ impl Service {
         others.any(|(_, latest)| latest.ok_write > Some(since))
     }
 
-    /// Returns the node that has lately accepted writes while the others turned them down, if there is one.
-    pub fn sole_writer(&self, now: Nanos) -> Option<NodeId> {
-        let since = Some(Nanos(now.0.saturating_sub(SOLE_WRITER_NANOS)));
+    /// Returns the node that accepted the last write, unless another one accepted a write shortly before. A pause of
+    /// the clients changes nothing.
+    pub fn sole_writer(&self) -> Option<NodeId> {
         let named = || self.nodes.iter().filter_map(|(node, latest)| Some(((*node)?, latest)));
-        let mut writers = named().filter(|(_, latest)| latest.ok_write > since);
-        let (writer, _) = writers.next().filter(|_| writers.next().is_none())?;
-        named()
-            .any(|(node, latest)| node != writer && latest.failed_write > since)
-            .then_some(writer)
+        let (writer, latest) = named().max_by_key(|(_, latest)| latest.ok_write)?;
+        let others = || named().filter(|(node, _)| *node != writer).map(|(_, latest)| latest);
+        let has_refusals = others().any(|other| other.failed_write > other.ok_write);
+        let span = if has_refusals { SOLE_WRITER_NANOS } else { UNCONTESTED_WRITER_NANOS };
+        let since = Some(Nanos(latest.ok_write?.0.saturating_sub(span)));
+        others().all(|other| other.ok_write <= since).then_some(writer)
     }
 }
 
@@ -89,14 +92,14 @@ mod tests {
     fn a_node_leads_if_it_alone_accepts_writes_that_others_turn_down() {
         let (mut service, second) = (Service::default(), |n: u64| Nanos(n * 1_000_000_000));
         service.add(Some(NodeId(1)), true, Kind::Ok, second(1));
+        assert_eq!(service.sole_writer(), Some(NodeId(1)), "no other node ever wrote");
         service.add(Some(NodeId(2)), true, Kind::Ok, second(5));
         service.add(Some(NodeId(3)), false, Kind::Ok, second(5));
-        assert_eq!(service.sole_writer(second(5)), None, "the others were not asked");
+        assert_eq!(service.sole_writer(), None, "the others were not asked");
         service.add(Some(NodeId(1)), true, Kind::Fail, second(5));
-        assert_eq!(service.sole_writer(second(5)), Some(NodeId(2)));
-        assert_eq!(service.sole_writer(second(7)), None, "that was long ago");
+        assert_eq!(service.sole_writer(), Some(NodeId(2)));
         service.add(Some(NodeId(3)), true, Kind::Ok, second(5));
-        assert_eq!(service.sole_writer(second(5)), None, "two nodes accept writes");
+        assert_eq!(service.sole_writer(), None, "two nodes accept writes");
     }
 
     #[test]
