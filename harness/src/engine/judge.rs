@@ -2,6 +2,7 @@
 
 use super::context::{PROGRESS_INTERVAL, RunContext, showing};
 use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
+use reader::output::exchanges;
 use reader::output::report;
 use reader::output::report::messages::{Focus, Recording, write_window};
 use reader::output::terminal::status::history_size;
@@ -85,10 +86,12 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     run.emit(Event::Checking { operations, keys });
     tracing::debug!(operations, keys, "judging the history");
     let started = Instant::now();
-    let (recorded, verdict) = run_check(run, &history_size(operations, keys)).await?;
+    let (recorded, mut verdict) = run_check(run, &history_size(operations, keys)).await?;
     for check in &verdict.checks {
         tracing::debug!(check = check.name, verdict = %check.verdict, "{}", check.message);
     }
+    let recorder = &run.worker_context.recorder;
+    exchanges::attach(&mut verdict, &recorded.history, |invoked| recorder.exchanges(invoked));
     judging::save(run.folder, &recorded, &verdict)?;
     if verdict.harness.starved {
         let machine =

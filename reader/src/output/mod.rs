@@ -5,6 +5,8 @@
 //! Nothing here judges: it shows verdicts that exist.
 
 pub mod drawing;
+#[doc(hidden)]
+pub mod exchanges;
 pub(crate) mod export;
 #[doc(hidden)]
 pub mod junit;

@@ -1,8 +1,9 @@
 //! Writes the records of a run while it goes on. The crate `records` defines their formats.
 //!
 //! [`recorder`] writes the history and owns the run's clock. `logs` and `ring` put logs and messages on that clock, and
-//! [`stall`] measures how the machine fares.
+//! [`stall`] measures how the machine fares. `exchanges` keeps what built-in clients sent and received.
 
+pub(crate) mod exchanges;
 pub(crate) mod live_recovery;
 pub mod logs;
 pub mod network;

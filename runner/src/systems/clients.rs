@@ -43,6 +43,9 @@ pub struct ClientProfile {
     /// Whether a client is a program of its own, which can run inside the test's network.
     #[doc(hidden)]
     pub is_program: bool,
+    /// Whether a system file has chosen the client with `protocol`.
+    #[doc(hidden)]
+    pub is_standard: bool,
     /// The functions for which a file describes a request, if its built-in client takes descriptions.
     pub(crate) described: Option<Vec<&'static str>>,
     /// What must succeed once before the first operation, if the nodes do not do it themselves.
@@ -61,6 +64,7 @@ impl Default for ClientProfile {
             has_revisions: false,
             has_leases: false,
             is_program: false,
+            is_standard: false,
             described: None,
             set_up: None,
         }

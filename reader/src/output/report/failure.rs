@@ -4,11 +4,12 @@
 use super::markup::{badge, paragraphs, position, prose, table};
 use super::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::drawing::Unit;
+use crate::output::exchanges;
 use crate::output::terminal::status::{count, thousands};
 use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
 use crate::verdicts::{Check, Explanation};
 use maud::{Markup, html};
-use records::values::text::printable;
+use records::values::text::{label, printable};
 use std::collections::BTreeSet;
 
 /// How many undecided keys of a check are listed.
@@ -38,6 +39,23 @@ pub(super) fn first_screen(page: &Page) -> Markup {
             (content)
             (actions(page))
             (paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))))
+        }
+    }
+}
+
+pub(super) fn exchange_table(page: &Page) -> Markup {
+    let shown = exchanges::stored(&page.checks);
+    let rows = html! {
+        @for exchange in &shown {
+            tr {
+                td { (printable(&exchange.operation)) }
+                td class="log" { @for line in &exchange.lines { div { (label(line, exchanges::LINE_LIMIT)) } } }
+            }
+        }
+    };
+    html! {
+        @if !shown.is_empty() {
+            section id="exchanges" { h2 { (exchanges::TITLE) } (table(&["operation", "exchange"], rows)) }
         }
     }
 }

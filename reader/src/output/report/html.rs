@@ -43,6 +43,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
     html! {
         main {
             (failure::first_screen(page))
+            (failure::exchange_table(page))
             (logs.section())
             (messages::section(folder))
             (failure::checks(page))

@@ -4,18 +4,22 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{log, summary, timeline};
 use crate::output::drawing::{Drawing, Unit};
+use crate::output::exchanges;
 use crate::verdicts::explanation::{self, Origin};
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use records::values::text::{label, printable};
 use std::collections::BTreeSet;
 
-/// Renders the failure that the headline names, and a row for each other failed check. Returns nothing unless the
-/// verdict is invalid. `is_in_view` says that the reader sees the drawing together with the last lines.
+/// For how many operations the exchanges are shown without `--verbose`.
+const SHOWN_EXCHANGES: usize = 2;
+
+/// Renders the failure that the headline names, and a row for each other failed check. Without a failure, there
+/// are at most exchanges. `is_in_view` says that the reader sees the drawing together with the last lines.
 pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style) -> Vec<String> {
     let failed = || document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     let first = explanation::first(document);
     let Some(check) = first.as_ref().map(|(check, _)| *check).or_else(|| failed().next()) else {
-        return Vec::new();
+        return exchange_lines(document, style);
     };
     let paragraph = |text: &str| style.hanging("  ", text);
     let headline = first.as_ref().map_or(&check.message, |(_, one)| &one.headline);
@@ -37,6 +41,7 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
         lines.extend(others(check).map(|others| paragraph(&style.dim(&others))));
         promise.clone_from(&explanation.promise);
     }
+    lines.extend(exchange_lines(document, style));
     lines.push(paragraph(&format!("Broken promise: {promise}")));
     let origin = Origin::lines_beside(&document.checks, is_in_view).into_iter();
     lines.extend(origin.map(|(name, text)| paragraph(&format!("{name}: {}", printable(&text)))));
@@ -45,6 +50,28 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     lines.extend(others.map(|other| summary::row(other, &other.message, style)));
     lines.push(String::new());
     lines.dedup_by(|one, other| one.is_empty() && other.is_empty());
+    lines
+}
+
+fn exchange_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
+    let mut shown = exchanges::stored(&document.checks);
+    if shown.is_empty() {
+        return Vec::new();
+    }
+    if !log::is_verbose() {
+        shown.truncate(SHOWN_EXCHANGES);
+    }
+    let mut lines = vec![String::new(), style.hanging("  ", &style.dim(exchanges::TITLE))];
+    for exchange in shown {
+        lines.push(style.hanging("  ", &printable(&exchange.operation)));
+        lines.extend(
+            exchange
+                .lines
+                .iter()
+                .map(|line| style.hanging("    ", &label(line, exchanges::LINE_LIMIT))),
+        );
+    }
+    lines.push(String::new());
     lines
 }
 

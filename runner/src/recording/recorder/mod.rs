@@ -37,6 +37,7 @@ pub use revisions::RevisionLog;
 #[doc(hidden)]
 pub use service::Service;
 
+use super::exchanges::ExchangeLog;
 use super::live_recovery::LiveRecovery;
 use failing_keys::FailingKeys;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
@@ -76,6 +77,7 @@ pub struct Recorder {
     clock: RunClock,
     secrets: Secrets,
     recovery: LiveRecovery,
+    exchanges: Option<ExchangeLog>,
     /// Not `parking_lot`'s lock, with which eight threads record 1.7 times as slowly.
     state: Mutex<RecorderState>,
 }
@@ -171,6 +173,7 @@ impl Recorder {
             clock,
             secrets: Secrets::default(),
             recovery: LiveRecovery::default(),
+            exchanges: None,
             state: Mutex::new(RecorderState {
                 writer,
                 last: None,
@@ -200,6 +203,27 @@ impl Recorder {
     #[doc(hidden)]
     pub fn secrets(&self) -> &Secrets {
         &self.secrets
+    }
+
+    /// Chooses whether to keep what built-in clients send and receive.
+    #[doc(hidden)]
+    pub fn keep_exchanges(self, is_wanted: bool) -> Self {
+        Self { exchanges: is_wanted.then(ExchangeLog::default), ..self }
+    }
+
+    /// Waits for the answer to an operation, and keeps what its client sends and receives.
+    #[doc(hidden)]
+    pub async fn follow<T>(&self, operation: &OpenOperation, answer: impl Future<Output = T>) -> T {
+        match &self.exchanges {
+            Some(log) => log.record(operation.invoked, answer).await,
+            None => answer.await,
+        }
+    }
+
+    /// Returns the lines that were sent and received for an operation, if they are kept.
+    #[doc(hidden)]
+    pub fn exchanges(&self, invoked: Nanos) -> Option<String> {
+        self.exchanges.as_ref()?.get(invoked)
     }
 
     /// Keeps all events in memory for [`events_from`](Self::events_from). This must be called before the first event.

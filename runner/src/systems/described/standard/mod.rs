@@ -8,6 +8,7 @@
 //! | `settings` | what all protocols read from the file: the login and the variables |
 //! | `hosts` | which node has an address or a name that a server announces |
 //! | `routing` | the client of the two protocols below: connections, deadlines and redirects |
+//! | `results` | which values these two protocols understand as the result of an operation |
 //! | `redis` | the commands of Redis, and what its errors prove |
 //! | `http` | requests and answers that the file describes |
 //!
@@ -16,6 +17,7 @@
 mod hosts;
 pub(in crate::systems) mod http;
 pub(in crate::systems) mod redis;
+mod results;
 mod routing;
 mod settings;
 
@@ -75,7 +77,7 @@ pub(super) fn clients(
     table: &ClientKey,
     file: &Description,
 ) -> Result<ClientProfile, String> {
-    let mut clients = protocol.clients();
+    let mut clients = ClientProfile { is_standard: true, ..protocol.clients() };
     if !file.lists_workloads && file.operations.is_none() {
         return Ok(clients);
     }

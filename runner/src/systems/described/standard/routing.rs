@@ -8,10 +8,11 @@
 //! - A connection is used again only after a whole answer, so a late answer is never taken for that of a later request.
 
 use super::super::request::{ModelRequest, Request};
-use super::HostNames;
+use super::{HostNames, results};
 use crate::systems::{ClientNotes, ClientObservers, ClientSettings, Route};
 use history::NodeId;
-use serde_json::{Value, json};
+use records::values::secrets::excerpt;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,8 +26,13 @@ use workloads::{
 
 /// The size of the largest answer.
 pub(super) const ANSWER_LIMIT_BYTES: usize = 8 << 20;
+/// How much of an answer an error quotes, in characters.
+pub(super) const QUOTE_LENGTH: usize = 200;
 /// How many requests an operation may make beyond one for each node.
 const SPARE_REQUESTS: usize = 2;
+/// A connection of this age is replaced after a redirect or an error, because a proxy may have tied it to a demoted
+/// server. A younger one is kept, so that the clients of a replica do not connect for every operation.
+const RECONNECT_AGE: Duration = Duration::from_millis(200);
 
 /// One operation, as it is sent to one node.
 pub(super) struct Call<'a> {
@@ -43,8 +49,12 @@ pub(super) struct Call<'a> {
 /// What a node has answered.
 #[derive(Debug, PartialEq)]
 pub(super) enum Reply {
-    /// The operation was executed. The value is null if there is none, or if the key does not exist.
+    /// The operation was executed, and the answer has this value. That of a write is null.
     Done(Value),
+    /// The operation was executed, and the answer has no content.
+    Empty,
+    /// The key does not exist.
+    Missing,
     /// The condition of the operation did not hold.
     Mismatch,
     /// The operation was not executed, because another node is in charge. `to` is its host, if the answer names it.
@@ -59,10 +69,12 @@ pub(super) enum Reply {
 pub(super) trait Transport: Send + Sync + 'static {
     type Connection: Send;
 
-    /// Opens a connection. A proxy accepts it even if its node is down, which is likely if the last one `was_lost`.
+    /// Opens a connection for `call`. A proxy accepts it even if its node is down, which is likely if the last one
+    /// `was_lost`.
     fn open(
         &self,
         address: SocketAddr,
+        call: &Call<'_>,
         was_lost: bool,
     ) -> impl Future<Output = Result<Self::Connection, String>> + Send;
 
@@ -94,7 +106,8 @@ pub(super) struct RoutingClient<T: Transport> {
     settings: ClientSettings,
     hosts: Arc<HostNames>,
     notes: Arc<dyn ClientNotes>,
-    idle: BTreeMap<NodeId, T::Connection>,
+    /// The idle connections, each with the time at which it was opened.
+    idle: BTreeMap<NodeId, (T::Connection, Instant)>,
     /// The nodes whose last connection broke or timed out.
     lost: BTreeSet<NodeId>,
     /// The node at which the next operation begins.
@@ -145,11 +158,13 @@ impl<T: Transport> RoutingClient<T> {
         };
         let (node, reply) = self.follow(&mut call, Instant::now() + deadline).await?;
         let outcome = match reply {
-            Reply::Done(value) => {
-                let value = if value.is_null() { empty(&call) } else { value };
-                let wrong = |_| ClientError::wrong_answer(format!("the value {value}"));
-                operation.ok(Some(&value)).map_err(wrong)
+            Reply::Done(value) => result(operation, &call, &value),
+            Reply::Missing => {
+                result(operation, &call, &results::of_missing_key(call.workload, call.f))
             }
+            Reply::Empty => operation.ok(None).map_err(|_| {
+                ClientError::wrong_answer("no content; say under `missing` or `ok` what that means")
+            }),
             Reply::Mismatch => {
                 return operation.mismatch().ok_or_else(|| ClientError::definite(MISMATCH, ""));
             }
@@ -193,15 +208,18 @@ impl<T: Transport> RoutingClient<T> {
         self.asked = Some(node);
         let limit = || end.min(Instant::now() + call.limit);
         let (was_lost, late) = (!self.lost.insert(node), "no answer in time");
-        let opened = timeout_at(limit(), self.connection(node, was_lost)).await;
-        let mut connection = match opened.unwrap_or_else(|_| Err(late.to_owned())) {
+        let opened = timeout_at(limit(), self.connection(node, call, was_lost)).await;
+        let (mut connection, since) = match opened.unwrap_or_else(|_| Err(late.to_owned())) {
             Ok(connection) => connection,
             Err(why) => return Reply::Error(not_sent(why)),
         };
         match timeout_at(limit(), self.transport.send(&mut connection, call)).await {
             Ok(Ok(reply)) => {
                 self.lost.remove(&node);
-                self.idle.insert(node, connection);
+                let is_served = !matches!(reply, Reply::Redirect { .. } | Reply::Error(_));
+                if is_served || since.elapsed() < RECONNECT_AGE {
+                    self.idle.insert(node, (connection, since));
+                }
                 reply
             }
             Ok(Err(why)) => Reply::Error(unknown("connection", why)),
@@ -209,14 +227,20 @@ impl<T: Transport> RoutingClient<T> {
         }
     }
 
-    async fn connection(&mut self, node: NodeId, was_lost: bool) -> Result<T::Connection, String> {
-        if let Some(mut idle) = self.idle.remove(&node)
+    async fn connection(
+        &mut self,
+        node: NodeId,
+        call: &Call<'_>,
+        was_lost: bool,
+    ) -> Result<(T::Connection, Instant), String> {
+        if let Some((mut idle, since)) = self.idle.remove(&node)
             && T::is_open(&mut idle).await
         {
-            return Ok(idle);
+            return Ok((idle, since));
         }
-        let address = self.settings.addresses.get(&node).copied();
-        self.transport.open(address.ok_or_else(|| format!("there is no {node}"))?, was_lost).await
+        let address =
+            self.settings.addresses.get(&node).ok_or_else(|| format!("there is no {node}"))?;
+        Ok((self.transport.open(*address, call, was_lost).await?, Instant::now()))
     }
 
     /// Returns the other nodes, beginning after `node`.
@@ -246,14 +270,24 @@ fn not_sent(why: String) -> ClientError {
     ClientError::definite("no-connection", why)
 }
 
-/// Returns what an operation finds under a key that does not exist.
-fn empty(call: &Call<'_>) -> Value {
-    match (call.workload, call.f) {
-        ("counter" | "g-counter" | "pn-counter", "read") => json!(0),
-        ("set" | "g-set", "read") | ("queue" | "unordered-queue", "drain") => json!([]),
-        ("set", "contains") => json!(false),
-        _ => Value::Null,
-    }
+/// Converts the value in an answer to the result of the operation.
+fn result<R: Request>(
+    operation: &R,
+    call: &Call<'_>,
+    value: &Value,
+) -> Result<R::Output, ClientError> {
+    let understood = results::of_value(call.workload, call.f, value);
+    understood
+        .and_then(|result| operation.ok(Some(&result)).ok())
+        .ok_or_else(|| not_understood(value))
+}
+
+/// Creates the error for a value that is no result of its operation.
+pub(super) fn not_understood(value: &Value) -> ClientError {
+    ClientError::wrong_answer(format!(
+        "the value {}",
+        excerpt(&history::value_text(value), QUOTE_LENGTH)
+    ))
 }
 
 impl<T: Transport> KvClient for RoutingClient<T> {

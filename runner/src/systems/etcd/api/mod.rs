@@ -18,14 +18,18 @@ pub use lease::*;
 pub(super) use login::Login;
 pub use watch::*;
 
+use crate::recording::exchanges;
 use prost::Message;
+use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc;
 use tonic::client::Grpc;
 use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
+use tonic::codegen::tokio_stream::{self, StreamExt, wrappers::ReceiverStream};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 
@@ -147,7 +151,8 @@ macro_rules! calls {
             /// # Errors
             /// An error of the member or of the transport.
             pub async fn $name(&mut self, request: $request) -> Result<$response, Status> {
-                self.call(PathAndQuery::from_static($path), request).await
+                exchanges::sent(|| readable(&request));
+                noted(self.call(PathAndQuery::from_static($path), request).await)
             })*
         }
     };
@@ -166,8 +171,6 @@ calls! {
     txn(TxnRequest) -> TxnResponse = "/etcdserverpb.KV/Txn";
     /// Creates a lease.
     lease_grant(LeaseGrantRequest) -> LeaseResponse = "/etcdserverpb.Lease/LeaseGrant";
-    /// Renews a lease, over a stream with one request.
-    lease_keep_alive(LeaseRequest) -> LeaseResponse = "/etcdserverpb.Lease/LeaseKeepAlive";
     /// Ends a lease and deletes its keys.
     lease_revoke(LeaseRequest) -> LeaseResponse = "/etcdserverpb.Lease/LeaseRevoke";
     /// Reads the member's status.
@@ -201,7 +204,7 @@ impl Stub {
         Ok(request)
     }
 
-    /// Opens a watch. etcd keeps sending after the stream of requests has ended.
+    /// Opens a watch.
     ///
     /// # Errors
     /// An error of the member or of the transport.
@@ -209,10 +212,43 @@ impl Stub {
         &mut self,
         request: WatchRequest,
     ) -> Result<Streaming<WatchResponse>, Status> {
-        let request = self.signed(request).await?;
+        self.open_stream("/etcdserverpb.Watch/Watch", request).await
+    }
+
+    /// Renews a lease, over a stream with one request.
+    ///
+    /// # Errors
+    /// An error of the member or of the transport.
+    pub async fn lease_keep_alive(
+        &mut self,
+        request: LeaseRequest,
+    ) -> Result<LeaseResponse, Status> {
+        let mut answers = self.open_stream("/etcdserverpb.Lease/LeaseKeepAlive", request).await?;
+        noted(answers.message().await)?.ok_or_else(|| Status::internal("the stream has ended"))
+    }
+
+    /// Sends one request on a stream. The client's side stays open until the answers are dropped, because a proxy may
+    /// take its end for the end of the call.
+    async fn open_stream<A, B>(
+        &mut self,
+        path: &'static str,
+        request: A,
+    ) -> Result<Streaming<B>, Status>
+    where
+        A: Message + Debug + 'static,
+        B: Message + Default + 'static,
+    {
+        exchanges::sent(|| readable(&request));
+        let (open_side, end) = mpsc::channel(1);
+        let silence = ReceiverStream::new(end).filter_map(|()| None);
+        let requests = self.signed(tokio_stream::once(request).chain(silence)).await?;
         self.grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
-        Ok(self.grpc.server_streaming(request, path, Codec::default()).await?.into_inner())
+        let codec = Codec::<A, B> { _open_side: Some(open_side), both: PhantomData };
+        Ok(self
+            .grpc
+            .streaming(requests, PathAndQuery::from_static(path), codec)
+            .await?
+            .into_inner())
     }
 
     pub(super) async fn call<A, B>(&mut self, path: PathAndQuery, request: A) -> Result<B, Status>
@@ -237,15 +273,39 @@ impl Stub {
     }
 }
 
+/// Adds an answer to the exchanges of the current operation.
+pub(super) fn noted<B: Debug>(answer: Result<B, Status>) -> Result<B, Status> {
+    exchanges::received(|| match &answer {
+        Ok(message) => readable(message),
+        Err(status) => status.message().to_owned(),
+    });
+    answer
+}
+
+/// Formats a message, with texts in place of its lists of bytes.
+fn readable(message: &impl Debug) -> String {
+    let with_text = |piece: &str| {
+        let (before, list) = piece.split_at(piece.rfind('[')?);
+        let bytes: Vec<u8> = serde_json::from_str(list).ok()?;
+        (!bytes.is_empty()).then(|| format!("{before}{:?}", String::from_utf8_lossy(&bytes)))
+    };
+    let text = format!("{message:?}");
+    text.split_inclusive(']')
+        .map(|piece| with_text(piece).unwrap_or_else(|| piece.to_owned()))
+        .collect()
+}
+
 /// Encodes and decodes protobuf messages for `tonic`.
 #[derive(Debug)]
 pub struct Codec<A, B> {
     both: PhantomData<(A, B)>,
+    /// Keeps a stream of requests open. It moves into the decoder, which lives as long as the stream of answers.
+    _open_side: Option<mpsc::Sender<()>>,
 }
 
 impl<A, B> Default for Codec<A, B> {
     fn default() -> Self {
-        Self { both: PhantomData }
+        Self { both: PhantomData, _open_side: None }
     }
 }
 
@@ -260,7 +320,7 @@ impl<A: Message + 'static, B: Message + Default + 'static> tonic::codec::Codec f
     }
 
     fn decoder(&mut self) -> Self {
-        Self::default()
+        std::mem::take(self)
     }
 }
 

@@ -13,13 +13,13 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io::{BufReader, Seek};
 use std::task::{Context, Poll};
-use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture as Answering, Service};
-use tonic::server::{Grpc, UnaryService};
+use tonic::server::Grpc;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
+use tonic::{Status, Streaming};
 
 const DEADLINE: Duration = Duration::from_millis(1500);
 
@@ -57,17 +57,27 @@ struct Fake {
 }
 
 /// A service that gives a fixed answer to any request. With `None`, it never answers.
-struct Answers<B>(Option<Result<B, Status>>);
+struct Answers<B> {
+    answer: Option<Result<B, Status>>,
+    /// Whether the call ends with the client's side, as a stream does behind a proxy.
+    is_stream: bool,
+}
 
-impl<B: Send + 'static> UnaryService<()> for Answers<B> {
+impl<B: Send + 'static> tonic::server::ClientStreamingService<()> for Answers<B> {
     type Response = B;
     type Future = Answering<tonic::Response<B>, Status>;
 
-    fn call(&mut self, _: tonic::Request<()>) -> Self::Future {
-        let answer = self.0.take();
+    fn call(&mut self, request: tonic::Request<Streaming<()>>) -> Self::Future {
+        let answer = self.answer.take();
+        let is_stream = self.is_stream;
         Box::pin(async move {
+            let mut requests = request.into_inner();
+            requests.message().await?;
             // In paused time, a call would otherwise end at the moment at which it began.
             tokio::time::sleep(Duration::from_millis(1)).await;
+            if is_stream && timeout(Duration::from_millis(1), requests.message()).await.is_ok() {
+                return Err(Status::cancelled("the client has ended its side"));
+            }
             match answer {
                 Some(answer) => answer.map(tonic::Response::new),
                 None => std::future::pending().await,
@@ -82,7 +92,8 @@ async fn reply<B: prost::Message + Default + 'static>(
 ) -> Result<Response<Body>, Infallible> {
     // Decoding the request as an empty message accepts every message type. Only the path is checked.
     let mut grpc = Grpc::new(Codec::<B, ()>::default());
-    Ok(grpc.unary(Answers(answer), request).await)
+    let is_stream = request.uri().path().ends_with("KeepAlive");
+    Ok(grpc.client_streaming(Answers { answer, is_stream }, request).await)
 }
 
 impl Fake {

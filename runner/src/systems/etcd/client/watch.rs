@@ -5,12 +5,12 @@
 
 use super::super::answer::{AttemptError, STATUS};
 use super::super::api::{
-    StatusRequest, Stub, WatchCreateRequest, WatchRequest, WatchResponse, prefix_end,
+    StatusRequest, Stub, WatchCreateRequest, WatchRequest, WatchResponse, noted, prefix_end,
 };
 use history::NodeId;
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::Streaming;
+use tonic::{Code, Streaming};
 use workloads::{StoreEntry, WatchBatch};
 
 /// The maximum number of responses in one batch.
@@ -63,7 +63,7 @@ impl OpenWatch {
         for _ in 0..RESPONSES_MAX {
             let wait = if changes.is_empty() { wait } else { Duration::ZERO };
             let Ok(response) = timeout(wait, self.stream.message()).await else { break };
-            match response? {
+            match noted(response)? {
                 Some(WatchResponse { compact_revision: oldest @ 1.., .. }) => {
                     // Report the changes that came first, so that they are judged. The next call opens a new stream.
                     if changes.is_empty() {
@@ -81,8 +81,13 @@ impl OpenWatch {
             }
         }
         if changes.is_empty() {
-            // Report an empty batch only if the member is still reachable.
-            stub.status(StatusRequest {}).await?;
+            // Report an empty batch only if the member is still reachable. It may keep its status from this user.
+            if let Err(error) = stub.status(StatusRequest {}).await
+                && error.code() != Code::Unimplemented
+                && !error.message().ends_with("permission denied")
+            {
+                return Err(error.into());
+            }
         }
         let revisions = changes.iter().map(|change| change.revision);
         let through = revisions.fold(self.from.saturating_sub(1), u64::max);

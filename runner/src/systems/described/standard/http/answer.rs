@@ -2,10 +2,9 @@
 
 use super::super::super::file::client::ClientKey;
 use super::super::routing::{Reply, unknown};
+use super::response::Answer;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use bytes::Bytes;
 use serde_json::Value;
-use std::sync::LazyLock;
 use workloads::ClientError;
 
 /// The keys of an operation that describe its answers.
@@ -19,49 +18,9 @@ const CREATING: [&str; 3] = ["write", "add", "enqueue"];
 const WITHOUT_VALUE: [&str; 3] = ["cas", "delete", "remove"];
 /// The operations that return numbers, which a store may keep as texts.
 const NUMERIC: [&str; 3] = ["read", "dequeue", "drain"];
-/// How much of a body an error quotes, in characters.
-const QUOTE_LENGTH: usize = 200;
-
-/// The answer of a server.
-pub(super) struct Answer {
-    pub(super) status: u16,
-    pub(super) body: Bytes,
-    /// Whether the head says where the body ends. If not, a cut connection looks like its end.
-    pub(super) has_length: bool,
-    /// The host in the header `Location`.
-    pub(super) location: Option<String>,
-}
-
-impl Answer {
-    /// Returns the body as JSON. The start of a number is a number too, so a number needs a length.
-    fn json(&self) -> Option<Value> {
-        let json = serde_json::from_slice::<Value>(&self.body).ok();
-        json.filter(|json| self.has_length || !json.is_number())
-    }
-
-    /// Returns the body, if it is certainly whole.
-    fn text(&self) -> Option<String> {
-        let is_whole = self.has_length || self.json().is_some();
-        is_whole.then(|| String::from_utf8_lossy(&self.body).into_owned())
-    }
-
-    /// Returns the code of an error in the history, such as `status-500`.
-    fn code(&self) -> &'static str {
-        static CODES: LazyLock<Vec<String>> =
-            LazyLock::new(|| (0..1000).map(|status| format!("status-{status}")).collect());
-        CODES.get(usize::from(self.status)).map_or("status", String::as_str)
-    }
-
-    fn quoted(&self) -> String {
-        let start: String =
-            String::from_utf8_lossy(&self.body).chars().take(QUOTE_LENGTH).collect();
-        let note = if self.has_length { "" } else { ", without a `Content-Length`" };
-        format!("the body is {start:?}{note}")
-    }
-}
 
 /// The answers with one status, or those among them with a certain body.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 struct Condition {
     status: u16,
     /// A text in the body.
@@ -85,7 +44,9 @@ impl Condition {
             (None, None, None) => None,
             (Some(lacks), None, None) => Some((pointer(lacks)?, None)),
             (None, at, Some(equals)) => {
-                Some((at.map_or(Ok(String::new()), pointer)?, Some(equals.value.clone())))
+                let mut expected = equals.value.clone();
+                history::normalize_numbers(&mut expected);
+                Some((at.map_or(Ok(String::new()), pointer)?, Some(expected)))
             }
             _ => return Err(key.wrong("write either `lacks`, or `equals` with an optional `at`")),
         };
@@ -105,12 +66,26 @@ impl Condition {
             return Some(false);
         }
         if let Some(part) = &self.contains
-            && !answer.text()?.contains(part)
+            && !answer.text.as_ref()?.contains(part)
         {
-            return Some(false);
+            return answer.is_whole.then_some(false);
         }
         let Some((pointer, expected)) = &self.field else { return Some(true) };
-        Some(answer.json()?.pointer(pointer) == expected.as_ref())
+        match &answer.json {
+            Some(json) => Some(json.pointer(pointer) == expected.as_ref()),
+            // An error may well be plain text, but a success that is not JSON is not understood.
+            None if answer.status >= 300 && answer.whole_text().is_some() => Some(false),
+            None => None,
+        }
+    }
+
+    /// Returns whether this condition holds for all answers of `other`, and for more.
+    fn is_wider_than(&self, other: &Self) -> bool {
+        let own_text = self.contains.as_deref().unwrap_or_default();
+        self != other
+            && self.status == other.status
+            && other.contains.as_deref().unwrap_or_default().contains(own_text)
+            && (self.field.is_none() || self.field == other.field)
     }
 }
 
@@ -121,18 +96,18 @@ fn pointer(key: &ClientKey) -> Result<String, String> {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Meaning {
-    Missing,
-    Mismatch,
     Redirect,
     Refused,
+    Missing,
+    Mismatch,
     Ok,
 }
 
 /// How the answers to one operation are read.
 pub(super) struct AnswerRules {
-    /// The first condition that holds decides.
+    /// Refusals come first, because they claim nothing about the data.
     conditions: Vec<(Condition, Meaning)>,
     /// The JSON pointer to the value. Without it, the value is the whole body.
     value: Option<String>,
@@ -151,19 +126,21 @@ impl AnswerRules {
         if let Some(key) = missing.or(mismatch) {
             return Err(key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?")));
         }
-        let mut conditions = Vec::new();
+        let mut conditions: Vec<(Condition, Meaning)> = Vec::new();
         for (key, meaning) in [
+            (table.get("redirect"), Meaning::Redirect),
+            (table.get("refused"), Meaning::Refused),
             (table.get("missing"), Meaning::Missing),
             (table.get("mismatch"), Meaning::Mismatch),
-            (table.get("redirect"), Meaning::Redirect),
             (general.get("redirect"), Meaning::Redirect),
-            (table.get("refused"), Meaning::Refused),
             (general.get("refused"), Meaning::Refused),
             (table.get("ok"), Meaning::Ok),
         ] {
-            let listed = key.map(Condition::parse_all).transpose()?.unwrap_or_default();
+            let mut listed = key.map(Condition::parse_all).transpose()?.unwrap_or_default();
+            listed.retain(|condition| conditions.iter().all(|(earlier, _)| earlier != condition));
             conditions.extend(listed.into_iter().map(|condition| (condition, meaning)));
         }
+        conditions.sort_by_key(|(_, meaning)| *meaning);
         if table.get("ok").is_none() {
             let ok = |status| (Condition { status, ..Condition::default() }, Meaning::Ok);
             conditions.extend(OK_STATUSES.map(ok));
@@ -180,6 +157,9 @@ impl AnswerRules {
     pub(super) fn reply(&self, f: &str, answer: &Answer) -> Reply {
         let is_write = CREATING.contains(&f) || WITHOUT_VALUE.contains(&f);
         match self.meaning(answer) {
+            None if self.is_unreadable_success(answer) => {
+                Reply::Error(self.without_value(f, answer))
+            }
             None => Reply::Error(unknown(answer.code(), answer.quoted())),
             Some(Meaning::Refused) => {
                 Reply::Error(ClientError::definite(answer.code(), answer.quoted()))
@@ -189,43 +169,67 @@ impl AnswerRules {
             }
             Some(Meaning::Mismatch) => Reply::Mismatch,
             Some(Meaning::Missing) if f == "cas" => Reply::Mismatch,
-            Some(Meaning::Missing) => Reply::Done(Value::Null),
+            Some(Meaning::Missing) => Reply::Missing,
             Some(Meaning::Ok) if is_write && self.value.is_none() => Reply::Done(Value::Null),
-            Some(Meaning::Ok) => match self.value(f, answer) {
-                Some(value) => Reply::Done(value),
-                None if answer.has_length => {
-                    Reply::Error(ClientError::wrong_answer(answer.quoted()))
-                }
-                None => Reply::Error(unknown("no-value", answer.quoted())),
-            },
+            Some(Meaning::Ok) => self
+                .success(f, answer)
+                .unwrap_or_else(|| Reply::Error(self.without_value(f, answer))),
         }
     }
 
+    /// Returns the meaning of the first narrowest condition that may hold, if the answer certainly has that meaning.
     fn meaning(&self, answer: &Answer) -> Option<Meaning> {
-        let mut is_unclear = false;
-        for (condition, meaning) in &self.conditions {
-            match condition.holds(answer) {
-                // An unreadable body may have reported a mismatch or a refusal.
-                Some(true) if is_unclear && *meaning == Meaning::Ok => return None,
-                Some(true) => return Some(*meaning),
-                Some(false) => {}
-                None => is_unclear |= *meaning != Meaning::Ok,
-            }
-        }
-        None
+        let mut possible = Vec::from_iter(&self.conditions);
+        possible.retain(|(condition, _)| condition.holds(answer) != Some(false));
+        let (_, meaning) = possible.iter().find(|(condition, _)| {
+            !possible.iter().any(|(other, _)| condition.is_wider_than(other))
+        })?;
+        self.listed(*meaning)
+            .any(|condition| condition.holds(answer) == Some(true))
+            .then_some(*meaning)
     }
 
-    fn value(&self, f: &str, answer: &Answer) -> Option<Value> {
-        let is_numeric = NUMERIC.contains(&f);
-        let found = match (&self.value, answer.json()) {
+    fn listed(&self, wanted: Meaning) -> impl Iterator<Item = &Condition> {
+        let listed = self.conditions.iter().filter(move |(_, meaning)| *meaning == wanted);
+        listed.map(|(condition, _)| condition)
+    }
+
+    /// Returns whether an answer without a meaning has the status of a success, and a body that no cut explains.
+    fn is_unreadable_success(&self, answer: &Answer) -> bool {
+        answer.is_whole && self.listed(Meaning::Ok).any(|ok| ok.holds(answer) != Some(false))
+    }
+
+    /// Returns the error for a success without a result. Unless a cut connection explains it, the run cannot be valid.
+    fn without_value(&self, f: &str, answer: &Answer) -> ClientError {
+        let needs_json = self.value.is_some() || NUMERIC.contains(&f) && !self.is_base64;
+        let may_be_cut = if needs_json { answer.may_be_cut_json() } else { !answer.is_whole };
+        if may_be_cut {
+            unknown("no-value", answer.quoted())
+        } else {
+            ClientError::wrong_answer(answer.quoted())
+        }
+    }
+
+    /// Reads the value of a success.
+    fn success(&self, f: &str, answer: &Answer) -> Option<Reply> {
+        let found = match (&self.value, answer.json.as_ref()) {
             (Some(pointer), json) => json?.pointer(pointer)?.clone(),
-            (None, Some(json)) if !self.is_base64 || json.is_string() => json,
-            (None, _) => match answer.text()?.trim() {
-                "" if !is_numeric => Value::Null,
+            (None, Some(json)) if !self.is_base64 || json.is_string() => json.clone(),
+            (None, _) => match answer.whole_text()?.trim() {
+                "" if f == "contains" && self.has_two_outcomes() => true.into(),
+                // A model may store an empty text.
+                "" if f == "read" && answer.status == 200 => "".into(),
+                "" => return Some(Reply::Empty),
+                binary if binary.contains(char::REPLACEMENT_CHARACTER) => return None,
                 text => text.into(),
             },
         };
-        self.decode(found, is_numeric)
+        self.decode(found, NUMERIC.contains(&f)).map(Reply::Done)
+    }
+
+    /// Returns whether the file sets a single `ok` against `missing`, so that this `ok` means "present".
+    fn has_two_outcomes(&self) -> bool {
+        self.listed(Meaning::Ok).count() == 1 && self.listed(Meaning::Missing).count() > 0
     }
 
     /// Decodes a text, or those in a list.
@@ -240,7 +244,7 @@ impl AnswerRules {
             Value::String(text) => text,
             other => return Some(other),
         };
-        let number = text.trim().parse::<i64>().ok().filter(|_| is_numeric);
+        let number = if is_numeric { text.trim().parse::<i64>().ok() } else { None };
         Some(number.map_or_else(|| text.into(), Value::from))
     }
 }

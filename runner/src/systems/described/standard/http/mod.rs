@@ -1,36 +1,41 @@
 //! HTTP/1.1, with a request and its possible answers for each operation in the file.
 //!
-//! `request` builds a request from its templates, and `answer` says what an answer means. hyper only carries one
-//! request over one connection here: it has no pool, never retries, and follows no redirect.
+//! `request` builds a request from its templates, `response` reads an answer, and `answer` says what it means. hyper
+//! only carries one request over one connection here: it has no pool, never retries, and follows no redirect.
 
 mod answer;
 mod request;
+mod response;
 
 use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
 use super::routing::{self, ANSWER_LIMIT_BYTES, Call, Reply, RoutingClient, Transport};
 use super::{HostNames, Protocol, ProtocolSettings};
+use crate::recording::exchanges;
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings};
-use answer::{Answer, AnswerRules};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use answer::AnswerRules;
+use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1;
-use hyper::header::{CONTENT_LENGTH, HOST, LOCATION, TRANSFER_ENCODING};
-use hyper::{Method, Request, StatusCode, Uri};
+use hyper::header::HOST;
+use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
 use records::values::exit::nearest;
 use request::RequestTemplate;
+use response::Answer;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::AbortHandle;
-use workloads::{ClientError, KvClient};
+use workloads::{ClientError, ExternalModel, KvClient};
 
 /// The keys of the table `client` that are no operations.
 const GENERAL_KEYS: [&str; 7] =
     ["protocol", "user", "password", "database", "headers", "refused", "redirect"];
 /// The operations of the default workloads.
 const KV_OPERATIONS: [&str; 4] = ["read", "write", "cas", "delete"];
+/// How long a proxy gets to close a connection to a node that is down.
+const CLOSE_DELAY: Duration = Duration::from_millis(20);
 
 /// Sets up `protocol = "http"`.
 pub(in crate::systems) fn create(
@@ -103,7 +108,7 @@ impl Protocol for Http {
 
 /// A connection to a server. Dropping it closes the socket.
 struct Connection {
-    sender: http1::SendRequest<Full<Bytes>>,
+    sender: http1::SendRequest<String>,
     driver: AbortHandle,
     address: SocketAddr,
 }
@@ -115,22 +120,21 @@ impl Connection {
         Ok(Self { sender, driver: tokio::spawn(driver).abort_handle(), address })
     }
 
-    async fn ask(&mut self, mut request: Request<Full<Bytes>>) -> Result<Answer, String> {
+    async fn ask(&mut self, mut request: Request<String>) -> Result<Answer, String> {
         let host = self.address.to_string().parse().map_err(|_| "no valid host".to_owned())?;
         request.headers_mut().entry(HOST).or_insert(host);
+        let is_head = request.method() == Method::HEAD;
+        // Headers are left out, because they may hold tokens that are not known as secrets.
+        exchanges::sent(|| format!("{} {} {}", request.method(), request.uri(), request.body()));
         let answered = self.sender.send_request(request).await;
         let (head, body) = answered.map_err(|error| error.to_string())?.into_parts();
         let body = Limited::new(body, ANSWER_LIMIT_BYTES).collect().await;
-        let location = head.headers.get(LOCATION).and_then(|it| Uri::try_from(it.as_bytes()).ok());
-        Ok(Answer {
-            status: head.status.as_u16(),
-            body: body.map_err(|error| error.to_string())?.to_bytes(),
-            has_length: head.status == StatusCode::NO_CONTENT
-                || [CONTENT_LENGTH, TRANSFER_ENCODING]
-                    .iter()
-                    .any(|it| head.headers.contains_key(it)),
-            location: location.and_then(|uri| Some(uri.host()?.to_owned())),
-        })
+        let body = body.map_err(|error| error.to_string())?.to_bytes();
+        let answer = Answer::new(&head, &body, is_head);
+        exchanges::received(|| {
+            format!("{} {}", head.status, answer.text.clone().unwrap_or_else(|| answer.quoted()))
+        });
+        Ok(answer)
     }
 }
 
@@ -143,18 +147,38 @@ impl Drop for Connection {
 /// The operations of a file, by their names.
 struct Operations(BTreeMap<&'static str, (RequestTemplate, AnswerRules)>);
 
+impl Operations {
+    /// Returns a request without an effect that may precede `call`. A function of a model may have any effect.
+    fn read_before(&self, call: &Call<'_>) -> Option<Request<String>> {
+        if call.f == "read" || call.workload == ExternalModel::NAME {
+            return None;
+        }
+        self.0.get("read")?.0.fill(call).ok()
+    }
+}
+
 impl Transport for Operations {
     type Connection = Connection;
 
-    /// After a lost connection, the node must first give any answer to `HEAD /`. Otherwise every write to a node that
-    /// is down would have an unknown outcome.
-    async fn open(&self, address: SocketAddr, was_lost: bool) -> Result<Connection, String> {
-        if was_lost {
-            let mut request = Request::new(Full::default());
-            *request.method_mut() = Method::HEAD;
-            Connection::open(address).await?.ask(request).await?;
+    /// After a lost connection, the node must first answer a read, or at least keep a connection open. Otherwise every
+    /// write to a node that is down would have an unknown outcome. A server need not answer what the file does not describe.
+    async fn open(
+        &self,
+        address: SocketAddr,
+        call: &Call<'_>,
+        was_lost: bool,
+    ) -> Result<Connection, String> {
+        let mut connection = Connection::open(address).await?;
+        if !was_lost {
+            return Ok(connection);
         }
-        Connection::open(address).await
+        if let Some(read) = self.read_before(call) {
+            connection.ask(read).await?;
+            return Connection::open(address).await;
+        }
+        tokio::time::sleep(CLOSE_DELAY.min(call.limit / 2)).await;
+        connection.sender.ready().await.map_err(|_| "the connection was closed")?;
+        Ok(connection)
     }
 
     async fn is_open(connection: &mut Connection) -> bool {

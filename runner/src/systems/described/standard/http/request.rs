@@ -5,9 +5,11 @@ use super::super::super::template::{self, Piece};
 use super::super::ProtocolSettings;
 use super::super::routing::Call;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
+use history::value_text;
+use hyper::header::{
+    ACCEPT_ENCODING, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue,
+    USER_AGENT,
+};
 use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Request};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -38,12 +40,12 @@ enum Escape {
 
 impl Escape {
     fn apply(self, value: &Value, is_base64: bool) -> String {
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let text = value.as_str().map_or_else(|| value_text(value), str::to_owned);
         let text = if is_base64 { BASE64_STANDARD.encode(text) } else { text };
         match self {
             Self::None => text,
             Self::Url => utf8_percent_encode(&text, RESERVED).to_string(),
-            Self::Json if !is_base64 => value.to_string(),
+            Self::Json if !is_base64 => value_text(value),
             Self::Json => Value::from(text).to_string(),
             Self::JsonString => {
                 let quoted = Value::from(text).to_string();
@@ -182,7 +184,11 @@ impl RequestTemplate {
         let is_path = |text: &str| text.starts_with('/') && text.parse::<PathAndQuery>().is_ok();
         let why = "expected a path that begins with `/` and has no spaces, such as \"/kv/{key}\"";
         let path = parse(key, Escape::Url)?.check(key, is_path, why)?;
-        let (mut headers, mut body) = (HashMap::new(), None);
+        let mut body = None;
+        let mut headers = HashMap::from([
+            (ACCEPT_ENCODING, Template::constant("identity".to_owned())),
+            (USER_AGENT, Template::constant("harness".to_owned())),
+        ]);
         if let Some(credentials) = settings.basic_credentials() {
             headers.insert(AUTHORIZATION, Template::constant(format!("Basic {credentials}")));
         }
@@ -216,7 +222,7 @@ impl RequestTemplate {
     }
 
     /// Builds the request. A header has no escapes, so a value with a line break is an error there.
-    pub(super) fn fill(&self, call: &Call<'_>) -> Result<Request<Full<Bytes>>, String> {
+    pub(super) fn fill(&self, call: &Call<'_>) -> Result<Request<String>, String> {
         let field = |name: &str| match (name, call.value) {
             ("key", _) if call.key.is_some() => call.key.map(Value::from),
             (_, Value::Object(fields)) if fields.contains_key(name) => fields.get(name).cloned(),
@@ -230,6 +236,12 @@ impl RequestTemplate {
             request = request.header(name, value.fill(&field)?);
         }
         let body = self.body.as_ref().map(|body| body.fill(&field)).transpose()?;
-        request.body(body.unwrap_or_default().into()).map_err(|error| error.to_string())
+        let body = body.unwrap_or_default();
+        // hyper states no length for an empty body, but a server may demand one (RFC 9110, 8.6).
+        let expects_body = !self.method.is_safe() && self.method != Method::DELETE;
+        if expects_body && body.is_empty() && !self.headers.contains_key(&CONTENT_LENGTH) {
+            request = request.header(CONTENT_LENGTH, "0");
+        }
+        request.body(body).map_err(|error| error.to_string())
     }
 }

@@ -2,7 +2,12 @@
 
 use super::servers::Server;
 use super::{PATIENCE, TestClient, load};
+use crate::recording::exchanges::ExchangeLog;
+use flate2::read::GzEncoder;
+use history::Nanos;
+use records::values::secrets::Secrets;
 use serde_json::{Value, json};
+use std::io::Read;
 use workloads::Invocation;
 
 const STORE: &str = r#"[client]
@@ -40,7 +45,12 @@ async fn only_a_listed_answer_is_definite() {
         (RAW_READ, "cas", answer(404, ""), "fail mismatch"),
         (RAW_READ, "cas", answer(200, r#"{"done": false}"#), "fail mismatch"),
         (RAW_READ, "cas", answer(200, r#"{"done": true}"#), "ok [1,2]"),
-        (RAW_READ, "cas", answer(200, r#"{"done": fa"#), "info status-200"),
+        (
+            RAW_READ,
+            "cas",
+            answer(200, r#"{"done": fa"#),
+            r#"info protocol: the body is "{\"done\": fa""#,
+        ),
         (RAW_READ, "read", answer(200, "12\n"), "ok 12"),
         (RAW_READ, "read", answer(404, "12"), "ok null"),
         (RAW_READ, "read", answer(200, ""), "info protocol: the value \"\""),
@@ -53,7 +63,9 @@ async fn only_a_listed_answer_is_definite() {
             r#"info protocol: the body is "{\"kvs\": []}""#,
         ),
         (JSON_READ, "read", answer(200, "{}"), "ok null"),
-        (JSON_READ, "read", answer(200, "<html>"), "info status-200"),
+        (JSON_READ, "read", answer(200, "<html>"), "info protocol: the body is \"<html>\""),
+        (RAW_READ, "read", answer(200, "\u{feff}1.2e1"), "ok 12"),
+        (RAW_READ, "read", answer(200, "\"12.0\""), "ok 12"),
     ] {
         let servers = [Server::http(&answer)];
         let value = if f == "cas" { json!([1, 2]) } else { json!(1) };
@@ -91,17 +103,98 @@ async fn only_a_listed_redirect_is_followed() {
 async fn no_write_goes_to_a_lost_node_before_it_answers_again() {
     let servers = [Server::http("")];
     let mut client = client(&format!("{STORE}{RAW_READ}"), &servers);
-    for _ in 0..2 {
-        assert_eq!(client.perform("write", "k", json!(1)).await, "info connection");
+    for outcome in ["info connection", "fail no-connection"] {
+        assert_eq!(client.perform("write", "k", json!(1)).await, outcome);
     }
     let requests = servers[0].take_requests();
-    assert_eq!(Vec::from_iter(requests.iter().map(|text| &text[..4])), ["PUT ", "HEAD", "PUT "]);
+    assert_eq!(Vec::from_iter(requests.iter().map(|text| &text[..6])), ["PUT /k", "GET /k"]);
+}
+
+/// Returns the outcome of a function with these keys, without the text of its error.
+async fn outcome(workload: &'static str, f: &'static str, keys: &str, answer: &[u8]) -> String {
+    let keys = format!(
+        "[client]\nprotocol = 'http'\nother = {{ method = 'GET', path = '/' }}\n[client.{f}]\nmethod = 'GET'\npath = '/'\n{keys}"
+    );
+    let server = Server::http(answer);
+    let mut client = TestClient::new(&load(&keys, &[]).unwrap(), workload, &[server.address]);
+    client.perform(f, "k", json!(1)).await.split(':').next().unwrap().to_owned()
+}
+
+fn without_length(status: u16, body: &str) -> String {
+    format!("HTTP/1.0 {status} X\r\n\r\n{body}")
+}
+
+#[tokio::test]
+async fn no_value_is_invented() {
+    for (workload, f, keys, answer, expected) in [
+        ("set", "contains", "missing = 404", answer(204, ""), "info protocol"),
+        ("set", "contains", "missing = 404", answer(200, "null"), "info protocol"),
+        ("set", "contains", "missing = 404", answer(404, ""), "ok false"),
+        ("set", "contains", "missing = 404\nok = 204", answer(204, ""), "ok true"),
+        ("set", "read", "", answer(200, "try later"), "info protocol"),
+        ("set", "read", "", answer(200, "[2.0, \"1\"]"), "ok [2,1]"),
+        ("counter", "read", "", answer(204, ""), "info protocol"),
+        ("queue", "dequeue", "", answer(204, ""), "info protocol"),
+        ("queue", "dequeue", "", answer(200, "{}"), "info protocol"),
+        ("queue", "dequeue", "missing = 204", answer(204, ""), "ok null"),
+        ("kv", "read", "value = '/n'", without_length(200, "[]"), "info protocol"),
+        ("kv", "read", "value = '/n'", without_length(200, "sorry"), "info protocol"),
+        ("kv", "read", "value = '/n'", without_length(200, "{\"n"), "info no-value"),
+    ] {
+        assert_eq!(outcome(workload, f, keys, answer.as_bytes()).await, expected, "{f}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn the_narrower_entry_wins_and_otherwise_a_refusal() {
+    let narrow_refusal = "missing = 410\nrefused = { status = 410, at = '/code', equals = 7.0 }";
+    let wide_refusal = "missing = { status = 410, contains = 'key' }\nrefused = 410";
+    let overlap =
+        "missing = { status = 200, lacks = '/n' }\nrefused = { status = 200, contains = 'busy' }";
+    for (keys, answer, expected) in [
+        (narrow_refusal, answer(410, "{\"code\": 7}"), "status-410"),
+        (narrow_refusal, without_length(410, "{\"co"), "status-410"),
+        (narrow_refusal, answer(410, ""), "ok null"),
+        (wide_refusal, answer(410, "no key"), "ok null"),
+        (overlap, answer(200, "{\"busy\": 1}"), "status-200"),
+    ] {
+        let found = outcome("kv", "read", keys, answer.as_bytes()).await;
+        assert!(found.ends_with(expected), "{answer}: {found}");
+    }
+}
+
+#[tokio::test]
+async fn a_compressed_body_is_unpacked_or_not_understood() {
+    let mut body = Vec::new();
+    GzEncoder::new(&b"12"[..], flate2::Compression::fast()).read_to_end(&mut body).unwrap();
+    for (coding, expected) in [("gzip", "ok 12"), ("br", "info protocol")] {
+        let head = format!(
+            "HTTP/1.1 200 X\r\ncontent-encoding: {coding}\r\ncontent-length: {}\r\n\r\n",
+            body.len()
+        );
+        assert_eq!(outcome("kv", "read", "", &[head.as_bytes(), &body].concat()).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn errors_and_exchanges_are_masked_before_they_are_cut() {
+    let system = load(&format!("{STORE}{RAW_READ}\npassword = 'QQQ7QQQ8QQQ'"), &[]).unwrap();
+    Secrets::new(system.profile().secrets.clone()).make_known();
+    let server = Server::http(&answer(503, &"QQQ7QQQ8QQQ.".repeat(40)));
+    let mut client = TestClient::new(&system, "kv", &[server.address]).client;
+    let read = Invocation::on_key("read", "k", Value::Null);
+    let log = ExchangeLog::default();
+    let error = log.record(Nanos(1), client.request(&read, PATIENCE)).await.unwrap_err();
+    let exchanges = log.get(Nanos(1)).unwrap();
+    assert!(exchanges.starts_with("> GET /k\n< 503 Service Unavailable [masked"), "{exchanges}");
+    assert!(!exchanges.contains('Q') && !error.message.contains('Q'), "{exchanges} {error}");
 }
 
 #[tokio::test]
 async fn a_value_is_escaped_for_its_place() {
     for (keys, parts) in [
         ("path = '/{db}/{key}?to={to}'", &["POST /a/b/a%2F%22%20%26?to=%C3%A9%3D%0A HTTP"][..]),
+        ("path = '/'", &["content-length: 0", "accept-encoding: identity"]),
         ("path = '/{key:base64}'", &["/YS8iICY%3D HTTP", "authorization: Basic bWU6cCZ3"]),
         ("path = '/', form = 'k={key}&p={password}'", &["urlencoded", "\nk=a%2F%22%20%26&p=p%26w"]),
         ("path = '/', body = '{key} {{key}}'", &["\na/\" & {key}"]),

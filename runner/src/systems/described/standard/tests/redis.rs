@@ -134,3 +134,52 @@ async fn a_user_who_cannot_tell_a_replica_is_refused_in_a_cluster() {
     assert!(set_up(nodes(1)).await.is_ok());
     assert!(set_up(nodes(2)).await.unwrap_err().is_final);
 }
+
+#[tokio::test]
+async fn a_replica_gets_no_operation_however_it_names_its_role() {
+    for rows in [
+        &[REPLICA_OF_N3][..],
+        &[("ROLE", "-ERR unknown command"), ("INFO", "$10\r\nrole:slave")],
+        &[("ROLE", ""), ("INFO", "-NOPERM no"), ("HELLO", "*2\r\n+role\r\n+replica")],
+    ] {
+        let servers = [Server::redis(rows), Server::redis(&[])];
+        assert_eq!(client(PLAIN, "kv", &servers).perform("write", "k", json!(1)).await, "ok 1");
+        let commands = commands(&servers);
+        assert!(!commands[0].contains("SET") && commands[1] == "SET k 1", "{commands:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_client_follows_a_demotion_and_a_promotion() {
+    let master = ("ROLE", "*1\r\n+master");
+    let servers = [Server::redis(&[master, REPLICA_OF_N3, REPLICA_OF_N3, master])];
+    let mut client = client(PLAIN, "kv", &servers);
+    for outcome in ["info demoted", "fail redirect", "ok 1"] {
+        assert_eq!(client.perform("write", "k", json!(1)).await, outcome);
+    }
+}
+
+#[tokio::test]
+async fn a_server_without_a_role_is_a_master_unless_it_refuses_writes() {
+    let proxy = [("PING", "-NOPERM no"), ("ROLE", ""), ("INFO", ""), ("HELLO", "")];
+    let store = [("SET", "-READONLY no"), ("SET", "+OK"), ("GET", ":1")];
+    let servers = [Server::redis(&[&proxy[..], &store].concat())];
+    let mut client = client(PLAIN, "kv", &servers);
+    for outcome in ["fail redirect", "ok 1"] {
+        assert_eq!(client.perform("write", "k", json!(1)).await, outcome);
+        assert_eq!(client.perform("read", "k", Value::Null).await, outcome);
+    }
+}
+
+#[tokio::test]
+async fn a_connection_that_is_only_redirected_is_replaced() {
+    let servers = [Server::redis(&[REPLICA_OF_N3])];
+    let mut client = client(PLAIN, "kv", &servers);
+    for _ in 0..3 {
+        client.perform("write", "k", json!(1)).await;
+        tokio::time::pause();
+        tokio::time::advance(PATIENCE).await;
+        tokio::time::resume();
+    }
+    assert!(servers[0].take_requests().iter().filter(|command| *command == "PING").count() > 1);
+}

@@ -16,6 +16,8 @@ use tonic::server::{Grpc, UnaryService};
 use tonic::transport::server::TcpIncoming;
 
 type Stream = BufReader<TcpStream>;
+/// The start of a command of Redis, and its answer.
+type Row = (&'static str, &'static str);
 type Requests = Arc<Mutex<Vec<String>>>;
 
 /// A running server.
@@ -53,14 +55,18 @@ impl Server {
     }
 
     /// Answers a command by the first row with which it begins. Without a row, it is a master that says `OK`.
-    pub(super) fn redis(rows: &[(&'static str, &'static str)]) -> Self {
-        let rows = [rows, &[("ROLE", "*3\r\n$6\r\nmaster\r\n:0\r\n*0"), ("", "+OK")]].concat();
-        Self::start(move |stream, requests| serve_redis(stream, requests, rows.clone()))
+    /// An empty answer closes the connection. Of several rows with one start, all but the last are used once.
+    pub(super) fn redis(rows: &[Row]) -> Self {
+        let rows =
+            [rows, &[("PING", "+PONG"), ("ROLE", "*3\r\n$6\r\nmaster\r\n:0\r\n*0"), ("", "+OK")]]
+                .concat();
+        let rows = Arc::new(Mutex::new(rows));
+        Self::start(move |stream, requests| serve_redis(stream, requests, Arc::clone(&rows)))
     }
 
-    /// Gives all requests but `HEAD` this answer. Closes the connection after one without a `content-length`.
-    pub(super) fn http(answer: &str) -> Self {
-        let answer = answer.to_owned();
+    /// Gives all requests this answer. Closes the connection after one without a `content-length`.
+    pub(super) fn http(answer: &(impl AsRef<[u8]> + ?Sized)) -> Self {
+        let answer = answer.as_ref().to_vec();
         Self::start(move |stream, requests| serve_http(stream, requests, answer.clone()))
     }
 
@@ -97,10 +103,19 @@ async fn text(stream: &mut Stream, length: usize) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+fn take_answer(rows: &mut Vec<Row>, command: &str) -> &'static str {
+    let place = rows.iter().position(|(start, _)| command.starts_with(start)).unwrap();
+    let (start, answer) = rows[place];
+    if rows.get(place + 1).is_some_and(|(next, _)| *next == start) {
+        rows.remove(place);
+    }
+    answer
+}
+
 async fn serve_redis(
     mut stream: Stream,
     requests: Requests,
-    rows: Vec<(&str, &str)>,
+    rows: Arc<Mutex<Vec<Row>>>,
 ) -> io::Result<()> {
     loop {
         let mut words = Vec::new();
@@ -109,13 +124,16 @@ async fn serve_redis(
             words.push(line(&mut stream).await?);
         }
         let command = words.join(" ");
-        let (_, answer) = rows.iter().find(|(start, _)| command.starts_with(start)).unwrap();
+        let answer = take_answer(&mut rows.lock(), &command);
         requests.lock().push(command);
+        if answer.is_empty() {
+            return Ok(());
+        }
         stream.write_all(format!("{answer}\r\n").as_bytes()).await?;
     }
 }
 
-async fn serve_http(mut stream: Stream, requests: Requests, answer: String) -> io::Result<()> {
+async fn serve_http(mut stream: Stream, requests: Requests, answer: Vec<u8>) -> io::Result<()> {
     loop {
         let mut lines = vec![line(&mut stream).await?];
         while lines.last().is_some_and(|line| !line.is_empty()) {
@@ -123,10 +141,9 @@ async fn serve_http(mut stream: Stream, requests: Requests, answer: String) -> i
         }
         let length = lines.iter().find_map(|line| line.strip_prefix("content-length: "));
         lines.push(text(&mut stream, length.map_or(0, |length| length.parse().unwrap())).await?);
-        let answer = if lines[0].starts_with("HEAD") { "HTTP/1.1 501 No\r\n\r\n" } else { &answer };
         requests.lock().push(lines.join("\n"));
-        stream.write_all(answer.as_bytes()).await?;
-        if !answer.contains("content-length") {
+        stream.write_all(&answer).await?;
+        if !String::from_utf8_lossy(&answer).contains("content-length") {
             return Ok(());
         }
     }
@@ -143,7 +160,7 @@ async fn serve_postgres(mut stream: Stream, requests: Requests) -> io::Result<()
         let statement = text(&mut stream, length - 4).await?;
         requests.lock().push(statement);
         // CommandComplete and ReadyForQuery.
-        stream.write_all(b"C\0\0\0\x07OK\0Z\0\0\0\x05I").await?;
+        stream.write_all(b"C\0\0\0\x0bCOMMIT\0Z\0\0\0\x05I").await?;
     }
     Ok(())
 }

@@ -1,0 +1,77 @@
+//! What a built-in client sent and received for the operations of a proof. The verdict never depends on it.
+
+use super::report::describe;
+use crate::verdicts::{Check, Verdict, VerdictDocument};
+use history::{History, Nanos, Operation, Outcome};
+use serde::{Deserialize, Serialize};
+
+pub(super) const TITLE: &str = "What the client sent (>) and received (<)";
+/// How many characters of a line are shown.
+pub(super) const LINE_LIMIT: usize = 400;
+/// The fact of a check that holds its exchanges.
+const FACT: &str = "exchanges";
+/// For how many operations the exchanges are stored.
+const MAX_OPERATIONS: usize = 12;
+
+/// The requests and answers of one operation.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Exchange {
+    /// The operation as the history has it, such as `c2 → n1: read → 3`.
+    pub(super) operation: String,
+    pub(super) lines: Vec<String>,
+}
+
+/// Stores the exchanges that explain a verdict in its document. `find` returns those of an invocation.
+pub fn attach(
+    document: &mut VerdictDocument,
+    history: &History,
+    find: impl Fn(Nanos) -> Option<String>,
+) {
+    let verdict = document.verdict;
+    if verdict == Verdict::Valid {
+        return;
+    }
+    let deciding = document.checks.iter_mut().filter(|check| check.verdict == verdict);
+    let Some(check) = deciding.min_by_key(|check| check.violations.is_empty()) else { return };
+    let exchanges = operations(check, history).into_iter().filter_map(|operation| {
+        let lines = find(operation.invoked)?.lines().map(str::to_owned).collect();
+        let node = operation.node.map(|node| format!(" → {node}")).unwrap_or_default();
+        let why =
+            complaint(operation).map(|why| format!(" (not understood: {why})")).unwrap_or_default();
+        let operation =
+            format!("{}{node}: {}{why}", operation.process, describe(history, operation));
+        Some(Exchange { operation, lines })
+    });
+    let exchanges = Vec::from_iter(exchanges.take(MAX_OPERATIONS));
+    if !exchanges.is_empty() {
+        check.facts.insert(FACT.to_owned(), serde_json::json!(exchanges));
+    }
+}
+
+/// Returns the operations of the proof, starting with the wrong answer and the operation that it contradicts. Without
+/// a proof, returns the last operation whose answer the client did not understand.
+fn operations<'a>(check: &Check, history: &'a History) -> Vec<&'a Operation> {
+    let all = &history.operations;
+    let Some(violation) = check.violations.first() else {
+        return Vec::from_iter(all.iter().rfind(|operation| complaint(operation).is_some()));
+    };
+    let mut indexes = Vec::from_iter(violation.operations.iter().map(|row| row.operation));
+    if let Some(explanation) = &violation.explanation {
+        indexes.sort_by_key(|index| Some(*index) != explanation.contradicted);
+        indexes.sort_by_key(|index| Some(*index) != explanation.culprit);
+    }
+    let place = |index| all.binary_search_by_key(&index, |operation| operation.index).ok();
+    indexes.into_iter().filter_map(place).map(|place| &all[place]).collect()
+}
+
+/// Returns the client's description of an answer that it did not understand.
+fn complaint(operation: &Operation) -> Option<&str> {
+    let Outcome::Info { error, .. } = &operation.outcome else { return None };
+    workloads::wrong_answer(error.as_deref()?)
+}
+
+/// Returns the stored exchanges, the most important first.
+pub(super) fn stored(checks: &[Check]) -> Vec<Exchange> {
+    let fact = checks.iter().find_map(|check| check.facts.get(FACT));
+    fact.and_then(|fact| Vec::deserialize(fact).ok()).unwrap_or_default()
+}

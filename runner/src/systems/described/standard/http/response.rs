@@ -1,0 +1,90 @@
+//! The answer of a server, and what is certain about its body.
+
+use super::super::routing::{ANSWER_LIMIT_BYTES, QUOTE_LENGTH};
+use flate2::read::{MultiGzDecoder, ZlibDecoder};
+use hyper::Uri;
+use hyper::header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING};
+use hyper::http::response::Parts;
+use records::values::secrets::excerpt;
+use serde_json::Value;
+use std::io::Read;
+use std::sync::LazyLock;
+
+/// The statuses of answers that never have a body.
+const WITHOUT_CONTENT: [u16; 3] = [204, 205, 304];
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// The answer of a server.
+pub(super) struct Answer {
+    pub(super) status: u16,
+    /// The body, or `None` if its coding cannot be undone.
+    pub(super) text: Option<String>,
+    /// The body as JSON, if it is whole.
+    pub(super) json: Option<Value>,
+    /// Whether the body is certainly whole. Without a length, a cut connection looks like its end.
+    pub(super) is_whole: bool,
+    /// The host in the header `Location`.
+    pub(super) location: Option<String>,
+}
+
+impl Answer {
+    /// Reads an answer. One that `is_for_head` has no body, whatever its headers say.
+    pub(super) fn new(head: &Parts, body: &[u8], is_for_head: bool) -> Self {
+        let header = |name| Some(head.headers.get(name)?.to_str().ok()?.to_ascii_lowercase());
+        let status = head.status.as_u16();
+        let has_length = match header(TRANSFER_ENCODING) {
+            _ if is_for_head || WITHOUT_CONTENT.contains(&status) => true,
+            Some(codings) => codings.ends_with("chunked"),
+            None => head.headers.contains_key(CONTENT_LENGTH),
+        };
+        let text = decode(&header(CONTENT_ENCODING).unwrap_or_default(), body);
+        // The start of a number is a number too. All other JSON shows where it ends.
+        let closed = text.as_ref().filter(|text| has_length || !text.ends_with(char::is_numeric));
+        let json = closed.and_then(|text| history::parse_value(text).ok());
+        let location =
+            head.headers.get(LOCATION).and_then(|uri| Uri::try_from(uri.as_bytes()).ok());
+        let location = location.and_then(|uri| Some(uri.host()?.to_owned()));
+        Self { status, is_whole: has_length || json.is_some(), text, json, location }
+    }
+
+    pub(super) fn whole_text(&self) -> Option<&str> {
+        if self.is_whole { self.text.as_deref() } else { None }
+    }
+
+    /// Returns whether the body could be JSON whose end is missing.
+    pub(super) fn may_be_cut_json(&self) -> bool {
+        let text = self.text.as_deref().unwrap_or_default();
+        !self.is_whole && !serde_json::from_str::<Value>(text).is_err_and(|error| error.is_syntax())
+    }
+
+    /// Returns the code of an error in the history, such as `status-500`.
+    pub(super) fn code(&self) -> &'static str {
+        static CODES: LazyLock<Vec<String>> =
+            LazyLock::new(|| (0..1000).map(|status| format!("status-{status}")).collect());
+        CODES.get(usize::from(self.status)).map_or("status", String::as_str)
+    }
+
+    pub(super) fn quoted(&self) -> String {
+        let Some(text) = &self.text else {
+            return "the `Content-Encoding` of the body cannot be read".to_owned();
+        };
+        let note = if self.is_whole { "" } else { ", without a `Content-Length`" };
+        format!("the body is {:?}{note}", excerpt(text, QUOTE_LENGTH))
+    }
+}
+
+/// Undoes the coding of a body. Some servers compress although the request forbids it.
+fn decode(coding: &str, body: &[u8]) -> Option<String> {
+    let reader: Box<dyn Read + '_> = match coding {
+        _ if body.is_empty() => Box::new(body),
+        "gzip" | "x-gzip" => Box::new(MultiGzDecoder::new(body)),
+        "deflate" => Box::new(ZlibDecoder::new(body)),
+        // Some servers name their character set here.
+        "" | "identity" | "none" | "utf-8" => Box::new(body),
+        _ => return None,
+    };
+    let mut bytes = Vec::new();
+    reader.take(ANSWER_LIMIT_BYTES as u64 + 1).read_to_end(&mut bytes).ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    (bytes.len() <= ANSWER_LIMIT_BYTES).then(|| text.trim_start_matches(BYTE_ORDER_MARK).to_owned())
+}

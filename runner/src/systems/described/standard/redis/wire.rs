@@ -1,0 +1,104 @@
+//! Sends commands and reads answers in RESP2.
+
+use super::super::routing::{self, ANSWER_LIMIT_BYTES};
+use crate::recording::exchanges;
+use redis_protocol::resp2::types::{OwnedFrame as Frame, Resp2Frame};
+use redis_protocol::resp2::{decode::decode, encode::encode};
+use serde_json::Value;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// The decoder calls itself for each nested list, so an answer with more lists could overflow the stack.
+const MAX_LISTS: usize = 64;
+/// How much is read at once.
+const READ_BYTES: usize = 16 << 10;
+
+/// The words of a command.
+pub(super) type Command = Vec<String>;
+
+pub(super) fn command(words: &[&str]) -> Command {
+    words.iter().map(|word| (*word).to_owned()).collect()
+}
+
+/// A connection to a server.
+pub(super) struct Connection {
+    stream: TcpStream,
+    /// What has been read and not yet decoded.
+    input: Vec<u8>,
+}
+
+impl Connection {
+    pub(super) async fn open(address: SocketAddr) -> Result<Self, String> {
+        Ok(Self { stream: routing::connect(address).await?, input: Vec::new() })
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }
+
+    /// Sends commands together, and returns the answer to each.
+    pub(super) async fn ask(&mut self, commands: &[Command]) -> Result<Vec<Frame>, String> {
+        commands.iter().for_each(|command| exchanges::sent(|| command.join(" ")));
+        let answers = self.ask_unrecorded(commands).await?;
+        answers.iter().for_each(|answer| exchanges::received(|| value_of(answer).to_string()));
+        Ok(answers)
+    }
+
+    /// Like [`Self::ask`], for commands that a proof must not show, such as the login.
+    pub(super) async fn ask_unrecorded(
+        &mut self,
+        commands: &[Command],
+    ) -> Result<Vec<Frame>, String> {
+        let mut output = Vec::new();
+        for command in commands {
+            let words = command.iter().map(|word| Frame::BulkString(word.clone().into()));
+            let (frame, start) = (Frame::Array(words.collect()), output.len());
+            output.resize(start + frame.encode_len(false), 0);
+            encode(&mut output[start..], &frame, false).map_err(|error| error.to_string())?;
+        }
+        self.stream.write_all(&output).await.map_err(|error| error.to_string())?;
+        let mut answers = Vec::new();
+        for _ in commands {
+            answers.push(self.read().await?);
+        }
+        if self.input.is_empty() { Ok(answers) } else { Err("an answer too many".to_owned()) }
+    }
+
+    async fn read(&mut self) -> Result<Frame, String> {
+        loop {
+            let lists = self.input.windows(2).filter(|pair| *pair == b"\n*").count();
+            if self.input.len() > ANSWER_LIMIT_BYTES || lists > MAX_LISTS {
+                return Err("the answer is too large".to_owned());
+            }
+            let decoded = decode(&self.input).map_err(|_| "the answer is not RESP2".to_owned())?;
+            if let Some((frame, length)) = decoded {
+                self.input.drain(..length);
+                return Ok(frame);
+            }
+            self.input.reserve(READ_BYTES);
+            if self.stream.read_buf(&mut self.input).await.map_err(|error| error.to_string())? == 0
+            {
+                return Err("the connection was closed".to_owned());
+            }
+        }
+    }
+}
+
+pub(super) fn error_of(frame: &Frame) -> Option<&str> {
+    if let Frame::Error(error) = frame { Some(error) } else { None }
+}
+
+pub(super) fn value_of(frame: &Frame) -> Value {
+    match frame {
+        Frame::Null => Value::Null,
+        Frame::Integer(number) => (*number).into(),
+        Frame::Array(items) => items.iter().map(value_of).collect(),
+        Frame::Error(text) => text.as_str().into(),
+        Frame::SimpleString(bytes) | Frame::BulkString(bytes) => {
+            let text = String::from_utf8_lossy(bytes);
+            text.parse::<i64>().map_or_else(|_| text.as_ref().into(), Value::from)
+        }
+    }
+}
