@@ -1,6 +1,7 @@
 //! `states.jsonl`, with a line for each crash state that was tried, and the folder in which a state is tried.
 
 use crate::JsonLines;
+use crate::values::secrets::Secrets;
 use crate::{ResultsError, RunFolder, start_file};
 use faults::Moment;
 use faults::disk::Confined;
@@ -110,6 +111,7 @@ impl StateFailure {
 pub fn start(folder: &RunFolder) -> Result<JsonLines, ResultsError> {
     let header = StatesHeader { states: FORMAT };
     start_file(&folder.states(), |file| JsonLines::start(file, &header))
+        .map(|lines| lines.masking(&Secrets::known()))
 }
 
 /// The folder in which each state is tried. It stays only if a state fails.

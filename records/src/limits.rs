@@ -1,6 +1,7 @@
 //! `limits.jsonl`: the limits of the harness that a run has touched. The file begins with the first of them.
 
 use crate::disks::DiskNote;
+use crate::values::secrets::masked;
 use faults::disk::Limitation;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
@@ -47,7 +48,8 @@ impl LimitNote {
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
         let flags = nix::libc::O_NOFOLLOW;
         let mut file = File::options().append(true).create(true).custom_flags(flags).open(path)?;
-        let mut text = serde_json::to_string(self)? + "\n";
+        let note = Self { detail: masked(&self.detail), ..*self };
+        let mut text = serde_json::to_string(&note)? + "\n";
         if file.metadata()?.len() == 0 {
             text = format!("{{\"limits\":{FORMAT}}}\n{text}");
         }

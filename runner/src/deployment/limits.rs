@@ -171,7 +171,7 @@ impl Deployment {
         let records = ["log", "log.times", "marks", "clock"].map(|name| data.with_file_name(name));
         paths.retain(|path| {
             let is_record = records.contains(path)
-                || *path == node_ring(&data)
+                || path.starts_with(node_ring(&data))
                 || path.ends_with(NODE_ASSERTIONS);
             path.is_absolute() && !path.starts_with(&data) && !is_record
         });
