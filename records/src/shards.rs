@@ -211,7 +211,10 @@ mod tests {
             std::fs::write(folder.shards(), format!("{{\"shards\":{version}}}{lines}")).unwrap();
             read(&folder).map(|records| records.len())
         };
-        assert_eq!(read_version(1), Ok(4));
-        assert_eq!(read_version(2), Err("its format version is 2".to_owned()));
+        assert_eq!(read_version(1), Record::Present(4));
+        assert_eq!(
+            read_version(2),
+            Record::Unreadable("its format version is 2, and this harness reads 1".to_owned())
+        );
     }
 }

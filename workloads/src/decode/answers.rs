@@ -11,7 +11,7 @@ fn impossible_answers_are_violations() {
         ("set", "contains", "4", "[]", "is neither true nor false"),
         ("counter", "read", "null", "1.5", "is not a whole number"),
         ("counter", "read", "null", "\"5\"", "is not a number"),
-        ("counter", "read", "null", "1e+30", "is larger than any sum of these adds"),
+        ("counter", "read", "null", "1e400", "is larger than any sum of these adds"),
         ("register", "write", "3", "4", "returns a different value than was written"),
         ("kv", "cas", "[1,2]", "[1,3]", "returns a different value than was written"),
         ("porcupine-kv", "read", "null", "[\"x\"]", "is not a string"),
