@@ -88,11 +88,11 @@ fn the_replicas_of_a_fixed_primary_are_all_named_if_they_stop() {
 #[test]
 fn the_crash_of_the_only_serving_node_is_not_told_as_a_crash_of_all() {
     let run = Simulation::of_file("")
-        .replying(|call| if call.node.0 == 2 { Reply::Serve } else { Reply::Refuse("not-leader") })
-        .schedule(KILL)
+        .replying(|call| if call.node.0 == 1 { Reply::Serve } else { Reply::Refuse("not-leader") })
+        .schedule(&KILL.replace("n2", "n1").replace("1s", "100ms"))
         .losing_writes()
         .run("--time 6s --keys 30")
         .expect(Exit::Invalid);
     let told = serde_json::to_string(run.verdict()).unwrap();
-    assert!(told.contains("only by n2, which had crashed"), "{told}");
+    assert!(told.contains("only by n1, which had crashed"), "{told}");
 }
