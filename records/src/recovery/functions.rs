@@ -2,7 +2,7 @@
 //!
 //! A failure is *explained* if a healthy system may answer so: it is a conflict or a redirect, the state may forbid the
 //! operation, or the function had the same error before the first fault. Only unexplained failures prove a delay. A
-//! mismatch or an empty queue is neither a success nor a failure.
+//! mismatch or an empty queue is neither a success nor a failure, but it ends a row of failures.
 
 use super::service::UNCONDITIONAL;
 use super::{
@@ -46,7 +46,7 @@ pub(super) struct FunctionDuties {
     worked: BTreeSet<Function>,
     /// The errors of each function before the first fault.
     usual_errors: BTreeSet<(String, String)>,
-    /// The number of failures since the last success, over all calm periods.
+    /// The functions that have failed since their last success, with their latest failures in a row over all calm periods.
     failures: BTreeMap<Subject, u64>,
     /// What each node has served in this period. A node that makes changes must also read.
     serving: BTreeSet<(Option<NodeId>, Access)>,
@@ -67,6 +67,9 @@ impl FunctionDuties {
         let is_idle =
             claim.waiting.is_none() && attempt.found_nothing && NULL_IF_IDLE.contains(&attempt.f);
         if is_idle || attempt.error == MISMATCH {
+            for node in [None, attempt.node, attempt.asked] {
+                self.end_row(&through(node));
+            }
             return;
         }
         if attempt.is_ok() {
@@ -94,6 +97,12 @@ impl FunctionDuties {
                 self.fail((function, is_explained), attempt, claim.limit);
             }
         }
+    }
+
+    /// The function stays a suspect, because it may fail whenever it has something to change.
+    fn end_row(&mut self, function: &Function) {
+        let rows = self.failures.iter_mut().filter(|((failed, _), _)| failed == function);
+        rows.for_each(|(_, count)| *count = 0);
     }
 
     fn succeed(&mut self, function: Function, attempt: &Attempt<'_>, is_in_period: bool) {
@@ -124,7 +133,7 @@ impl FunctionDuties {
         self.streaks.iter().filter_map(delay).collect()
     }
 
-    /// Returns the functions whose last attempt failed, and which have not had their whole limit.
+    /// Returns the functions that have failed since their last success, and have not had their whole limit.
     pub(super) fn suspects(&self, limit: Duration, lost: &LostTime) -> Vec<Function> {
         let is_decided = |subject: &Subject| {
             self.streaks.get(subject).is_some_and(|streak| {
@@ -136,7 +145,7 @@ impl FunctionDuties {
         open.map(|(function, _)| function.clone()).collect()
     }
 
-    /// Returns the functions that have failed too often for chance since their last success.
+    /// Returns the functions whose last attempts failed, too many of them for chance.
     pub(super) fn failing(&self) -> impl Iterator<Item = (&Function, u64)> {
         let frequent = self.failures.iter().filter(|(subject, count)| **count >= least(subject));
         frequent.map(|((function, _), count)| (function, *count))

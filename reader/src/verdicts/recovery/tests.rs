@@ -347,6 +347,7 @@ fn a_function_that_worked_must_work_again() {
         (cas(10..21).with(21..22, "cas a ok"), "invalid not-served", "too late"),
         (cas(10..18).with(18..19, "cas a ok"), "valid -", "in time"),
         (cas(10..18), "unknown -", "the run ended first"),
+        (cas(10..18).with(18..19, "cas a fail mismatch"), "valid -", "the refusals ended"),
         (cas(10..12).with(30..32, "cas a fail no-script"), "valid -", "chance"),
         (cas(10..21).with(3..4, "cas a fail no-script"), "valid -", "a usual error"),
         (function("read a ok", 10..40, "cas a fail no-script"), "valid -", "it never worked"),

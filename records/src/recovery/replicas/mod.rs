@@ -43,6 +43,10 @@ impl Deficit {
         matches!(self, Self::RivalLeader | Self::Slow { .. })
     }
 
+    fn is_of_index(self) -> bool {
+        matches!(self, Self::Stalled { .. } | Self::Slow { .. })
+    }
+
     fn is_like(self, other: Self) -> bool {
         std::mem::discriminant(&self) == std::mem::discriminant(&other)
     }
@@ -55,7 +59,10 @@ struct Node {
     /// The role before the first fault.
     usual: Option<Role>,
     is_silent: bool,
+    /// The last index that the node reported.
     index: u64,
+    /// Whether the last answer had an index. The records have 0 in place of a missing one.
+    has_index: bool,
     /// Whether the last answer changed the index.
     is_moving: bool,
     /// Whether the index ever changed. That of a witness does not.
@@ -77,12 +84,15 @@ impl Node {
 
     fn report(&mut self, role: Option<Role>, commit: u64, last: u64) {
         let index = if commit > 0 { commit } else { last };
-        self.is_moving = self.role.is_some() && index != self.index;
+        self.has_index = index > 0;
+        self.is_moving = self.has_index && self.index > 0 && index != self.index;
         self.has_moved |= self.is_moving;
         self.has_led |= role == Some(Role::Leader);
         self.is_retired = self.has_led && commit == 0 && last > 0;
         self.is_silent = false;
-        self.index = index;
+        if self.has_index {
+            self.index = index;
+        }
         self.role = role;
     }
 
@@ -100,6 +110,11 @@ impl Node {
         // Silence neither ends nor extends what the node last reported.
         if deficits.contains(&Deficit::Silent) {
             self.open.append(&mut others);
+        }
+        // The same holds for an answer without an index.
+        if !self.has_index {
+            self.open.extend(others.iter().filter(|(deficit, _)| deficit.is_of_index()));
+            others.retain(|(deficit, _)| !deficit.is_of_index());
         }
         others
     }
@@ -176,8 +191,7 @@ impl Group {
         let mut deficits = Vec::from_iter(self.role_deficit(node));
         let index = node.index;
         let target = if self.recent.len() == RECENT_INDEXES { self.recent[0] } else { 0 };
-        // A node that has lost its leader may report no index.
-        let has_index = !node.is_silent && (index > 0 || node.role != Some(Role::Candidate));
+        let has_index = !node.is_silent && node.has_index;
         if has_index && index < target && node.has_moved && !node.is_retired {
             deficits.extend((!node.is_moving).then_some(Deficit::Stalled { index, target }));
             deficits.extend(have_writes_ended.then_some(Deficit::Slow { index, target }));
@@ -233,7 +247,12 @@ impl ReplicaDuties {
             let deficits = |node| group.deficits(node, self.have_writes_ended);
             let deficits = Vec::from_iter(group.nodes.values().map(deficits));
             for ((id, node), deficits) in group.nodes.iter_mut().zip(deficits) {
-                for (deficit, wait) in node.track(time, if is_due { &deficits } else { &[] }) {
+                let ended = if is_due {
+                    node.track(time, &deficits)
+                } else {
+                    std::mem::take(&mut node.open)
+                };
+                for (deficit, wait) in ended {
                     if wait.length() >= self.limit && !deficit.is_doubtful() {
                         self.late.push(delay(*id, deficit, Wait { has_ended: true, ..wait }));
                     }

@@ -102,3 +102,18 @@ fn slow_replicas_witnesses_shards_and_other_kinds_do_not_stand_still() {
     assert_eq!(play(&[&[1, 2, 3]], |_| "leader leader follower", |second| second.min(8)), []);
     assert_eq!(play(&[&[1, 2], &[3]], |_| USUAL, |second| second.min(8)), []);
 }
+
+#[test]
+fn an_answer_without_an_index_is_no_progress() {
+    let has_link = |second: u64| second < 8 || second.is_multiple_of(3);
+    let roles = |second| if has_link(second) { USUAL } else { "leader follower candidate" };
+    let index = |second: u64| if has_link(second) { second.min(7) * 100 } else { 0 };
+    let late = play(&[&[1, 2, 3]], roles, index);
+    assert_eq!(late, of_n3(Deficit::Stalled { index: 700, target: 3700 }));
+}
+
+#[test]
+fn an_answer_without_an_index_is_no_standstill() {
+    let index = |second| if second < 8 { second * 100 } else { 0 };
+    assert_eq!(play(&[&[1, 2, 3]], |_| USUAL, index), []);
+}
