@@ -96,7 +96,7 @@ fn pointer(key: &ClientKey) -> Result<String, String> {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Meaning {
     Redirect,
     Refused,
@@ -107,7 +107,7 @@ enum Meaning {
 
 /// How the answers to one operation are read.
 pub(super) struct AnswerRules {
-    /// Refusals come first, because they claim nothing about the data.
+    /// In order of precedence. An operation's own refusals come first, because they claim nothing about the data.
     conditions: Vec<(Condition, Meaning)>,
     /// The JSON pointer to the value. Without it, the value is the whole body.
     value: Option<String>,
@@ -140,7 +140,6 @@ impl AnswerRules {
             listed.retain(|condition| conditions.iter().all(|(earlier, _)| earlier != condition));
             conditions.extend(listed.into_iter().map(|condition| (condition, meaning)));
         }
-        conditions.sort_by_key(|(_, meaning)| *meaning);
         if table.get("ok").is_none() {
             let ok = |status| (Condition { status, ..Condition::default() }, Meaning::Ok);
             conditions.extend(OK_STATUSES.map(ok));

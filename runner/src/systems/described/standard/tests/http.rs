@@ -230,3 +230,15 @@ async fn rename(keys: &str) -> (Result<Value, &'static str>, Vec<String>) {
     let outcome = client(&keys, &servers).client.request(&call, PATIENCE).await;
     (outcome.map_err(|error| error.code), servers[0].take_requests())
 }
+
+#[tokio::test]
+async fn a_general_refusal_wins_only_if_it_is_narrower() {
+    for (missing, expected) in
+        [("{ status = 404, contains = 'key' }", "ok null"), ("404", "status-404")]
+    {
+        let keys =
+            format!("missing = {missing}\n[client.refused]\nstatus = 404\ncontains = 'error'");
+        let found = outcome("kv", "read", &keys, answer(404, "error: no key").as_bytes()).await;
+        assert!(found.ends_with(expected), "{missing}: {found}");
+    }
+}
