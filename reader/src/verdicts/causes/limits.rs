@@ -27,6 +27,23 @@ const REFUSALS: [&str; 4] = [
 ];
 /// How the harness, shells and runtimes report an instruction that the processor lacks, in lower case.
 const ILLEGAL_INSTRUCTION: [&str; 3] = ["sigill", "illegal instruction", "exit code 132"];
+/// Words that tell the report of a signal from a mention, such as a list of handlers.
+const SIGNAL_REPORTS: [&str; 14] = [
+    "at pc",
+    "by signal",
+    "caught",
+    "core dumped",
+    "crashed",
+    "died",
+    "exit code",
+    "exited",
+    "got sig",
+    "killed",
+    "received",
+    "signal: 4",
+    "signal: sigill",
+    "terminated",
+];
 const USE_REAL_DISK: &str =
     "a run without disk faults, such as `--faults kill`, uses the real disk";
 const ADD_FILES: &str = "name the missing files with `--exact-files`";
@@ -72,6 +89,11 @@ const RULES: &[Rule] = &[
         sign: Sign::Found(missing_instruction),
         effect: Effect::Causes(|_| true),
         remedy: "build the program for x86-64-v3 or older, or run without `--exact`",
+    },
+    Rule {
+        sign: Sign::Found(removed_wal),
+        effect: Effect::Causes(|check| check.is(CheckName::Recovery)),
+        remedy: "with a lower `--rate` or shorter faults, a replica misses less",
     },
     Rule {
         sign: Sign::Noted(Limit::OutsideData),
@@ -326,28 +348,58 @@ fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 /// Finds an illegal instruction in an emulated machine. Behind a wrapper, only a log shows it.
 fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
     evidence.limits.iter().find(|note| note.limit == Limit::Emulated)?;
-    let reports = |text: &str| {
-        let text = text.to_lowercase();
-        ILLEGAL_INSTRUCTION.iter().any(|sign| text.contains(sign))
-    };
-    let first_report = |log: LogFile| {
+    let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));
+    let crash =
+        first_crash(&evidence.facts).filter(|crash| names_illegal_instruction(crash.status));
+    times.extend(crash.map(|crash| crash.time));
+    times.extend(names_illegal_instruction(&check.message).then_some(Nanos(0)));
+    let text = "the emulated processor lacks some instructions, such as those of AVX-512";
+    Some(Contact::at(times.into_iter().min()?, text))
+}
+
+fn names_illegal_instruction(text: &str) -> bool {
+    let text = text.to_lowercase();
+    ILLEGAL_INSTRUCTION.iter().any(|sign| text.contains(sign))
+}
+
+fn reports_illegal_instruction(line: &str) -> bool {
+    let line = line.to_lowercase();
+    // Shells and runtimes print the description alone, after a process ID or after a colon.
+    let is_bare = line.split_once("illegal instruction").is_some_and(|(before, _)| {
+        before.trim_end().chars().next_back().is_none_or(|c| c == ':' || c.is_ascii_digit())
+    });
+    is_bare
+        || names_illegal_instruction(&line) && SIGNAL_REPORTS.iter().any(|word| line.contains(word))
+}
+
+/// Finds a replica of the built-in PostgreSQL that has missed more of the log than its primary keeps.
+fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+    let is_built_in = matches!(evidence.plan?.system.as_str(), "postgres" | "postgres-failover");
+    if is_built_in { logged_wal_removal(evidence, check) } else { None }
+}
+
+/// The replica stands still before it asks for the segment, so a line counts until the failed period ends.
+fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+    let logged = first_logged(evidence, |line| line.contains("has already been removed"))?;
+    let end = check.facts.get("period_seconds").and_then(|period| period[1].as_f64());
+    let text =
+        "a replica asked for a removed part of the WAL, of which the harness keeps only 256 MB";
+    end.is_none_or(|end| logged.as_seconds() <= end).then(|| Contact::at(Nanos(0), text))
+}
+
+/// Returns the earliest time at which any log may have got such a line.
+fn first_logged(evidence: &Evidence<'_>, is_wanted: fn(&str) -> bool) -> Option<Nanos> {
+    let first = |log: LogFile| {
         let mut reader = LogReader::open(&log, LINE_BYTES).ok()?;
         loop {
             let line = reader.next_line().ok()??;
-            if reports(&String::from_utf8_lossy(&line.bytes)) {
-                return Some(Nanos(
-                    line.time.unwrap_or_default().0.saturating_sub(NOTE_DELAY_NANOS),
-                ));
+            if is_wanted(&String::from_utf8_lossy(&line.bytes)) {
+                return Some(line.time.unwrap_or_default());
             }
         }
     };
-    let logs = evidence.folder.into_iter().flat_map(|folder| folder.logs());
-    let mut times = Vec::from_iter(logs.filter_map(first_report));
-    let crash = first_crash(&evidence.facts).filter(|crash| reports(crash.status));
-    times.extend(crash.map(|crash| crash.time));
-    times.extend(reports(&check.message).then_some(Nanos(0)));
-    let text = "the emulated processor lacks some instructions, such as those of AVX-512";
-    Some(Contact::at(times.into_iter().min()?, text))
+    let time = evidence.folder?.logs().into_iter().filter_map(first).min()?;
+    Some(Nanos(time.0.saturating_sub(NOTE_DELAY_NANOS)))
 }
 
 #[cfg(test)]
@@ -474,6 +526,40 @@ mod tests {
             let observations = &[exit(ExitCause::Fault, status)];
             let facts = Facts { nodes: 3, injections, observations, ..Facts::of(&history) };
             assert_eq!(killed_in_upgrade(&facts, budget).is_some(), expected, "{status} {budget}");
+        }
+    }
+
+    #[test]
+    fn a_mention_of_an_illegal_instruction_is_no_report() {
+        for (line, expected) in [
+            ("Illegal instruction", true),
+            ("start.sh: line 3:  71 Illegal instruction  ./server", true),
+            ("SIGILL: illegal instruction", true),
+            ("#  SIGILL (0x4) at pc=0x7f01", true),
+            ("Command 'server' died with <Signals.SIGILL: 4>.", true),
+            ("installed handlers for SIGSEGV, SIGILL and SIGBUS", false),
+            ("handling SIGILL (Illegal instruction)", false),
+            ("killed by SIGTERM", false),
+        ] {
+            assert_eq!(reports_illegal_instruction(line), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_removed_wal_segment_is_found_in_the_logs() {
+        let history = history();
+        let root = tempfile::tempdir().unwrap();
+        let folder = records::RunFolder::at(root.path());
+        std::fs::create_dir_all(folder.node(NodeId(2))).unwrap();
+        let evidence = Evidence { folder: Some(&folder), ..Evidence::of(Facts::of(&history)) };
+        let check = Check::of(CheckName::Recovery, Verdict::Invalid, "");
+        for (line, expected) in [
+            ("ERROR:  requested WAL segment 0001 has already been removed\n", true),
+            ("LOG:  invalid contrecord length 7\n", false),
+        ] {
+            std::fs::write(folder.node_log(NodeId(2)), line).unwrap();
+            assert_eq!(logged_wal_removal(&evidence, &check).is_some(), expected, "{line}");
+            assert!(removed_wal(&evidence, &check).is_none(), "the system is not built in");
         }
     }
 }
