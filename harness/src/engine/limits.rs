@@ -25,7 +25,7 @@ struct LimitLog {
     folder: RunFolder,
     polls: u64,
     written: Vec<LimitNote>,
-    /// The content of `disks.json`, which has the notes of the disks in their released form.
+    /// The notes of the disks, from which `disks.json` is written.
     disks: Vec<DiskNote>,
 }
 
