@@ -16,7 +16,7 @@ pub const FORMAT: u32 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Limit {
-    /// After a power loss, a node read a file that it had changed outside its simulated disk.
+    /// After a power loss, a file was read that a node had changed outside its simulated disk.
     OutsideData,
     /// Two nodes were connected by a Unix socket.
     UnixSocket,

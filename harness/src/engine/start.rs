@@ -333,6 +333,7 @@ fn settings(
         clock,
         system,
         nodes: paths,
+        typed_secrets: plan.typed_secrets(),
         node: NodeSettings {
             heartbeat: plan.heartbeat,
             election: plan.election,

@@ -77,7 +77,7 @@ impl Deployment {
         notes.collect()
     }
 
-    /// Returns a note if the node has read a file that a power loss had spared. The note has the time of that loss.
+    /// Returns a note if a file was read that a power loss had spared. The note has the time of that loss.
     #[doc(hidden)]
     pub fn outside_data(&self, node: NodeId) -> Option<LimitNote> {
         let outside = self.inner.outside.lock();
@@ -86,7 +86,7 @@ impl Deployment {
         let run = self.inner.settings.nodes.get(&node)?.data.ancestors().nth(3)?;
         let path = read.path.strip_prefix(run).unwrap_or(&read.path).display();
         let detail =
-            format!("{node} changed {path} outside {{data}} and read it after a power loss");
+            format!("{node} changed {path} outside {{data}}, and it was read after a power loss");
         Some(LimitNote { time: read.spared, node: Some(node), limit: Limit::OutsideData, detail })
     }
 
@@ -169,6 +169,12 @@ impl Deployment {
             paths.extend(entries.into_iter().map(|(path, _)| folder.join(path)));
         }
         let records = ["log", "log.times", "marks", "clock"].map(|name| data.with_file_name(name));
+        // The time of access does not show who has read a file.
+        let polled = match (self.tested_system().lifecycle(), self.inner.spec(node)) {
+            (Some(lifecycle), Ok(spec)) => lifecycle.polled_names(&spec),
+            _ => Vec::new(),
+        };
+        paths.retain(|path| !polled.iter().any(|name| path.ends_with(name)));
         paths.retain(|path| {
             let is_record = records.contains(path)
                 || path.starts_with(node_ring(&data))

@@ -5,6 +5,7 @@ use crate::recording::recorder::RunClock;
 use crate::systems::{NodeSettings, SharedSystem, System};
 use history::{Nanos, NodeId};
 use records::RunFolder;
+use records::values::secrets::Secret;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -49,6 +50,8 @@ pub struct StartSettings {
     pub has_proxies_in_namespaces: bool,
     /// The folder of the run. Only containers, hosts and backups need it.
     pub folder: Option<RunFolder>,
+    /// The secrets in the arguments of the nodes, which other hosts must mask too.
+    pub typed_secrets: Vec<Secret>,
     /// The file to which the packet network writes its packets, if any.
     pub capture: Option<PathBuf>,
     /// The hosts of the nodes, unless they run on this machine.
@@ -71,6 +74,7 @@ impl From<Settings> for StartSettings {
             shared_network: settings.shared_network,
             has_proxies_in_namespaces: true,
             folder: None,
+            typed_secrets: Vec::new(),
             capture: None,
             hosts: None,
             has_disks: false,

@@ -171,6 +171,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         slow_node: None,
         relays: false,
         shared_network: false,
+        typed_secrets: Vec::new(),
         has_proxies_in_namespaces: false,
         folder: None,
         capture: None,

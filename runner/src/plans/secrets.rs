@@ -3,8 +3,19 @@
 use super::{Plan, PlanRecord};
 use records::values::exit::Failure;
 use records::values::secrets::arguments::{self, PREFIX, UPGRADE_PREFIX};
+use records::values::secrets::{Secret, Secrets};
 
 impl Plan {
+    /// Returns the known secrets in the words for the nodes. Each machine that gets the words must mask them.
+    #[doc(hidden)]
+    pub fn typed_secrets(&self) -> Vec<Secret> {
+        let mut words = self.record.arguments.clone();
+        if let Some(upgrade) = &self.record.upgrade {
+            words.extend(upgrade.words());
+        }
+        Secrets::known().within(&words.join("\n"))
+    }
+
     /// Returns the plan as it is written to the run folder.
     #[doc(hidden)]
     pub fn without_secrets(&self) -> PlanRecord {

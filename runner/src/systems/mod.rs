@@ -222,11 +222,15 @@ impl dyn System {
     }
 
     /// Returns the secrets that other hosts may learn. Of this machine's environment, these are only the variables that
-    /// the system's file names.
-    pub(crate) fn secrets_for_hosts(&self) -> Vec<Secret> {
+    /// the system's file names, and those whose values are `typed` on the command line.
+    pub(crate) fn secrets_for_hosts(&self, typed: &[Secret]) -> Vec<Secret> {
         let is_named = |name: &str| self.lifecycle().is_some_and(|file| file.mentions(name));
         let mut all = self.secrets().all().to_vec();
-        all.retain(|secret| std::env::var_os(&secret.name).is_none() || is_named(&secret.name));
+        all.retain(|secret| {
+            std::env::var_os(&secret.name).is_none()
+                || is_named(&secret.name)
+                || typed.contains(secret)
+        });
         all
     }
 

@@ -54,7 +54,7 @@ pub(super) struct Setup {
     pub(super) directory: PathBuf,
     /// The variables that say where programs and libraries are.
     pub(super) environment: BTreeMap<String, String>,
-    /// The variables that the system file names. Their values may be secrets, so they are not recorded.
+    /// The variables that the system file names, or whose secrets are in the arguments. Their values are not recorded.
     pub(super) inherited: BTreeSet<String>,
 }
 

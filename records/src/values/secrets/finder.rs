@@ -16,6 +16,12 @@ const CONFIDENTIAL_PARTS: [&str; 5] = ["PASSW", "PASSPHRASE", "SECRET", "TOKEN",
 const CONFIDENTIAL_ENDS: [&str; 8] = ["KEY", "PASS", "PW", "PWD", "AUTH", "SALT", "PIN", "COOKIE"];
 /// Ends of names whose values only say where a secret is.
 const PLACE_ENDS: [&str; 3] = ["_FILE", "_PATH", "_DIR"];
+/// Ends of names, without separators, that sound confidential but usually choose a column, a method or a label.
+const SETTING_ENDS: &str = "PARTITIONKEY SORTKEY SHARDKEY SHARDINGKEY PRIMARYKEY FOREIGNKEY RANGEKEY ROUTINGKEY \
+    CLUSTERINGKEY ROWKEY INDEXKEY GROUPKEY CACHEKEY LOCKKEY LEADERKEY INITIALCLUSTERTOKEN TOKENIZER BYPASS \
+    ALGORITHM BACKEND ENCRYPTION FORMAT METHOD MODE NAME POLICY PROVIDER TYPE";
+/// The length of the longest word in the value of such a setting.
+const SETTING_WORD_BYTES: usize = 12;
 /// How much of one value is masked, in bytes. A longer one is data rather than a key.
 pub const VALUE_LIMIT_BYTES: usize = 64 << 10;
 
@@ -53,7 +59,8 @@ impl Finder {
             let is_place = || {
                 matches!(name, "PWD" | "OLDPWD") || value.contains('/') && Path::new(value).exists()
             };
-            let is_setting = || !is_password(name) && finder.is_setting(value);
+            let is_setting =
+                || is_common_setting(name, value) || !is_password(name) && finder.is_setting(value);
             if is_confidential(name) && !is_place() && !is_setting() {
                 finder.add(name, value, true);
             } else {
@@ -131,6 +138,16 @@ fn is_quantity(word: &str, digits: usize) -> bool {
         ["", "ms", "s", "m", "h", "d", "k", "kb", "mb", "mi", "mib", "g", "gb", "gi", "gib"];
     (1..=digits).contains(&(word.len() - unit.len()))
         && units.contains(&unit.to_lowercase().as_str())
+}
+
+/// Returns whether both the name and the value look like a setting. A `PRIMARY_KEY` may also be a random credential.
+fn is_common_setting(name: &str, value: &str) -> bool {
+    let name = String::from_iter(words(name)).to_uppercase();
+    let is_word = |word: &str| {
+        let letters = word.trim_end_matches(|c: char| c.is_ascii_digit());
+        word.len() <= SETTING_WORD_BYTES && letters.chars().all(char::is_alphabetic)
+    };
+    SETTING_ENDS.split(' ').any(|end| name.ends_with(end)) && words(value).all(is_word)
 }
 
 /// Returns whether even a plain word or a number is a secret under this name. Under `sort_key`, it is a setting.

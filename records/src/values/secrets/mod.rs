@@ -117,6 +117,12 @@ impl Secrets {
         self.0.is_none()
     }
 
+    /// Returns the secrets that occur in a text. A value with several names is returned under each.
+    pub fn within(&self, text: &str) -> Vec<Secret> {
+        let found = Vec::from_iter(self.find(text.as_bytes()).map(|found| &found.secret.value));
+        self.all().iter().filter(|secret| found.contains(&&secret.value)).cloned().collect()
+    }
+
     /// Replaces each secret in a text by `[masked NAME]`.
     pub fn mask(&self, text: &mut String) {
         self.mask_some(text, |_| true);

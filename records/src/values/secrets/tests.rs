@@ -100,12 +100,15 @@ fn a_command_line_keeps_its_settings_and_loses_its_secrets() {
         hidden.join(" ")
     };
     let settings = "sort_key=name auth=trust token=on max_tokens=100000 password=postgres \
-        --token-file a1b2c3d4 secret=/dev/null --no-password --verbose";
+        --token-file a1b2c3d4 secret=/dev/null --no-password --verbose \
+        partition_key=tenant_id --initial-cluster-token etcd-cluster-1 secret_backend=local-file";
     assert_eq!(hide(settings), settings);
     for (typed, hidden) in [
         ("token=wolf token=lynx", "token=[masked S_TOKEN] token=[masked S_TOKEN2]"),
         ("--api-key b3R0ZXI0Mg== -v", "--api-key [masked S_API_KEY] -v"),
         ("-c db.password=a=b-c", "-c db.password=[masked S_DB_PASSWORD]"),
+        ("primary_key=b3R0ZXI0Mg", "primary_key=[masked S_PRIMARY_KEY]"),
+        ("api_key=grey_wolf", "api_key=[masked S_API_KEY]"),
         ("db://ada:wolf@host?a=b", "[masked S_1]"),
     ] {
         assert_eq!(hide(typed), hidden);
@@ -119,4 +122,11 @@ fn a_hidden_value_comes_back_from_the_environment() {
     assert_eq!(word, format!("token={}", std::env::var("PATH").unwrap()));
     let failure = arguments::restore(&mut "[masked NEVER_SET]".to_owned()).unwrap_err();
     assert_eq!(failure.hints, ["set the environment variable `NEVER_SET` to its value"]);
+}
+
+#[test]
+fn a_secret_is_found_under_any_name_of_an_argument() {
+    let known = secrets("k4-otter");
+    assert_eq!(known.within("login=me:k4-otter"), known.all());
+    assert_eq!(known.within("login=me"), []);
 }

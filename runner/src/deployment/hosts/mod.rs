@@ -125,7 +125,7 @@ fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwor
     let network = PacketNetwork::start_main(&layout, socket, base, others);
     let network = Arc::new(network.map_err(|error| failed(&error))?);
     let has_disks = settings.has_disks;
-    let secrets = settings.system.secrets_for_hosts();
+    let secrets = settings.system.secrets_for_hosts(&settings.typed_secrets);
     let orders =
         |part| Orders { layout: layout.clone(), part, has_disks, secrets: secrets.clone() };
     let deployed = fleet.ask_all::<()>(|part| Request::Deploy(Box::new(orders(part))));

@@ -28,6 +28,15 @@ pub(super) enum Command {
 }
 
 impl Command {
+    /// Returns the words or the line, as the file has them.
+    pub(super) fn texts(&self) -> &[String] {
+        match self {
+            Self::Words(words) => words,
+            Self::Line(line) => std::slice::from_ref(line),
+            Self::InService(_, command) => command.texts(),
+        }
+    }
+
     /// Creates a command from a list of words.
     ///
     /// # Errors

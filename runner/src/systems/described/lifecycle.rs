@@ -118,7 +118,21 @@ impl Lifecycle {
 
     /// Returns whether a command of the file contains this name.
     pub(crate) fn mentions(&self, name: &str) -> bool {
-        self.description.commands().flat_map(Command::words).any(|word| word.contains(name))
+        self.description.commands().flat_map(Command::texts).any(|text| text.contains(name))
+    }
+
+    /// Returns the words of a node's `ready` and `probe` that may be names of files, without their folders.
+    pub(crate) fn polled_names(&self, spec: &NodeSpec) -> Vec<String> {
+        let kind = self.kind(spec);
+        let mut commands = Vec::from_iter(&kind.probe);
+        if let Some(Ready::Command(ready)) = &kind.ready {
+            commands.push(ready);
+        }
+        let values = self.node_values(spec);
+        let texts = commands.into_iter().flat_map(Command::texts).map(|text| values.fill(text));
+        let line = Vec::from_iter(texts).join(" ");
+        let paths = line.split(|c: char| !c.is_alphanumeric() && !"/._-".contains(c));
+        paths.filter_map(|path| Some(Path::new(path).file_name()?.to_str()?.to_owned())).collect()
     }
 
     /// Returns how long each step of the start may take.
@@ -555,5 +569,14 @@ mod tests {
             assert_eq!(lifecycle.has_folders(), has_folder, "{more}");
             assert_eq!(lifecycle.start(&spec(1)).program.is_absolute(), has_folder, "{more}");
         }
+    }
+
+    #[test]
+    fn names_are_found_in_words_and_in_lines() {
+        let text = "start = 'go wal $A_TOKEN'\nready = ['grep', 'up', 'logs/{node}.log']\n\
+            probe = 'tail <$HARNESS_FOLDER/roles'";
+        let file = lifecycle(text, &[]);
+        assert_eq!(file.polled_names(&spec(2)), ["tail", "roles", "grep", "up", "n2.log"]);
+        assert!(file.mentions("A_TOKEN"));
     }
 }

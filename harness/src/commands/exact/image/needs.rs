@@ -48,7 +48,7 @@ pub(in super::super) struct Needs {
     pub(in super::super) image: Image,
     pub(in super::super) directory: PathBuf,
     pub(in super::super) environment: BTreeMap<String, String>,
-    /// The names of the other variables that the system file mentions.
+    /// The names of the other variables that the system file mentions, or whose secrets are in the arguments.
     pub(in super::super) inherited: BTreeSet<String>,
     /// The folder of the system file.
     here: PathBuf,
@@ -107,6 +107,8 @@ impl Needs {
             let _ = self.image.add_tree(&path, &|_| true);
         }
         plan.arguments.iter().for_each(|argument| self.add_text(argument, false));
+        let secret_names = plan.typed_secrets().into_iter().map(|secret| secret.name);
+        self.inherited.extend(secret_names.filter(|name| env::var_os(name).is_some()));
         let upgrade = serde_json::to_value(&plan.upgrade).unwrap_or_default();
         if let Some(program) = upgrade["program"].as_str() {
             self.add_program(program);
