@@ -61,9 +61,7 @@ pub(super) struct RunSetup<'a> {
 /// Starts everything that the phases need. All nodes serve requests when this returns.
 pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
     let RunSetup { host, plan, folder, options, sink, launch, signals, clock, secrets } = setup;
-    let workload = plan
-        .workload()
-        .ok_or_else(|| Failure::usage(format!("unknown workload `{}`", plan.workload)))?;
+    let workload = workload(plan)?;
     let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
     let mut settings = settings(plan, folder, &nodes, options, clock.clone())?;
     let companion = companion(&*settings.system, plan)?;
@@ -132,6 +130,10 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     };
     run.emit(deployed(&run.nodes));
     Ok(run)
+}
+
+fn workload(plan: &Plan) -> Result<&'static dyn Workload, Failure> {
+    plan.workload().ok_or_else(|| Failure::usage(format!("unknown workload `{}`", plan.workload)))
 }
 
 fn deployed(nodes: &[NodeId]) -> Event {

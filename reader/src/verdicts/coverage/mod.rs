@@ -236,7 +236,9 @@ pub(super) fn stalled_rounds(
     let has_ended_early =
         facts.phase(Phase::Settle).is_some() && time_between(start, end) < planned;
     let healed = since.as_seconds();
-    let text = format!("the cluster was not seen to recover after {healed:.1} s, so no further fault was injected");
+    let text = format!(
+        "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
+    );
     (is_mostly_idle || has_ended_early).then(|| parts::lack(text))
 }
 

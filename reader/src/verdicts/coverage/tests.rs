@@ -2,9 +2,9 @@
 
 use super::conditions::{Condition, needs_surviving_writes};
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
+use crate::verdicts::coverage::failover::required_classes;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::injection::injections;
-use crate::verdicts::judging::failover::required_classes;
 use crate::verdicts::{Check, Verdict};
 use faults::Receipt;
 use history::{Event, Header, History, Nanos, Order};
