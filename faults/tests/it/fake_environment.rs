@@ -1,5 +1,6 @@
 //! A fake environment that records all calls, in virtual time.
 
+use crate::fake_machines::FakeMachines;
 use faults::disk::{DiskCommand, DiskCounters, DiskReply, Disks, FlippedBit, LostData};
 use faults::message::{MessageCounts, MessageRule, Messages};
 use faults::{
@@ -38,6 +39,7 @@ pub(crate) struct FakeState {
     changes: u64,
     timeouts: usize,
     counters: BTreeMap<Link, LinkCounters>,
+    clients: BTreeMap<NodeId, faults::ClientCounters>,
     /// The counters of each disk. Each disk fault increments a counter once, unless `idle_disks` is set.
     figures: BTreeMap<NodeId, DiskCounters>,
     pub(crate) idle_disks: bool,
@@ -64,6 +66,8 @@ pub(crate) struct FakeEnvironment {
     nodes: Vec<NodeId>,
     pub(crate) kinds: Vec<faults::NodeKind>,
     pub(crate) moments: Option<Mutex<faults::MomentLog>>,
+    /// With machines, the links also carry the traffic that faults other than partitions need for an effect.
+    pub(crate) machines: Option<FakeMachines>,
     start: Instant,
     pub(crate) seen: Mutex<FakeState>,
 }
@@ -79,6 +83,7 @@ impl FakeEnvironment {
             nodes,
             kinds: Vec::new(),
             moments: None,
+            machines: None,
             start: Instant::now(),
             seen: Mutex::new(seen),
         }
@@ -193,11 +198,32 @@ impl Network for FakeEnvironment {
             // Pretend that something tried to cross every link that was held.
             let tried: Vec<Link> = seen.plan.rules.keys().copied().collect();
             for link in tried {
-                seen.counters.entry(link).or_default().dialled += 1;
+                let counters = seen.counters.entry(link).or_default();
+                counters.dialled += 1;
+                if self.machines.is_some() {
+                    counters.slowed += 1;
+                    counters.flaps += 2;
+                    counters.held_bytes += 1;
+                    counters.unanswered += 1;
+                    counters.refused += 1;
+                }
+            }
+            if self.machines.is_some() {
+                self.nodes
+                    .iter()
+                    .for_each(|node| seen.clients.entry(*node).or_default().inward.dialled += 1);
             }
             seen.plan = plan;
-            Ok(AppliedPlan { epoch: 1, counters: seen.counters.clone(), ..AppliedPlan::default() })
+            Ok(AppliedPlan {
+                epoch: 1,
+                counters: seen.counters.clone(),
+                clients: seen.clients.clone(),
+            })
         })
+    }
+
+    fn packets(&self) -> Option<&dyn faults::packets::Packets> {
+        Some(self.machines.as_ref()?)
     }
 
     fn release(&self) {
@@ -402,6 +428,14 @@ impl Environment for FakeEnvironment {
 
     fn resume(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.act("resume", node, ProcessState::Running)
+    }
+
+    fn clocks(&self) -> Option<&dyn faults::Clocks> {
+        Some(self.machines.as_ref()?)
+    }
+
+    fn processors(&self) -> Option<&dyn faults::Processors> {
+        Some(self.machines.as_ref()?)
     }
 
     fn disks(&self) -> Option<&dyn Disks> {

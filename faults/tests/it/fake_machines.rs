@@ -1,0 +1,49 @@
+//! Packets, clocks and processors on which every fault has an effect.
+
+use faults::clock::{ClockReading, Skew};
+use faults::packets::{Disturbance, PacketCounts, Packets};
+use faults::{BoxFuture, Clocks, CpuShare, EnvironmentError, Link, ProcessUsage, Processors};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+#[derive(Default)]
+pub(crate) struct FakeMachines {
+    readings: Mutex<BTreeMap<NodeId, ClockReading>>,
+}
+
+impl Packets for FakeMachines {
+    fn begin(&self, _: u64, _: &[Link], _: Disturbance, _: u8, _: u64) {}
+
+    fn end(&self, _: u64) -> BTreeMap<Link, PacketCounts> {
+        let mut counts = PacketCounts::default();
+        counts.sent = 1;
+        counts.affected = 1;
+        BTreeMap::from([(Link::new(NodeId(1), NodeId(2)), counts)])
+    }
+}
+
+impl Clocks for FakeMachines {
+    fn set(&self, node: NodeId, _: Skew) -> Result<(), EnvironmentError> {
+        self.readings.lock().unwrap().entry(node).or_default().wall_off += 1;
+        Ok(())
+    }
+
+    fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError> {
+        Ok(self.readings.lock().unwrap().get(&node).copied().unwrap_or_default())
+    }
+}
+
+impl Processors for FakeMachines {
+    fn ration(
+        &self,
+        _: NodeId,
+        _: Option<CpuShare>,
+    ) -> BoxFuture<'_, Result<(), EnvironmentError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn look(&self, _: NodeId) -> BoxFuture<'_, Result<ProcessUsage, EnvironmentError>> {
+        Box::pin(async { Ok(ProcessUsage { pid: 7, cpu_ms: 0, stopped: true }) })
+    }
+}
