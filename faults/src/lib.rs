@@ -107,9 +107,11 @@ pub use proxy::Proxies;
 pub use random::Random;
 pub use released::root::*;
 pub use schedule::Schedule;
+#[doc(hidden)]
+pub use schedule::budget::Counting;
+pub use schedule::budget::UNCOUNTED_END;
 pub use schedule::fixed::schedule;
 pub use schedule::recipes::{After, RECIPES, Recipe, Start, Step};
 pub use schedule::rounds::{Round, RoundOptions};
 pub use schedule::settings::{Intensity, ScheduleError, Settings};
-pub use schedule::timeline::UNCOUNTED_END;
 pub use target::{Resolved, Target, minority, resolve};

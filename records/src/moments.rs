@@ -4,7 +4,7 @@ use super::{ResultsError, RunFolder, write_json};
 use faults::{Catalog, MomentLog};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -28,6 +28,9 @@ struct Versioned<T> {
 #[derive(Default, Serialize, Deserialize)]
 struct Shared {
     systems: BTreeMap<String, Catalog>,
+    /// The themes and pairs of actions that were played on each system.
+    #[serde(default)]
+    played: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// Returns `None` if there is no such file.
@@ -59,16 +62,20 @@ pub fn usual_shared_file(results: &Path) -> PathBuf {
     results.join(NAME)
 }
 
-/// Returns what earlier runs have learned about a system.
-pub fn read_shared(path: &Path, system: &str) -> Result<Catalog, ResultsError> {
-    Ok(read_file::<Shared>(path)?.unwrap_or_default().systems.remove(system).unwrap_or_default())
+/// Returns the moments that earlier runs have learned about a system, and the themes that they have played.
+pub fn read_shared(path: &Path, system: &str) -> Result<(Catalog, BTreeSet<String>), ResultsError> {
+    let mut shared = read_file::<Shared>(path)?.unwrap_or_default();
+    Ok((
+        shared.systems.remove(system).unwrap_or_default(),
+        shared.played.remove(system).unwrap_or_default(),
+    ))
 }
 
 /// Changes a system's catalog in the shared file. The file is replaced by a rename, so its folder carries the lock.
 pub fn update_shared(
     path: &Path,
     system: &str,
-    change: impl FnOnce(&mut Catalog),
+    change: impl FnOnce(&mut Catalog, &mut BTreeSet<String>),
 ) -> Result<(), ResultsError> {
     let folder = Path::new(".").join(path.parent().unwrap_or(path));
     let lock = fs::create_dir_all(&folder).and_then(|()| File::open(&folder));
@@ -80,6 +87,9 @@ pub fn update_shared(
         std::thread::sleep(Duration::from_millis(10));
     }
     let mut content = read_file::<Shared>(path)?.unwrap_or_default();
-    change(content.systems.entry(system.to_owned()).or_default());
+    change(
+        content.systems.entry(system.to_owned()).or_default(),
+        content.played.entry(system.to_owned()).or_default(),
+    );
     write_json(path, &Versioned { moments: FORMAT, content })
 }

@@ -189,6 +189,12 @@ pub trait Environment: Send + Sync {
         &[]
     }
 
+    /// Returns the share of the time that the plan gives a source of rounds, or `None` for its usual share.
+    #[doc(hidden)]
+    fn share(&self, _source: &str) -> Option<u32> {
+        None
+    }
+
     /// Returns the disks under the nodes, or `None` if the harness does not control them.
     fn disks(&self) -> Option<&dyn Disks> {
         None

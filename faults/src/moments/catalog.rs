@@ -146,23 +146,12 @@ impl Catalog {
         ranked.into_iter().map(|(_, wanted)| wanted).collect()
     }
 
-    /// Draws a file that nodes sync as a part of their usual work, and returns the moments at which they then turn to
-    /// another file. The file that is synced most tends to be a log. The others must agree with it, so they are preferred.
-    pub(crate) fn checkpoint(&self, random: &mut Random) -> Option<Vec<Moment>> {
-        let mut steps = BTreeMap::<String, (u64, Vec<Moment>)>::new();
-        for (moment, record) in &self.0 {
-            let (seen, turns) = steps.entry(moment.step()).or_default();
-            *seen = seen.saturating_add(record.seen);
-            let is_usual = moment.is_between_files() && record.seen >= USUAL;
-            turns.extend(is_usual.then(|| moment.clone()));
-        }
-        steps.retain(|step, (_, turns)| !turns.is_empty() && !step.ends_with('/'));
-        let most = steps.values().map(|(seen, _)| *seen).max()?;
-        steps.retain(|_, (seen, _)| u128::from(*seen) * RARITY > u128::from(most));
-        let weight = |seen| if seen == most { 1 } else { 8 };
-        random
-            .weighted(&Vec::from_iter(steps.values().map(|(seen, turns)| (weight(*seen), turns))))
-            .cloned()
+    /// Returns the moments between disk operations that running nodes reach all the time.
+    pub(crate) fn usual(&self) -> Vec<&Moment> {
+        let between = self.0.iter().filter(|(moment, _)| matches!(moment, Moment::Between(..)));
+        let most = between.clone().map(|(_, record)| record.seen).max().unwrap_or(0);
+        let is_usual = |seen| seen >= USUAL && u128::from(seen) * RARITY > u128::from(most);
+        between.filter(|(_, record)| is_usual(record.seen)).map(|(moment, _)| moment).collect()
     }
 
     /// Adds what a run has counted, whose catalog grew from `before` to `after`. Other runs may have added theirs since.
@@ -223,24 +212,21 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_is_a_usual_turn_from_a_file_other_than_the_log() {
-        let (mut catalog, mut random) = (Catalog::default(), Random::new(1, 1));
-        assert_eq!(catalog.checkpoint(&mut random), None);
+    fn a_usual_moment_comes_about_as_often_as_the_most_frequent_one() {
+        let mut catalog = Catalog::default();
         let moments = [
             ("after sync db, before write log", 900),
             ("after sync log, before write db", 800),
             ("after sync log, before write log", 9000),
             ("after sync snap, before write log", 60),
-            ("after sync ./, before write log", 900),
+            ("log applied", 9000),
         ]
         .map(|(text, seen)| {
             let moment = Moment::try_from(text.to_owned()).unwrap();
             catalog.update(&moment, |record| record.seen = seen);
             moment
         });
-        let drawn = Vec::from_iter((0..100).flat_map(|_| catalog.checkpoint(&mut random).unwrap()));
-        let counts = moments.map(|moment| drawn.iter().filter(|one| **one == moment).count());
-        assert!(matches!(counts, [80..100, 1..=20, 0, 0, 0]), "{counts:?}");
+        assert_eq!(catalog.usual(), Vec::from_iter(&moments[..3]));
     }
 
     #[test]

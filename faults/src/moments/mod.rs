@@ -5,7 +5,7 @@
 //!
 //! Read `moment` first, then `names`, which makes kinds of files and lines. `catalog` counts what was seen and struck.
 //! These are plain values. `disk/watch.rs` sees and holds disk operations, `nemesis/aim.rs` waits for a moment, and
-//! `nemesis/rounds/strikes.rs` chooses the moments of a run.
+//! `nemesis/rounds/sources/strikes.rs` chooses the moments of a run.
 
 mod catalog;
 mod moment;
@@ -50,12 +50,23 @@ pub struct MomentLog {
     /// The latest strikes, each as a round that waits for the one moment that came. An exploring run keeps all its
     /// rounds here, and a stretch without faults as an empty one.
     pub strikes: Vec<Schedule>,
+    /// The source of each of these rounds, such as `strike`. That of a theme goes on with its number and its actions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
     /// `None` unless the run has chosen rounds to [explore](crate::Playback::explores).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exploration: Option<Exploration>,
     /// The strikes of an earlier run, which this run repeats instead of choosing its own.
     #[serde(skip)]
     pub replayed: Vec<Schedule>,
+    /// Their sources. Empty if an earlier release recorded them.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub replayed_sources: Vec<String>,
+    /// The themes and the pairs of actions that this run and earlier ones have played.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub played: BTreeSet<String>,
     /// How many connections each node had opened and accepted when it was last watched.
     #[serde(skip)]
     pub(crate) connections: BTreeMap<NodeId, [u64; 2]>,
@@ -78,6 +89,19 @@ impl MomentLog {
             round.entries.pop_if(|entry| entry.aim().is_some()).is_some()
                 && round.entries.is_empty()
         });
+        self.sources.truncate(self.strikes.len());
+    }
+
+    /// Keeps a round for a replay.
+    pub(crate) fn record(&mut self, round: Schedule, source: String) {
+        const RECORD_LIMIT: usize = 2000;
+        self.sources.resize(self.strikes.len(), String::new());
+        if self.strikes.len() == RECORD_LIMIT {
+            self.strikes.remove(0);
+            self.sources.remove(0);
+        }
+        self.strikes.push(round);
+        self.sources.push(source);
     }
 
     pub(crate) fn note_growth(&mut self, now: history::Nanos) {

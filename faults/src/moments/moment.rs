@@ -53,12 +53,6 @@ impl Moment {
         }
     }
 
-    /// Returns whether the node has just synced one file and turns to another, so that the two may disagree.
-    pub(crate) fn is_between_files(&self) -> bool {
-        let Self::Between(Some(after), before) = self else { return false };
-        after.strip_prefix("sync ").is_some_and(|path| !before.ends_with(path))
-    }
-
     /// Returns whether the node has just created, resized, renamed or removed a file.
     pub(crate) fn follows_layout_change(&self) -> bool {
         matches!(self, Self::Between(Some(after), _) if !matches!(first_word(after).0, "write" | "sync"))

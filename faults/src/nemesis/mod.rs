@@ -182,13 +182,16 @@ struct ActiveFault {
 }
 
 impl ActiveFault {
-    /// Returns whether `fault` must avoid the nodes of this active fault. A disk has only one fault at a time.
     fn excludes(&self, fault: &dyn Fault) -> bool {
-        let is_reached = self.only_stops && fault.reaches_stopped();
-        let share_disk = fault.power() == Capability::Disk
-            && registry::needs(&self.receipt.fault, Capability::Disk);
-        (self.down && !is_reached) || share_disk
+        registry::by_name(&self.receipt.fault).is_some_and(|active| excludes(active, fault))
     }
+}
+
+/// Returns whether a `later` fault must avoid the nodes of an `active` one. A disk has only one fault at a time.
+fn excludes(active: &dyn Fault, later: &dyn Fault) -> bool {
+    let is_reached = active.only_stops() && later.reaches_stopped();
+    let share_disk = active.power() == Capability::Disk && later.power() == Capability::Disk;
+    (active.takes_down() && !is_reached) || share_disk
 }
 
 /// A fault's receipt, and the error if it could not be healed.

@@ -5,10 +5,11 @@
 //! Times are measured from the start of the schedule. Targets are symbolic: [`crate::nemesis`] resolves
 //! them to nodes at each injection, and a replay resolves them again.
 //!
-//! Read `settings` and `rounds` first. `rounds` draws all random faults, many of them from `recipes`. The rest serves
-//! schedules with fixed times: `fixed` makes one of rounds, and `repeat` finds room in its `timeline` for new attempts
+//! Read `settings`, `budget` and `rounds` first. `rounds` draws the faults of a plan, many of them from `recipes`. The
+//! rest serves schedules with fixed times: `fixed` makes one of rounds, and `repeat` finds room in its `timeline` for new attempts
 //! at faults that had no effect.
 
+pub(crate) mod budget;
 pub(crate) mod fixed;
 pub(crate) mod recipes;
 pub(crate) mod repeat;

@@ -4,14 +4,12 @@
 //! duration of the longest fault so far, because faults that start earlier cannot overlap the span. Faults are short
 //! compared with a run, so a check takes logarithmic time plus the time for the few overlapping faults.
 
+use super::budget::Counting;
 use crate::classes::registry;
 use crate::entry::Entry;
 use crate::fault::{Budget, Fault, Load};
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The tail of a partition that does not count towards the fault budget. Faults of other classes may begin during it.
-pub const UNCOUNTED_END: Duration = Duration::from_millis(400);
 
 /// The time span of a fault in the schedule, beginning at its earliest possible start.
 #[derive(Clone, Copy)]
@@ -31,10 +29,8 @@ impl Span {
     pub(crate) fn of(entry: &Entry, nodes: usize, budget: &Budget) -> Option<Self> {
         let fault = registry::by_name(&entry.fault)?;
         let end = entry.latest_end() + fault.heal_time();
-        let uncounted =
-            entry.shape.map_or(Duration::ZERO, |_| UNCOUNTED_END.min(entry.duration / 2));
         let (load, start) = (fault.load(entry, nodes, budget), entry.trigger.earliest());
-        Some(Self { fault, load, start, counted_end: end - uncounted, end })
+        Some(Self { fault, load, start, counted_end: Counting::Usual.end(entry, fault), end })
     }
 }
 

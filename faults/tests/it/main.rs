@@ -40,5 +40,6 @@ mod shards;
 mod shared;
 #[path = "../../../cluster/tests/it/simulated_time.rs"]
 mod simulated_time;
+mod themes;
 mod transparency;
 mod upgrades;

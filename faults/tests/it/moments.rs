@@ -3,7 +3,7 @@
 use crate::fake_environment::FakeEnvironment;
 use faults::{
     Budget, Environment, LoadChange, LoadMix, MomentLog, Nemesis, Playback, Receipt, Round,
-    RoundOptions, Schedule, Settings, Target, Trigger,
+    RoundOptions, Schedule, Settings, Target,
 };
 use history::NodeId;
 use serde_json::json;
@@ -132,9 +132,19 @@ fn seconds(receipt: &Receipt) -> f64 {
     receipt.healed.unwrap().as_seconds() - receipt.injected.as_seconds()
 }
 
-/// Explores three nodes for a quarter of an hour. They survive a crash of `crash` nodes.
+/// Explores three nodes for a quarter of an hour, without themes. They survive a crash of `crash` nodes.
 async fn explore(crash: usize, replayed: Vec<Schedule>) -> (FakeEnvironment, Vec<Receipt>) {
-    let (environment, seed) = (cluster([]), replayed.len() as u64);
+    explore_without(&["theme"], crash, replayed).await
+}
+
+async fn explore_without(
+    sources: &'static [&'static str],
+    crash: usize,
+    replayed: Vec<Schedule>,
+) -> (FakeEnvironment, Vec<Receipt>) {
+    let seed = replayed.len() as u64;
+    let mut environment = cluster([]);
+    environment.switched_off = sources;
     environment.seen.lock().unwrap().recovery = Duration::from_millis(300);
     environment.moments.as_ref().unwrap().lock().unwrap().replayed = replayed;
     let classes = ["kill", "partition", "pause", "snapshot", "transfer"];
@@ -170,7 +180,7 @@ async fn an_absence_grows_until_the_return_differs_which_is_struck_and_then_lead
 #[tokio::test(start_paused = true)]
 async fn maintenance_and_elections_are_struck_only_within_the_claim() {
     for crash in [1, 3] {
-        let (environment, receipts) = explore(crash, Vec::new()).await;
+        let (environment, receipts) = explore_without(&[], crash, Vec::new()).await;
         let count = |line| receipts.iter().filter(|one| is_struck_at(one, line)).count();
         assert!(count("compacting") > 10, "{}", count("compacting"));
         assert_eq!(count("campaigning") > 0, crash == 3);
@@ -195,21 +205,6 @@ async fn an_outdated_node_meets_a_restarted_one_without_the_leader() {
         let down = [outdated, witness, leader].map(|one| Some(one.injected));
         let up = [outdated, witness, leader].map(|one| one.healed);
         assert!([down, up].concat().is_sorted_by(|a, b| a < b), "{swap:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_deposed_leader_returns_after_its_successor_is_struck_if_that_is_claimed() {
-    for crash in [1, 3] {
-        let (environment, _) = explore(crash, Vec::new()).await;
-        let rounds = environment.moments.unwrap().into_inner().unwrap().strikes;
-        let returns = Vec::from_iter(rounds.iter().filter_map(|round| {
-            let [cut, next] = &round.entries[..] else { return None };
-            let Trigger::OnLeaderChange { latest, .. } = next.trigger else { return None };
-            let is_late = cut.target == Target::LeaderMinority && latest < cut.latest_end();
-            is_late.then(|| cut.latest_end() < next.latest_end())
-        }));
-        assert_eq!([true, false].map(|competes| returns.contains(&competes)), [crash == 3; 2]);
     }
 }
 

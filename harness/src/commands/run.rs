@@ -98,7 +98,9 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
             exact::check_system(&plan.system, !plan.hosts.is_empty())?;
         }
         if plan.pacing.strikes_moments && !args.exact.is_repetition() {
-            plan.strikes = moments::read(&folder)?.map(|log| log.strikes).unwrap_or_default();
+            let log = moments::read(&folder)?.unwrap_or_default();
+            plan.strikes = log.strikes;
+            plan.strike_sources = log.sources;
         }
         let time = plan.time;
         plan.strikes

@@ -32,8 +32,11 @@ impl SharedCatalog {
         system: String,
         log: Arc<Mutex<MomentLog>>,
     ) -> Result<Self, ResultsError> {
-        let known = moments::read_shared(&path, &system)?;
-        log.lock().unwrap_or_else(PoisonError::into_inner).catalog.clone_from(&known);
+        let (known, played) = moments::read_shared(&path, &system)?;
+        let mut own = log.lock().unwrap_or_else(PoisonError::into_inner);
+        own.catalog.clone_from(&known);
+        own.played = played;
+        drop(own);
         Ok(Self { path, system, log, known: Mutex::new(known) })
     }
 
@@ -42,7 +45,9 @@ impl SharedCatalog {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let log = || self.log.lock().unwrap_or_else(PoisonError::into_inner);
         let (own, mut merged) = (log().catalog.clone(), Catalog::default());
-        moments::update_shared(&self.path, &self.system, |shared| {
+        moments::update_shared(&self.path, &self.system, |shared, played| {
+            played.extend(log().played.iter().cloned());
+            log().played.extend(played.iter().cloned());
             shared.add_difference(&known, &own);
             merged.clone_from(shared);
         })?;
@@ -69,6 +74,7 @@ impl RunMoments {
         }
         let mut log = MomentLog::default();
         log.replayed.clone_from(&run.plan.strikes);
+        log.replayed_sources.clone_from(&run.plan.strike_sources);
         let log = Arc::new(Mutex::new(log));
         let open = |path| SharedCatalog::open(path, run.plan.catalog_name(), Arc::clone(&log));
         let shared = run.options.moments.clone().map(open).transpose()?.map(Arc::new);
@@ -104,9 +110,12 @@ mod tests {
         let runs = [(); 2].map(open);
         for (total, run) in (1..=4).zip(runs.iter().cycle()) {
             run.log.lock().unwrap().catalog.add_difference(&Catalog::default(), &struck(1));
+            run.log.lock().unwrap().played.insert(format!("theme {total}"));
             run.exchange().unwrap();
+            assert_eq!(run.log.lock().unwrap().played.len() as u64, total);
             assert_eq!(run.log.lock().unwrap().catalog, struck(total));
         }
-        assert_eq!(moments::read_shared(&path, "store").unwrap(), struck(4));
+        assert_eq!(moments::read_shared(&path, "store").unwrap().0, struck(4));
+        assert_eq!(open(()).log.lock().unwrap().played.len(), 4);
     }
 }

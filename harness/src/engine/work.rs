@@ -144,6 +144,7 @@ fn spawn_nemesis(
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())
         .with_quiet(run.collector.quiet.flag())
         .with_moments(moments.map(|moments| Arc::clone(&moments.log)))
+        .with_shares(run.plan.shares.clone())
         .with_timed_faults(run.plan.timed_faults().to_vec());
     let has_rounds = extension::has_rounds(run.plan);
     let (mut stopped, wait) = (stopped.clone(), extension::schedule_wait(run.plan));

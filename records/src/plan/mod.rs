@@ -175,6 +175,13 @@ pub struct PlanRecord {
     /// The strikes of the run that this one replays. A run without them chooses its own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strikes: Vec<faults::Schedule>,
+    /// The source of each of these strikes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strike_sources: Vec<String>,
+    /// The share of the time for each source of rounds. Zero switches a source off, and one that is not listed has its
+    /// usual share.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shares: BTreeMap<String, u32>,
     /// How the rounds are fitted to the system while they are played.
     #[serde(default, skip_serializing_if = "Pacing::is_default")]
     pub pacing: Pacing,

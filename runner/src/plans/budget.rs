@@ -1,20 +1,13 @@
 //! Checks that a schedule never affects more nodes than the system claims to survive.
 //!
 //! Random schedules always pass. A schedule from a file or an edited plan may exceed the budget, and then the cluster
-//! may fail without having a bug. Each fault counts from the earliest moment at which it can strike until the latest
-//! moment at which it can still be in effect. The last moments of a partition do not count, because a partition heals
-//! at once. Nodes that several entries affect through `same_as` count once.
+//! may fail without having a bug.
 
-use faults::{Budget, Entry, Load, NodeKind, Schedule, UNCOUNTED_END, registry};
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// The maximum number of entries that may be in effect together. Each entry is compared with all of them.
-const MAX_ACTIVE: usize = 64;
+use faults::{Budget, Counting, NodeKind, Schedule, registry};
 
 /// Checks that the schedule stays within `budget` at every moment. The error names the offending entries.
 pub(super) fn check(schedule: &Schedule, nodes: usize, budget: &Budget) -> Result<(), String> {
-    check_overlaps(schedule, nodes, budget, false)
+    budget.check(&schedule.entries, nodes, Counting::Usual)
 }
 
 /// Checks the options of each entry, and that the schedule stays within the claim of a kind of node. The overlaps of a
@@ -42,101 +35,7 @@ pub(super) fn check_round(
     nodes: usize,
     budget: &Budget,
 ) -> Result<(), String> {
-    check_overlaps(schedule, nodes, budget, budget.survives_outage(nodes))
-}
-
-fn check_overlaps(
-    schedule: &Schedule,
-    nodes: usize,
-    budget: &Budget,
-    allows_outage: bool,
-) -> Result<(), String> {
-    // Budget usage only grows when a fault starts, so checking the start times is enough.
-    let mut entries: Vec<&Entry> = schedule.entries.iter().collect();
-    entries.sort_by_key(|entry| entry.trigger.earliest());
-    let roots = roots(schedule);
-    // Each active entry with its load, the root of its group, and the time until which it counts.
-    let mut active: Vec<(&Entry, Load, u64, Duration)> = Vec::new();
-    for entry in entries {
-        let start = entry.trigger.earliest();
-        active.retain(|(.., until)| *until > start);
-        active.push((entry, load(entry, nodes, budget), roots[&entry.id], counted_until(entry)));
-        if active.len() > MAX_ACTIVE {
-            return Err(format!(
-                "entry {}: more entries may be in effect at once than the limit of {MAX_ACTIVE}",
-                entry.id
-            ));
-        }
-        let alone = |name: &str| registry::by_name(name).is_some_and(|f| !f.several_at_once());
-        let twin = active
-            .iter()
-            .rev()
-            .skip(1)
-            .map(|(other, ..)| other)
-            .find(|other| other.fault == entry.fault);
-        if let Some(twin) = twin.filter(|twin| alone(&twin.fault)) {
-            let (class, first, second) = (&entry.fault, twin.id, entry.id);
-            return Err(format!(
-                "only one {class} may be in effect at a time (entries {first}, {second})"
-            ));
-        }
-        if allows_outage {
-            continue;
-        }
-        let ids =
-            || Vec::from_iter(active.iter().map(|(entry, ..)| entry.id.to_string())).join(", ");
-        if active.len() > 1 && active.iter().any(|(_, load, ..)| *load == Load::Outage) {
-            return Err(format!(
-                "an outage of the whole cluster allows no other fault beside it (entries {})",
-                ids()
-            ));
-        }
-        // Entries that target the same nodes form a group, which counts with its largest node count.
-        let mut groups: BTreeMap<u64, usize> = BTreeMap::new();
-        for (_, load, root, _) in &active {
-            let group = groups.entry(*root).or_default();
-            *group = load.nodes().max(*group);
-        }
-        let (load, most) = (groups.values().sum::<usize>(), budget.down);
-        if load > most {
-            return Err(format!(
-                "{load} of {nodes} nodes may be lost at once, at most {most} can be (entries {})",
-                ids()
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Returns how much of the budget an entry uses. An unknown class counts as zero, because another check rejects it.
-fn load(entry: &Entry, nodes: usize, budget: &Budget) -> Load {
-    let fault = registry::by_name(&entry.fault);
-    fault.map_or(Load::Nodes(0), |fault| fault.load(entry, nodes, budget))
-}
-
-/// Returns the root of each entry's `same_as` chain: the id of the entry that chose the nodes.
-fn roots(schedule: &Schedule) -> BTreeMap<u64, u64> {
-    let mut links: BTreeMap<u64, u64> =
-        schedule.entries.iter().filter_map(|entry| Some((entry.id, entry.same_as?))).collect();
-    let mut roots = BTreeMap::new();
-    for entry in &schedule.entries {
-        // Each link is followed once, so a long chain costs little, and a circle ends.
-        let (mut chain, mut id) = (vec![entry.id], entry.id);
-        while let Some(earlier) = links.remove(&id) {
-            id = earlier;
-            chain.push(id);
-        }
-        let root = roots.get(&id).copied().unwrap_or(id);
-        roots.extend(chain.into_iter().map(|id| (id, root)));
-    }
-    roots
-}
-
-fn counted_until(entry: &Entry) -> Duration {
-    let edge =
-        if entry.shape.is_some() { UNCOUNTED_END.min(entry.duration / 2) } else { Duration::ZERO };
-    let heal = registry::by_name(&entry.fault).map_or(Duration::ZERO, |fault| fault.heal_time());
-    (entry.latest_end() + heal).saturating_sub(edge)
+    budget.check(&schedule.entries, nodes, Counting::WithOutages)
 }
 
 #[cfg(test)]

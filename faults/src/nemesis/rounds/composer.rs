@@ -120,17 +120,27 @@ impl<'a> Composer<'a> {
         true
     }
 
-    /// Lets a crash wait for a [checkpoint](Catalog::checkpoint). Returns whether the system has any.
-    pub(super) fn aim_at_checkpoint(
+    /// Lets a crash wait for the end of a disk operation that is a part of the usual work. Returns whether there is any.
+    pub(super) fn aim_at_usual(
         &mut self,
         crash: &mut Entry,
         catalog: &Catalog,
         within: Duration,
     ) -> bool {
-        let Some(any_of) = catalog.checkpoint(&mut self.random) else { return false };
-        let at_once = any_of.len();
-        crash.set_aim(Some(&Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) }));
+        let Some(moment) = self.pick(&catalog.usual()) else { return false };
+        crash.set_aim(Some(&Aim::new(vec![moment.clone()], whole_milliseconds(within))));
         true
+    }
+
+    pub(super) fn pick<T: Copy>(&mut self, choices: &[T]) -> Option<T> {
+        choices.get(self.random.below(choices.len().max(1) as u64) as usize).copied()
+    }
+
+    /// Draws a time of which each order of magnitude between the bounds is as likely as any other.
+    pub(super) fn any_magnitude(&mut self, least: Duration, most: Duration) -> Duration {
+        let doublings = (most.as_millis() / least.as_millis().max(1)).max(2).ilog2();
+        let high = most / (1 << self.random.below(doublings.min(20).into()));
+        self.random.between(high / 2, high)
     }
 
     /// Lets the clients work hard during an entry, as far as the user's settings allow.

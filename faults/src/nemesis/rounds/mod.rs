@@ -1,19 +1,17 @@
-//! Plays rounds: each one begins when the cluster has recovered from the previous one.
+//! Plays rounds. Each begins when the cluster has recovered from the previous one, except within a theme.
 //!
-//! Read `agenda` first: it decides where the next round comes from. `pacer` fits the drawn rounds to the system, and
-//! `untested` adds attempts for classes that have had no effect. `timed` has the faults that belong to a certain time.
-//! The other rounds follow from the `outcome` of earlier ones, and are made with the `composer`: `strikes` wait for a
-//! moment, and `lags`, `maintenance`, `leaders` and `quorums` drive the system into its rare states.
+//! Read `source` and `scheduler` first: they decide which of the `sources` gives the next round. `pacer` fits the drawn
+//! rounds to the system, and `untested` adds attempts for classes that have had no effect. `timed` has the faults that
+//! belong to a certain time. The other rounds follow from the `outcome` of earlier ones, and are made with the
+//! `composer`. `convalescence` keeps the rounds of a theme within the claims.
 
-mod agenda;
 mod composer;
-mod lags;
-mod leaders;
-mod maintenance;
+mod convalescence;
 mod outcome;
 mod pacer;
-mod quorums;
-mod strikes;
+mod scheduler;
+mod source;
+mod sources;
 mod timed;
 mod untested;
 
@@ -24,14 +22,16 @@ use crate::entry::{Entry, LoadChange, LoadMix};
 use crate::environment::Environment;
 use crate::schedule::rounds::Round;
 use crate::schedule::settings::Settings;
-use agenda::Agenda;
+use convalescence::Convalescence;
 use history::NodeId;
 use outcome::RoundOutcome;
-use pacer::{LONGEST_MARGIN, Pacer, SHORTEST_MARGIN};
+use pacer::{LONGEST_MARGIN, SHORTEST_MARGIN};
+use scheduler::Scheduler;
+use source::Proposal;
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::num::NonZeroU8;
 use std::time::Duration;
-use timed::TimedFaults;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The length of the fault-free period at the end of the work phase, if that is no more than a quarter of it.
@@ -78,7 +78,17 @@ impl Playback {
 
     /// Returns the classes with which a run strikes the moments that it learns.
     pub fn striking_classes() -> impl Iterator<Item = &'static str> {
-        strikes::CLASSES.into_iter().map(|(_, class)| class)
+        sources::strikes::CLASSES.into_iter().map(|(_, class)| class)
+    }
+
+    /// Returns the usual share of the time for each source of rounds that a run of `nodes` nodes has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shares(self, nodes: usize, settings: &Settings) -> BTreeMap<String, u32> {
+        let all = sources::SOURCES
+            .iter()
+            .map(|row| (row.name.to_owned(), row.share(self, nodes, settings)));
+        all.filter(|(_, share)| self.strikes_moments && *share > 0).collect()
     }
 }
 
@@ -100,42 +110,28 @@ impl Nemesis {
         await_takeover: impl Fn(NodeId) -> F + Send + Sync,
         stop: impl Future<Output = ()> + Send,
     ) -> PlayedSchedule {
-        let (start, mut stop, mut is_stopped) = (Instant::now(), std::pin::pin!(stop), false);
-        let (mut played, mut last_id) = (PlayedSchedule::default(), 0);
-        let mut pacer = Pacer::new(rounds, settings, playback, environment.shards().is_some());
+        let mut stop = std::pin::pin!(stop);
+        let mut is_stopped = false;
+        let mut played = PlayedSchedule::default();
+        let mut last_id = 0;
         let mut to_outlast = playback.failover;
-        let quiet_end = QUIET_END.min(settings.work / 4);
-        let left = || settings.work.saturating_sub(start.elapsed() + quiet_end);
-        let mut timed = TimedFaults::of(environment);
-        let mut agenda = Agenda::new(rounds, settings, playback, environment);
-        let (mut outcome, nodes) = (RoundOutcome::default(), environment.nodes());
+        let mut interlude = Interlude {
+            scheduler: Scheduler::new(rounds, settings, playback, environment),
+            convalescence: Convalescence::default(),
+            start: Instant::now(),
+        };
+        let mut outcome = RoundOutcome::default();
         // The disks count their moments from now on.
-        watch_all(environment, &nodes, WatchCommand::Report, Stage::Running).await;
+        watch_all(environment, &environment.nodes(), WatchCommand::Report, Stage::Running).await;
         while !is_stopped && played.unhealed.is_empty() {
-            tokio::select! {
+            let next = tokio::select! {
                 biased;
-                () = &mut stop => break,
-                () = environment.recovered() => {}
-            }
-            let restarted = outcome.restarted();
-            watch_all(environment, &restarted, WatchCommand::Report, Stage::Restart).await;
-            watch_all(environment, &nodes, WatchCommand::Report, Stage::Running).await;
-            agenda.learn(std::mem::take(&mut outcome), start.elapsed());
-            let next = timed.due(start.elapsed()).map(|round| (round, false));
-            let next = next.or_else(|| agenda.next(&mut pacer, start.elapsed(), left()));
-            let mut next = next.or_else(|| Some((timed.upcoming(start.elapsed())?, false)));
-            if next.is_none() {
-                tokio::select! {
-                    biased;
-                    () = &mut stop => break,
-                    asked = environment.further_round() => {
-                        let Some((class, left)) = asked else { break };
-                        next = pacer.further(&class, left);
-                    }
-                }
-            }
-            let Some((mut schedule, is_measuring)) = next else { continue };
-            let watched = pacer.aim(&mut schedule, environment).filter(|_| is_measuring);
+                () = &mut stop => None,
+                next = interlude.await_round(std::mem::take(&mut outcome)) => next,
+            };
+            let Some(Proposal { mut schedule, measures_failover, .. }) = next else { break };
+            let leader = interlude.scheduler.run.pacer.aim(&mut schedule, environment);
+            let watched = if measures_failover { leader } else { None };
             last_id = schedule.renumber(last_id);
             let mut takeover = None;
             let measured = async {
@@ -150,7 +146,8 @@ impl Nemesis {
                 }
             };
             if schedule.entries.is_empty() {
-                let length = (settings.work / STRETCH_PART).min(LONGEST_STRETCH).min(left());
+                let length =
+                    (settings.work / STRETCH_PART).min(LONGEST_STRETCH).min(interlude.left());
                 environment
                     .change_load(playback.heavy_load(LoadMix::Contention).unwrap_or_default());
                 let _ = timeout(length, ended).await;
@@ -162,9 +159,8 @@ impl Nemesis {
             outcome.writes = environment.acknowledged_writes().saturating_sub(writes);
             outcome.receipts.clone_from(&round.receipts);
             if watched.is_some() {
-                pacer.learn(&schedule.entries[0].fault, takeover);
+                interlude.scheduler.run.pacer.learn(&schedule.entries[0].fault, takeover);
             }
-            pacer.untested.record(&round.receipts);
             played.receipts.extend(round.receipts);
             played.unhealed.extend(round.unhealed);
         }
@@ -194,6 +190,61 @@ impl Nemesis {
     ) -> PlayedSchedule {
         let playback = Playback { is_scaled: true, failover: stated, ..Playback::default() };
         Self::play_drawn(rounds, settings, playback, environment, await_takeover, stop).await
+    }
+}
+
+/// What happens between two rounds.
+struct Interlude<'a> {
+    scheduler: Scheduler<'a>,
+    convalescence: Convalescence,
+    start: Instant,
+}
+
+impl Interlude<'_> {
+    fn left(&self) -> Duration {
+        let work = self.scheduler.run.composer.settings.work;
+        work.saturating_sub(self.start.elapsed() + QUIET_END.min(work / 4))
+    }
+
+    /// Completes when the next round may begin, or with `None` if the faults are over.
+    async fn await_round(&mut self, mut last: RoundOutcome) -> Option<Proposal> {
+        let environment = self.scheduler.run.composer.environment;
+        if self.scheduler.has_sequel() {
+            self.convalescence.add(&last);
+            self.learn(std::mem::take(&mut last)).await;
+            if let Some(sequel) = self.scheduler.sequel(self.left()) {
+                if !self
+                    .convalescence
+                    .allows(&sequel.schedule.entries, &self.scheduler.run.composer)
+                {
+                    self.recover().await;
+                }
+                return Some(sequel);
+            }
+        }
+        loop {
+            self.recover().await;
+            self.learn(std::mem::take(&mut last)).await;
+            if let Some(next) = self.scheduler.next(self.left()) {
+                return Some(next);
+            }
+            let (class, left) = environment.further_round().await?;
+            if let Some(further) = self.scheduler.run.pacer.further(&class, left) {
+                return Some(further.into());
+            }
+        }
+    }
+
+    async fn recover(&mut self) {
+        self.scheduler.run.composer.environment.recovered().await;
+        self.convalescence = Convalescence::default();
+    }
+
+    async fn learn(&mut self, outcome: RoundOutcome) {
+        let environment = self.scheduler.run.composer.environment;
+        watch_all(environment, &outcome.restarted(), WatchCommand::Report, Stage::Restart).await;
+        watch_all(environment, &environment.nodes(), WatchCommand::Report, Stage::Running).await;
+        self.scheduler.learn(outcome, self.start.elapsed());
     }
 }
 

@@ -8,7 +8,7 @@ use super::Playback;
 use super::untested::UntestedClasses;
 use crate::classes::registry;
 use crate::entry::{Entry, Trigger, whole_milliseconds};
-use crate::environment::Environment;
+use crate::environment::{Environment, Receipt};
 use crate::nemesis::scope::Scope;
 use crate::schedule::Schedule;
 use crate::schedule::rounds::{Round, is_within_budget, restarts_nodes, scale};
@@ -39,8 +39,6 @@ pub(super) struct Pacer<'a> {
     settings: &'a Settings,
     /// How many rounds were played or passed over.
     position: usize,
-    /// The same for the rounds with several faults, which an exploring run takes out of turn.
-    sequence_position: usize,
     /// The classes that no round has had yet.
     unplayed: BTreeSet<&'a str>,
     pub(super) untested: UntestedClasses<'a>,
@@ -74,7 +72,6 @@ impl<'a> Pacer<'a> {
             rounds,
             settings,
             position: 0,
-            sequence_position: 0,
             unplayed: rounds.iter().flat_map(|round| round.schedule.classes()).collect(),
             untested: UntestedClasses::new(rounds),
             playback,
@@ -105,18 +102,27 @@ impl<'a> Pacer<'a> {
         self.unplayed.is_empty() && !self.untested.has_attempts()
     }
 
-    /// Returns whether the drawn rounds must come before all others. An exploring run owes an early partition, and a turn
-    /// to each named class. In another run with an opening, every class has its turn first, but classes that may be left
-    /// out get only half of the run.
-    pub(super) fn is_behind(&self, left: Duration) -> bool {
-        let Playback { is_scaled, fits_classes, explores, .. } = self.playback;
-        let Settings { work, classes, .. } = self.settings;
-        if explores && self.playback.may_omit {
-            return self.unplayed.contains("partition") && left < *work * 9 / 10;
+    /// Takes note of the faults of any source. In an exploring run, a class with an effect has had its turn.
+    pub(super) fn record(&mut self, receipts: &[Receipt]) {
+        self.untested.record(receipts);
+        if self.playback.explores {
+            self.unplayed.retain(|class| self.untested.contains(class));
         }
+    }
+
+    /// Returns whether the drawn rounds must come before all others. An exploring run begins with a partition and a kill,
+    /// and ends with the classes that are still untested. In another run with an opening, every class has its turn
+    /// first, but classes that may be left out get only half of the run.
+    pub(super) fn is_behind(&self, left: Duration) -> bool {
+        let Playback { is_scaled, fits_classes, explores, may_omit, .. } = self.playback;
+        let work = &self.settings.work;
         if explores {
-            let open = self.unplayed.len() as f64 / classes.len().max(1) as f64;
-            return !self.has_opened() && left < work.mul_f64(0.2 + 0.75 * open);
+            let is_beginning =
+                ["partition", "kill"].iter().any(|class| self.unplayed.contains(class));
+            let time_per_class = (TIME_PER_CLASS + self.assumed_failover()) * 2;
+            let reserve = *work / 8 + time_per_class * self.untested.count() as u32;
+            let reserve = if may_omit { reserve.min(*work / 2) } else { reserve };
+            return is_beginning || !self.has_opened() && left < reserve;
         }
         (fits_classes || is_scaled && left > *work / 2) && !self.unplayed.is_empty()
     }
@@ -189,18 +195,19 @@ impl<'a> Pacer<'a> {
         for _ in self.rounds {
             let round = &self.rounds[self.position % self.rounds.len()];
             self.position += 1;
-            let was_taken = is_sequence(round) && self.position <= self.sequence_position;
-            if was_taken || self.playback.explores && round.name == Round::OUTAGE {
+            if self.playback.explores && round.name == Round::OUTAGE {
                 continue;
             }
             let classes = round.schedule.classes();
             let is_new = classes.iter().any(|class| self.unplayed.contains(class));
             let is_measuring = round.name == Round::FAILOVER && self.can_measure;
-            // A class needs no opening if another source of rounds has tested it.
-            let is_tested = |class: &&str| *class != "partition" && !self.untested.contains(class);
+            // Other sources have tested many classes, so an exploring run turns to the rest.
             let must_measure = is_measuring && self.measured.is_empty();
-            if self.playback.explores && is_new && !must_measure && classes.iter().all(is_tested) {
-                self.unplayed.retain(|class| !classes.contains(class));
+            let is_needless = !is_new
+                && !must_measure
+                && !self.unplayed.is_empty()
+                && round.name != Round::FOLLOWER_CUT;
+            if self.playback.explores && is_needless {
                 continue;
             }
             if let Some(schedule) = self.fitted(round, is_new, is_measuring, left) {
@@ -209,17 +216,6 @@ impl<'a> Pacer<'a> {
             }
         }
         None
-    }
-
-    /// Returns the next round with several faults that ends within `left`.
-    pub(super) fn next_sequence(&mut self, left: Duration) -> Option<Schedule> {
-        let first = self.sequence_position.max(self.position);
-        (first..first + self.rounds.len()).find_map(|position| {
-            let round = &self.rounds[position % self.rounds.len()];
-            let schedule = is_sequence(round).then(|| self.fitted(round, false, false, left))??;
-            self.sequence_position = position + 1;
-            Some(schedule)
-        })
     }
 
     /// Returns the round's faults with their real times, or `None` if the round should be passed over.
@@ -265,6 +261,10 @@ impl<'a> Pacer<'a> {
         let wanted = match known {
             _ if !is_measuring => length,
             Some(known) => known * 3 + LONGEST_MARGIN,
+            // The wait is in vain if no node ever takes over, so it must leave time for many other rounds.
+            None if self.playback.explores && self.playback.may_omit => {
+                (work / 5).min(LONGEST_FIRST_WAIT)
+            }
             None => (work * 2 / 5).min(LONGEST_FIRST_WAIT),
         };
         // The first failover may take nearly the whole run. Later ones leave time for the classes that are still to come.
@@ -326,28 +326,9 @@ impl<'a> Pacer<'a> {
     }
 }
 
-fn is_sequence(round: &Round) -> bool {
-    round.schedule.entries.len() > 1 && ![Round::OUTAGE, Round::WRITTEN].contains(&&*round.name)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::RoundOptions;
-
-    #[test]
-    fn a_sequence_may_precede_the_opening_and_does_not_come_again() {
-        let left = Duration::from_secs(600);
-        let settings = Settings::new(&["kill", "partition"], 3, left, 1);
-        let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
-        let mut pacer = Pacer::new(&rounds, &settings, Playback::default(), false);
-        let early = [(); 2].map(|()| pacer.next_sequence(left).unwrap());
-        assert!(early[0] != early[1] && early.iter().all(|round| round.entries.len() > 1));
-        let others = rounds.iter().map(|round| &round.schedule).filter(|one| !early.contains(one));
-        for round in others.take(30) {
-            assert_eq!(pacer.next(left).unwrap().0, *round);
-        }
-    }
 
     #[test]
     fn a_further_round_has_no_other_fault_while_its_class_has_had_no_effect() {

@@ -36,6 +36,10 @@ impl<'a> UntestedClasses<'a> {
         self.0.contains_key(class)
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn has_attempts(&self) -> bool {
         self.0.values().any(|(attempts, _)| *attempts < MAX_ATTEMPTS)
     }

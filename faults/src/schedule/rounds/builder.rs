@@ -290,19 +290,32 @@ impl<'a> RoundBuilder<'a> {
 
     /// Returns the next entry of the round, without adding it.
     fn entry(&mut self, fault: &dyn Fault, draft: Draft, trigger: Trigger) -> Entry {
-        let Draft { target, shape, heal, duration, mut how, .. } = draft;
-        if shape.is_some() {
-            // Accept new connections. The kernel retries an unanswered connection attempt only after a second, which is
-            // longer than most rounds.
-            how["accept"] = json!("serve");
-        }
-        if shape == Some(PartitionShape::Split) {
-            how["side"] = json!(splits(self.settings.nodes, 1, self.random).first());
-        }
-        let (id, seed) = (self.entries.len() as u64 + 1, self.random.draw() >> 11);
-        let fault = fault.name().to_owned();
-        Entry { id, fault, trigger, duration, target, same_as: None, shape, heal, how, seed }
+        let id = self.entries.len() as u64 + 1;
+        Entry { id, trigger, ..entry_of(fault, draft, self.settings.nodes, self.random) }
     }
+}
+
+/// Turns a draft into the first entry of a round.
+pub(crate) fn entry_of(
+    fault: &dyn Fault,
+    draft: Draft,
+    nodes: usize,
+    random: &mut Random,
+) -> Entry {
+    let Draft { target, shape, heal, duration, mut how, .. } = draft;
+    if shape.is_some() {
+        // Accept new connections. The kernel retries an unanswered connection attempt only after a second, which is
+        // longer than most rounds.
+        how["accept"] = json!("serve");
+    }
+    if shape == Some(PartitionShape::Split) {
+        how["side"] = json!(splits(nodes, 1, random).first());
+    }
+    // JSON readers that use doubles keep only 53 bits of an integer.
+    let seed = random.draw() >> 11;
+    let fault = fault.name().to_owned();
+    let trigger = Trigger::At { time: Duration::ZERO };
+    Entry { id: 1, fault, trigger, duration, target, same_as: None, shape, heal, how, seed }
 }
 
 /// Multiplies the times of a round by `factor`, and the delays in its options by `option_factor`.

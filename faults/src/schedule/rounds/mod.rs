@@ -18,8 +18,9 @@ mod races;
 mod recipes;
 mod shards;
 
+pub(crate) use super::budget::restarts_nodes;
 pub(crate) use budget::is_within_budget;
-pub(crate) use builder::{USUAL_ELECTION, scale};
+pub(crate) use builder::{USUAL_ELECTION, entry_of, scale};
 
 use crate::entry::{Entry, Trigger};
 use crate::fault::Fault;
@@ -129,11 +130,6 @@ impl Round {
         rounds.retain(|round| !round.length().is_zero() && round.length() <= settings.work);
         Ok(rounds)
     }
-}
-
-/// Returns whether the heal of this fault starts processes, which may take any time.
-pub(crate) fn restarts_nodes(fault: &dyn Fault) -> bool {
-    fault.takes_down() && !fault.only_stops()
 }
 
 #[derive(Clone, Copy)]

@@ -2,7 +2,7 @@
 //!
 //! A run may have time for little else, so the most valuable rounds come first: a failover, a follower that is cut off,
 //! and the core classes. Classes that restart nodes come last, because a restart may take half of the run. A long run
-//! keeps only the partitions first, which measure the failover.
+//! begins with the partitions, which measure the failover, and a kill. Its other classes come in any order.
 
 use super::builder::{RoundBuilder, USUAL_ELECTION};
 use super::{Round, RoundOptions, restarts_nodes};
@@ -27,9 +27,10 @@ const FAILOVERS: [Step; 3] = [
 const TWO_ELECTIONS: (u64, u64) = (1500, 1500);
 /// A follower that is cut off returns stale values at once or never, so this fault need not outlast a failover.
 const FOLLOWER_CUT: Step = divide(Isolate, Follower, NOW, (2000, 2000));
-const FOLLOWER_CUT_NAME: &str = "follower-cut";
 
 impl Round {
+    pub(crate) const FOLLOWER_CUT: &str = "follower-cut";
+
     /// Returns the factor for the round's times on a system with this failover time. Only a round that can depose a
     /// leader is scaled. Any other fault has the same effect on a slow system as on a fast one.
     pub(crate) fn factor(&self, failover: Duration) -> f64 {
@@ -39,7 +40,7 @@ impl Round {
         };
         let factor = failover.div_duration_f64(USUAL_FAILOVER);
         match self.schedule.entries.iter().any(can_depose) {
-            true if self.name == FOLLOWER_CUT_NAME => factor.min(1.0),
+            true if self.name == Self::FOLLOWER_CUT => factor.min(1.0),
             true => factor,
             false => 1.0,
         }
@@ -57,7 +58,8 @@ pub(super) fn draw(
     random.shuffle(&mut classes);
     classes.sort_by_key(|fault| {
         let is_first = fault.name() == FOLLOWER_CUT.fault;
-        let early = [options.favours(*fault), is_first];
+        let is_second = options.shuffles_opening && fault.name() == "kill";
+        let early = [options.favours(*fault), is_first, is_second];
         let value = [!restarts_nodes(*fault), fault.is_core(), fault.has_shapes()];
         std::cmp::Reverse((early, value.map(|is_so| is_so && !options.shuffles_opening)))
     });
@@ -73,7 +75,7 @@ pub(super) fn draw(
         if fault.name() == FOLLOWER_CUT.fault {
             let mut builder = RoundBuilder::new(settings, random);
             builder.add_step(&FOLLOWER_CUT);
-            rounds.push(builder.finish(FOLLOWER_CUT_NAME, USUAL_ELECTION));
+            rounds.push(builder.finish(Round::FOLLOWER_CUT, USUAL_ELECTION));
         }
     }
     let longest = settings.work / if settings.nodes == 1 { 6 } else { 2 };

@@ -3,7 +3,7 @@
 //! An episode is a round, or else a group of faults that overlap. Most failures come from one of the last episodes.
 
 use super::candidate::{delayed, lead_in};
-use faults::{Entry, Receipt, Target, Trigger};
+use faults::{Budget, Counting, Entry, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
 use reader::verdicts::coverage::failover;
 use records::{Observation, Role};
@@ -137,7 +137,33 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
             seed: 0,
         }
     };
-    receipts.iter().enumerate().map(entry).collect()
+    let mut entries = Vec::from_iter(receipts.iter().enumerate().map(entry));
+    if plan.pacing.explores && plan.kinds.is_empty() {
+        let nodes = usize::from(plan.nodes);
+        plan.system().own_classes().sync_scope(|| space_out(&mut entries, nodes, &plan.fault_budget));
+    }
+    entries
+}
+
+/// Delays faults until the schedule stays within the claims. A theme goes on as soon as a heal is complete, but a
+/// schedule must allow for the longest usual heal.
+pub(super) fn space_out(entries: &mut [Entry], nodes: usize, budget: &Budget) {
+    const STEP: Duration = Duration::from_millis(200);
+    const MOST_STEPS: usize = 25;
+    /// How many earlier entries can still be in effect.
+    const NEIGHBOURS: usize = 12;
+    let mut delay = Duration::ZERO;
+    for position in 0..entries.len() {
+        let recorded = entries[position].trigger;
+        for _ in 0..MOST_STEPS {
+            entries[position].trigger = delayed(recorded, |time| time + delay);
+            let near = &entries[position.saturating_sub(NEIGHBOURS)..=position];
+            if budget.check(near, nodes, Counting::WithOutages).is_ok() {
+                break;
+            }
+            delay += STEP;
+        }
+    }
 }
 
 /// Returns a fault's intended duration. The receipt's times are inexact: they include the heal, and a failure may have

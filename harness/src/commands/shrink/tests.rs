@@ -164,3 +164,18 @@ fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
     assert!(result(0, earlier.path()).unwrap_err().message.contains("not confirmed"));
     assert!(result(3, earlier.path()).unwrap().starts_with("Failed in 3 of 3 runs"));
 }
+
+#[test]
+fn the_faults_of_a_theme_are_delayed_only_as_far_as_the_claims_need() {
+    let starts = |crash| {
+        let mut entries = [(0, "kill"), (300, "kill"), (310, "snapshot")].map(|(ms, class)| {
+            let entry = serde_json::json!({"id": ms + 1, "fault": class, "trigger": {"at": {"ms": ms}},
+                "duration_ms": 100, "target": "n1", "seed": 1});
+            serde_json::from_value::<faults::Entry>(entry).unwrap()
+        });
+        super::episodes::space_out(&mut entries, 3, &faults::Budget { crash, ..faults::Budget::majority(3) });
+        entries.map(|entry| entry.trigger.earliest().as_millis())
+    };
+    assert_eq!(starts(3), [0, 300, 310]);
+    assert_eq!(starts(1), [0, 700, 710]);
+}

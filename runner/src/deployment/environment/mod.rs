@@ -23,6 +23,7 @@ use history::{Nanos, NodeId};
 use new_lines::NewLines;
 use restores::RestoreLog;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -93,6 +94,7 @@ pub struct RealEnvironment<W> {
     restores: parking_lot::Mutex<RestoreLog>,
     quiet: Option<watch::Receiver<bool>>,
     timed_faults: Vec<faults::Entry>,
+    shares: BTreeMap<String, u32>,
     moments: Option<Arc<Mutex<MomentLog>>>,
     new_lines: parking_lot::Mutex<NewLines>,
 }
@@ -117,6 +119,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             restores,
             quiet: None,
             timed_faults: Vec::new(),
+            shares: BTreeMap::new(),
         }
     }
 
@@ -130,6 +133,12 @@ impl<W: RunObserver> RealEnvironment<W> {
     #[doc(hidden)]
     pub fn with_timed_faults(self, timed_faults: Vec<faults::Entry>) -> Self {
         Self { timed_faults, ..self }
+    }
+
+    /// Gives the sources of rounds these shares of the time.
+    #[doc(hidden)]
+    pub fn with_shares(self, shares: BTreeMap<String, u32>) -> Self {
+        Self { shares, ..self }
     }
 
     /// Lets the nemesis watch the moments of the nodes.
@@ -247,6 +256,10 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn upgrades(&self) -> Option<&dyn faults::Upgrades> {
         self.deployment.inner.settings.node.variant.as_ref().map(|_| self as &dyn faults::Upgrades)
+    }
+
+    fn share(&self, source: &str) -> Option<u32> {
+        self.shares.get(source).copied()
     }
 
     fn timed_faults(&self) -> &[faults::Entry] {

@@ -138,6 +138,8 @@ impl Plan {
             schedule: Schedule::default(),
             rounds: Vec::new(),
             strikes: Vec::new(),
+            strike_sources: Vec::new(),
+            shares: Default::default(),
             pacing: super::pacing::of(system, request),
             base_directory: None,
             own_workload: subject.own,
@@ -293,7 +295,7 @@ impl Plan {
                 |part: &Schedule, kind: &NodeKind| budget::check_claim(part, kind, place > 0);
             kinds::check_each(schedule, &kinds, check).map_err(Failure::usage)?;
         }
-        Ok(())
+        self.check_shares()
     }
 }
 

@@ -2,6 +2,8 @@
 
 use crate::plans::{Plan, Request};
 use faults::{Entry, Fault, Schedule};
+use records::values::exit::Failure;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A shorter run of a cluster needs its time for the drawn rounds.
@@ -24,6 +26,21 @@ impl Plan {
             self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
             self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
         }
+        self.shares = self.usual_shares();
+    }
+
+    fn usual_shares(&self) -> BTreeMap<String, u32> {
+        self.playback().shares(self.nodes.into(), &self.schedule_settings())
+    }
+
+    /// Checks that an edited plan gives shares only to the sources that its run has.
+    pub(super) fn check_shares(&self) -> Result<(), Failure> {
+        let usual = self.usual_shares();
+        let Some(unknown) = self.shares.keys().find(|name| !usual.contains_key(*name)) else {
+            return Ok(());
+        };
+        let known = Vec::from_iter(usual.keys().map(String::as_str));
+        Err(Failure::unknown_name("source", unknown, "`shares`", &known))
     }
 
     /// Returns whether the drawn rounds leave room for strikes. The rounds of shards are long, and have their own aims.

@@ -5,8 +5,10 @@
 //! survive only if these *witnesses* have stored them, and do not yield to the outdated nodes.
 
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
-use super::leaders::LONGEST_PART;
+use super::source::{Proposal, RoundSource, RunState};
+use super::timeouts::LONGEST_PART;
 use crate::entry::{Entry, whole_milliseconds};
+use crate::moments::MomentLog;
 use crate::nemesis::scope::Scope;
 use crate::target::Target;
 use serde_json::json;
@@ -17,8 +19,21 @@ const SERVICE: Duration = Duration::from_millis(400);
 /// The delay of syncs before a power loss, which comes after at most three times as long.
 const SLOW_SYNC: Duration = Duration::from_millis(50);
 
+#[derive(Default)]
+pub(super) struct Swaps;
+
+impl RoundSource for Swaps {
+    fn propose(&mut self, run: &mut RunState<'_>, _log: &mut MomentLog) -> Option<Proposal> {
+        if run.outage.is_some() {
+            return None;
+        }
+        let round = swap(&mut run.composer, run.restart?)?;
+        run.fit(round)
+    }
+}
+
 /// Returns the round for nodes that `restart` in this time, or `None` if the system does not claim to survive it.
-pub(super) fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
+fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
     let kill = composer.entry(&[(1, "kill")], None)?;
     let (scope, settings) = (Scope::of(&kill, composer.environment), composer.settings_of(&kill));
     let (mut nodes, minority) = (scope.nodes.clone(), Target::Minority.size(settings.nodes));

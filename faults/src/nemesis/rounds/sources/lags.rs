@@ -2,15 +2,19 @@
 //!
 //! After a short absence, a follower works off a backlog from the log. After a long one, most systems send it their whole
 //! state instead. No system tells where that border is, so the long absence grows until the return looks different.
+//! The node that has returned is then made the leader.
 
-use super::composer::{Composer, at};
+use super::composer::{BRIEF, Composer, LEAD_IN, at};
 use super::outcome::RoundOutcome;
+use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
 use crate::fault::Fault;
-use crate::moments::{Catalog, Exploration, Moment};
+use crate::moments::{Catalog, Exploration, Moment, MomentLog};
+use crate::nemesis::scope::Scope;
 use crate::network::link::Heal;
 use crate::target::Target;
+use history::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -44,15 +48,58 @@ pub(super) struct Lags {
     /// The length of the next long absence. Zero until a short one has shown the rate of writes.
     length: Duration,
     /// Whether even the longest absence has shown nothing new.
-    pub(super) is_exhausted: bool,
+    is_exhausted: bool,
+    stage: Stage,
+}
+
+/// What the source is playing, or owes.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Short,
+    Long,
+    Returned(NodeId),
+    Promotion,
+}
+
+impl RoundSource for Lags {
+    fn is_due(&self, _run: &RunState<'_>, _log: &MomentLog) -> bool {
+        matches!(self.stage, Stage::Returned(_))
+    }
+
+    fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
+        let composer = &mut run.composer;
+        let is_short = self.length.is_zero()
+            || self.length > run.left
+            || self.is_exhausted && composer.random.chance(95);
+        let round;
+        (self.stage, round) = match self.stage {
+            Stage::Returned(node) => (Stage::Promotion, promote(composer, node)),
+            _ if is_short => (Stage::Short, self.draw_short(composer, &log.catalog)),
+            _ => (Stage::Long, self.draw_long(composer, &log.catalog)),
+        };
+        run.fit(round?)
+    }
+
+    fn learn(&mut self, outcome: &RoundOutcome, run: &RunState<'_>, log: &mut MomentLog) {
+        if self.stage == Stage::Promotion {
+            return;
+        }
+        let is_long = self.stage == Stage::Long;
+        self.compare(
+            is_long,
+            outcome,
+            run.composer.settings.work,
+            log.exploration.get_or_insert_default(),
+        );
+        if is_long && let Some(node) = outcome.receipts.last().and_then(|last| last.nodes.first()) {
+            self.stage = Stage::Returned(*node);
+        }
+    }
 }
 
 impl Lags {
-    pub(super) fn draw_short(
-        &mut self,
-        composer: &mut Composer<'_>,
-        catalog: &Catalog,
-    ) -> Option<Vec<Entry>> {
+    fn draw_short(&mut self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
         let is_first = self.length.is_zero();
         let mut absence = match is_first {
             true => CLASSES.iter().find_map(|class| composer.entry(&[*class], None))?,
@@ -70,11 +117,7 @@ impl Lags {
         Some(round)
     }
 
-    pub(super) fn draw_long(
-        &self,
-        composer: &mut Composer<'_>,
-        catalog: &Catalog,
-    ) -> Option<Vec<Entry>> {
+    fn draw_long(&self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
         let mut absence = composer.copy(self.first.as_ref().filter(|_| !self.length.is_zero())?);
         (absence.trigger, absence.duration) = (at(WARM_UP), whole_milliseconds(self.length));
         let mut round = leave_behind(composer, absence)?;
@@ -86,7 +129,7 @@ impl Lags {
     }
 
     /// Takes note of a round. A crash brings steps of its own, so only a return without one is compared.
-    pub(super) fn learn(
+    fn compare(
         &mut self,
         is_long: bool,
         outcome: &RoundOutcome,
@@ -163,7 +206,32 @@ fn strike_return(
             (crash.same_as, crash.target) = (None, Target::Leader);
         }
         // An absent node writes nothing, so its usual disk operations show that the catch-up has begun.
-        composer.aim_at_checkpoint(&mut crash, catalog, within);
+        composer.aim_at_usual(&mut crash, catalog, within);
     }
     composer.add(round, crash);
+}
+
+/// Returns a round after which `node` is likely to lead. In most systems, clients see only the state of the leader.
+///
+/// Without a transfer, the leader is deposed. Just before, other followers miss some writes, so that they lose the election.
+fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<Entry>> {
+    let environment = composer.environment;
+    let mut scopes = composer.patterns.iter().map(|&one| (one, Scope::of(one, environment)));
+    let (pattern, scope) = scopes.find(|(_, scope)| scope.nodes.contains(&node))?;
+    let leader = scope.leader().filter(|leader| *leader != node)?;
+    if let Some(transfer) = composer.entry(&[(1, "transfer")], Some(pattern)) {
+        return composer.round(&Entry { duration: LEAD_IN * 3, ..transfer }, &[Target::Node(node)]);
+    }
+    let mut depose = composer.entry(&CLASSES, Some(pattern))?;
+    let duration = whole_milliseconds(composer.failover * 3 / 2);
+    (depose.trigger, depose.duration) = (at(LEAD_IN), duration);
+    let mut round = composer.round(&depose, &[Target::Leader])?;
+    let rivals = scope.nodes.iter().filter(|other| ![node, leader].contains(*other));
+    for (id, rival) in (2..).zip(rivals.take(composer.settings_of(pattern).budget.down)) {
+        let Some(mut cut) = composer.entry(&[(1, "partition")], Some(pattern)) else { break };
+        (cut.trigger, cut.duration) = (at(Duration::ZERO), LEAD_IN + BRIEF);
+        let (target, heal) = (Target::Node(*rival), Some(Heal::Cut));
+        composer.add(&mut round, Entry { id, target, heal, ..cut });
+    }
+    Some(round)
 }

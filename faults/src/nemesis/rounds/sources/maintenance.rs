@@ -3,12 +3,13 @@
 //! A class first runs undisturbed, which shows its steps and how long it takes. Later crashes wait for these steps, or
 //! come by the clock, because much maintenance only makes the writes that a node makes all the time.
 
-use super::composer::{Composer, at};
+use super::composer::at;
 use super::outcome::RoundOutcome;
+use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
 use crate::entry::{Entry, LoadMix};
 use crate::fault::{Capability, Fault};
-use crate::moments::{Catalog, Exploration, Moment};
+use crate::moments::{Moment, MomentLog};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -30,12 +31,9 @@ pub(super) struct Maintenance {
     turn: usize,
 }
 
-impl Maintenance {
-    pub(super) fn draw(
-        &mut self,
-        composer: &mut Composer<'_>,
-        catalog: &Catalog,
-    ) -> Option<Vec<Entry>> {
+impl RoundSource for Maintenance {
+    fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
+        let composer = &mut run.composer;
         let mut patterns = composer.patterns.clone();
         patterns.retain(|entry| registry::by_name(&entry.fault).is_some_and(is_maintenance));
         let classes = Vec::from_iter(patterns.chunk_by(|a, b| a.fault == b.fault));
@@ -52,7 +50,7 @@ impl Maintenance {
             let fits = |moment: &Moment| steps.contains(&moment.step());
             let wait = (ARMED, *took * 2 + duration + MARGIN);
             if !(composer.random.chance(70)
-                && composer.aim_at_rare(&mut crash, catalog, fits, wait))
+                && composer.aim_at_rare(&mut crash, &log.catalog, fits, wait))
             {
                 let soonest = *took / 2 + Duration::from_millis(2);
                 let delay = composer.random.between(soonest, *took + duration / 4);
@@ -60,15 +58,11 @@ impl Maintenance {
             }
             composer.add(&mut round, crash);
         }
-        Some(round)
+        run.fit(round)
     }
 
-    /// Returns how many classes have run undisturbed.
-    pub(super) fn known_classes(&self) -> usize {
-        self.known.len()
-    }
-
-    pub(super) fn learn(&mut self, outcome: &RoundOutcome, record: &mut Exploration) {
+    fn learn(&mut self, outcome: &RoundOutcome, _run: &RunState<'_>, log: &mut MomentLog) {
+        let record = log.exploration.get_or_insert_default();
         let [work, crashes @ ..] = &outcome.receipts[..] else { return };
         *record.maintenance.entry(work.fault.clone()).or_default() += crashes.len() as u64;
         if let Some(done) = work.in_effect.filter(|_| work.effective && crashes.is_empty()) {

@@ -2,22 +2,22 @@
 //!
 //! A strike of its own begins in a healthy cluster. It waits for many moments at once, so no time is lost on one that
 //! does not come, but the rare ones have the first half of the wait to themselves. Moments of elections and repairs never
-//! come in a healthy cluster, so [`arm`] adds a strike to other rounds.
+//! come in a healthy cluster, so themes strike those.
 
-use super::composer::{BRIEF, Composer, POWER_LOSS};
-use super::maintenance::is_maintenance;
+use super::composer::{Composer, POWER_LOSS};
+use super::outcome::RoundOutcome;
+use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
 use crate::disk::Torn;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
-use crate::fault::{Capability, Fault};
-use crate::moments::{Aim, Catalog, Moment, WantedMoment};
+use crate::moments::{Aim, Catalog, Moment, MomentLog, WantedMoment};
 use crate::target::Target;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The classes that strike, with their weights.
-pub(super) const CLASSES: [(u64, &str); 4] =
+pub(in crate::nemesis) const CLASSES: [(u64, &str); 4] =
     [(70, POWER_LOSS), (20, "kill"), (6, "partition"), (4, "pause")];
 /// Their weights in a cluster that is explored. Other rounds pause and cut off its nodes, and a kill heals sooner.
 const IN_CLUSTER: [(u64, &str); 4] =
@@ -26,8 +26,6 @@ const IN_CLUSTER: [(u64, &str); 4] =
 const WANTED_LIMIT: usize = 100;
 /// The most moments that a strike waits for in a restart, where they all count at once.
 const WANTED_IN_RESTART: usize = 3;
-/// The most moments that stay armed during another round.
-const ARMED: usize = 20;
 /// The usual wait for a moment.
 const WAIT: Duration = Duration::from_millis(600);
 /// A single node waits so many times as long for a rare disk operation. Each strike restarts it, and it may need that
@@ -40,11 +38,13 @@ pub(super) struct Strikes {
     missed: BTreeMap<String, u64>,
     /// The rare steps that the last strike preferred, and the length of its wait in usual waits.
     awaited: (Vec<String>, u64),
+    /// How many strikes of an earlier run were repeated.
+    replayed: usize,
 }
 
 impl Strikes {
     /// Returns a strike of its own, or `None` if no moment of the drawn sort is known.
-    pub(super) fn draw(
+    fn draw(
         &mut self,
         composer: &mut Composer<'_>,
         catalog: &mut Catalog,
@@ -106,26 +106,35 @@ impl Strikes {
         let within = if at_once > 0 { WAIT * patience } else { WAIT };
         Aim { at_once, ..Aim::new(wanted.into_iter().map(|one| one.moment).collect(), within) }
     }
+}
 
-    /// Takes note of the moment at which the last strike came, if it did.
-    pub(super) fn learn(&mut self, struck: Option<&Moment>) {
+impl RoundSource for Strikes {
+    /// A replay hurries, so that it reaches the last strike even if its timing is slower.
+    fn is_due(&self, run: &RunState<'_>, log: &MomentLog) -> bool {
+        let is_off = run.composer.environment.share(super::STRIKE) == Some(0);
+        let has_more = !run.composer.playback.explores && self.replayed < log.replayed.len();
+        has_more && !is_off && !run.pacer.is_behind(run.left)
+    }
+
+    fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
+        if !run.composer.playback.explores && !log.replayed.is_empty() {
+            let earlier = &log.replayed[self.replayed % log.replayed.len()];
+            self.replayed += 1;
+            return run.fit(earlier.entries.clone());
+        }
+        let strike = (0..8)
+            .find_map(|_| self.draw(&mut run.composer, &mut log.catalog, run.outage.is_none()))?;
+        run.fit(strike)
+    }
+
+    fn learn(&mut self, outcome: &RoundOutcome, _run: &RunState<'_>, _log: &mut MomentLog) {
         let (steps, waits) = std::mem::take(&mut self.awaited);
-        let struck = struck.map(Moment::step).unwrap_or_default();
+        let struck = outcome.strike().map(|strike| strike.moment.step()).unwrap_or_default();
         self.missed.remove(&struck);
         if !steps.contains(&struck) {
             steps.into_iter().for_each(|step| *self.missed.entry(step).or_default() += waits);
         }
     }
-}
-
-/// Returns a kill of busy followers at a checkpoint. A race between threads spoils only a few of a hundred checkpoints,
-/// so one strike at this moment proves little. Followers restart without an election, which leaves time for many.
-pub(super) fn at_checkpoint(composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
-    let mut kill = composer.entry(&[(1, "kill")], None)?;
-    composer.add_load(&mut kill, LoadMix::Growth);
-    let has_followers = composer.settings_of(&kill).nodes > 1;
-    (has_followers && composer.aim_at_checkpoint(&mut kill, catalog, WAIT)).then_some(())?;
-    composer.round(&kill, &[Target::Followers, Target::Follower])
 }
 
 fn aim_at_restart(wanted: Vec<WantedMoment>, catalog: &mut Catalog) -> Aim {
@@ -134,31 +143,4 @@ fn aim_at_restart(wanted: Vec<WantedMoment>, catalog: &mut Catalog) -> Aim {
         catalog.update(moment, |record| record.restarts += 1);
     }
     Aim { in_restart: true, ..Aim::new(any_of, WAIT / 2) }
-}
-
-/// Returns whether a crash may come at any time of these faults, as it does in a storm.
-pub(super) fn can_join(round: &[Entry]) -> bool {
-    let can_join = |fault: &dyn Fault| {
-        CLASSES.iter().any(|(_, class)| *class == fault.name())
-            || matches!(fault.power(), Capability::Cut | Capability::Transfer)
-            || is_maintenance(fault)
-    };
-    round.iter().all(|entry| registry::by_name(&entry.fault).is_some_and(can_join))
-}
-
-/// Adds a crash that waits for rare moments throughout a round, and while the cluster recovers from it. If the system
-/// can lose no further node, only the nodes of the first fault are watched.
-pub(super) fn arm(composer: &mut Composer<'_>, catalog: &Catalog, round: &mut Vec<Entry>) {
-    let (Some(first), Some(end)) = (round.first(), round.iter().map(Entry::latest_end).max())
-    else {
-        return;
-    };
-    let (same_as, start) = (Some(first.id), first.trigger.latest() + BRIEF);
-    let Some(mut crash) = composer.crash(round, start) else { return };
-    let within = end.saturating_sub(start) + composer.failover.min(WAIT);
-    if composer.aim_at_rare(&mut crash, catalog, |_| true, (ARMED, within))
-        && !composer.add(round, crash.clone())
-    {
-        composer.add(round, Entry { same_as, ..crash });
-    }
 }

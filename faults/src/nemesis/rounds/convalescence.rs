@@ -1,0 +1,69 @@
+//! Decides whether a round may begin although the cluster has not been seen to recover.
+//!
+//! A node that has restarted may lack data until it has caught up. Unless the system claims to keep its data through a
+//! crash of all nodes, such a node counts as lost until the next recovery. So does any node that has lost files.
+
+use super::composer::Composer;
+use super::outcome::RoundOutcome;
+use crate::classes::registry;
+use crate::entry::Entry;
+use crate::fault::{Capability, Load};
+use crate::schedule::rounds::restarts_nodes;
+use crate::target::Target;
+use history::NodeId;
+use std::collections::BTreeSet;
+
+/// After so many rounds in a row without a write, further faults would only meet a cluster that does nothing.
+const IDLE_ROUNDS: u32 = 3;
+
+/// What has happened since the last recovery.
+#[derive(Default)]
+pub(super) struct Convalescence {
+    restarted: BTreeSet<NodeId>,
+    has_lost_files: bool,
+    idle_rounds: u32,
+}
+
+impl Convalescence {
+    pub(super) fn add(&mut self, outcome: &RoundOutcome) {
+        self.restarted.extend(outcome.restarted());
+        self.has_lost_files |= outcome.receipts.iter().any(|receipt| loses_files(&receipt.fault));
+        self.idle_rounds = if outcome.writes == 0 { self.idle_rounds + 1 } else { 0 };
+    }
+
+    pub(super) fn allows(&self, round: &[Entry], composer: &Composer<'_>) -> bool {
+        let Some(first) = round.first() else { return false };
+        // The other nodes must be up to date before one loses its copy.
+        if self.idle_rounds >= IDLE_ROUNDS || round.iter().any(|entry| loses_files(&entry.fault)) {
+            return false;
+        }
+        let settings = composer.settings_of(first);
+        if settings.budget.survives_outage(settings.nodes) && !self.has_lost_files {
+            return true;
+        }
+        let load = |entry: &Entry| {
+            registry::by_name(&entry.fault)
+                .map(|fault| fault.load(entry, settings.nodes, &settings.budget))
+        };
+        if round.iter().any(|entry| load(entry) == Some(Load::Outage)) {
+            return false;
+        }
+        let is_counted = |entry: &Entry| {
+            let is_restarted =
+                matches!(entry.target, Target::Node(node) if self.restarted.contains(&node));
+            is_restarted && load(entry) == Some(Load::Nodes(1))
+        };
+        let further: usize =
+            round.iter().filter(|entry| !is_counted(entry)).filter_map(load).map(Load::nodes).sum();
+        self.restarted.is_empty() || self.restarted.len() + further <= settings.budget.down
+    }
+}
+
+/// Returns whether a node may return from a fault of this class without all that it had synced.
+pub(super) fn loses_files(class: &str) -> bool {
+    registry::by_name(class).is_some_and(|fault| {
+        fault.damages_files()
+            || fault.power() == Capability::Membership
+            || fault.is_own() && restarts_nodes(fault)
+    })
+}

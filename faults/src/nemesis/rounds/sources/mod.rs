@@ -1,0 +1,60 @@
+//! The sources of rounds. A new source is one file here, and one row in [`SOURCES`].
+//!
+//! `themes` is the main one, and knows no bug. The others do what chance would seldom do within a run: they walk through
+//! all moments, or search for the length of an absence.
+
+mod lags;
+mod maintenance;
+mod planned;
+mod stretches;
+pub(super) mod strikes;
+mod swaps;
+mod themes;
+mod timeouts;
+
+use super::source::RoundSource;
+use super::{Playback, composer, convalescence, outcome, source};
+use crate::schedule::settings::Settings;
+
+pub(super) const STRIKE: &str = "strike";
+
+/// Each source with its shares of the time, in percent. Of several obligations, the first in this list is played.
+///
+/// The columns are a plain run, a plain run of one node that can lose power, and exploring runs of a cluster, of one node,
+/// and of one node that can lose power. Such a node has little else to fear.
+pub(super) const SOURCES: [Row; 10] = [
+    row::<planned::Replay>("replay", [0; 5]),
+    row::<planned::Outage>("outage", [0; 5]),
+    row::<strikes::Strikes>(STRIKE, [20, 90, 10, 15, 45]),
+    row::<planned::Drawn>("drawn", [80, 10, 4, 5, 5]),
+    row::<themes::Themes>(themes::NAME, [0, 0, 56, 50, 28]),
+    row::<lags::Lags>("absence", [0, 0, 12, 0, 0]),
+    row::<maintenance::Maintenance>("maintenance", [0, 0, 8, 10, 7]),
+    row::<timeouts::TimeoutSweep>("timeout", [0, 0, 4, 0, 0]),
+    row::<swaps::Swaps>("swap", [0, 0, 4, 0, 0]),
+    row::<stretches::Stretches>("stretch", [0, 0, 2, 20, 15]),
+];
+
+pub(super) struct Row {
+    pub(super) name: &'static str,
+    pub(super) create: fn() -> Box<dyn RoundSource>,
+    shares: [u32; 5],
+}
+
+const fn row<S: RoundSource + Default + 'static>(name: &'static str, shares: [u32; 5]) -> Row {
+    Row { name, create: || Box::new(S::default()), shares }
+}
+
+impl Row {
+    pub(super) fn share(&self, playback: Playback, nodes: usize, settings: &Settings) -> u32 {
+        let [plain, plain_with_power, cluster, single, single_with_power] = self.shares;
+        let is_single_with_power = nodes == 1 && settings.has(composer::POWER_LOSS);
+        match (playback.explores, is_single_with_power) {
+            (false, false) => plain,
+            (false, true) => plain_with_power,
+            (true, true) => single_with_power,
+            (true, false) if nodes == 1 => single,
+            (true, false) => cluster,
+        }
+    }
+}

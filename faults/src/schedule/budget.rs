@@ -1,0 +1,159 @@
+//! The rule that keeps faults within what a system claims to survive. It serves drawn rounds, files and replays.
+//!
+//! Each fault counts from the earliest moment at which it can strike until the latest moment at which it can still be in
+//! effect. Nodes that several entries affect through `same_as` count once.
+
+use crate::classes::registry;
+use crate::entry::Entry;
+use crate::fault::{Budget, Fault, Load};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The tail of a partition that does not count towards the fault budget. Faults of other classes may begin during it.
+pub const UNCOUNTED_END: Duration = Duration::from_millis(400);
+/// The maximum number of entries that may be in effect together. Each entry is compared with all of them.
+const MAX_ACTIVE: usize = 64;
+
+/// How long a fault counts against the budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Counting {
+    /// A restart may take any time, so its node counts until the end. Random faults are drawn by this rule.
+    Cautious,
+    /// Each heal takes its usual time. The last moments of a partition do not count, because it heals at once.
+    Usual,
+    /// Like `Usual`, but a system that [survives an outage](Budget::survives_outage) may lose any number of nodes. The
+    /// faults must begin in a healthy cluster.
+    WithOutages,
+}
+
+impl Counting {
+    /// Returns when an entry stops counting.
+    pub(crate) fn end(self, entry: &Entry, fault: &dyn Fault) -> Duration {
+        let healed = entry.latest_end() + fault.heal_time();
+        match self {
+            Self::Cautious if restarts_nodes(fault) => Duration::MAX,
+            Self::Usual | Self::WithOutages if entry.shape.is_some() => {
+                healed - UNCOUNTED_END.min(entry.duration / 2)
+            }
+            _ => healed,
+        }
+    }
+}
+
+/// Returns whether the heal of this fault starts processes, which may take any time.
+pub(crate) fn restarts_nodes(fault: &dyn Fault) -> bool {
+    fault.takes_down() && !fault.only_stops()
+}
+
+/// An entry that is in effect.
+struct Active<'a> {
+    entry: &'a Entry,
+    load: Load,
+    /// The id of the entry that chose the nodes.
+    group: u64,
+    end: Duration,
+}
+
+impl Budget {
+    /// Checks that these faults stay within the budget at every moment. Entries of unknown classes do not count.
+    ///
+    /// # Errors
+    /// Names the offending entries.
+    #[doc(hidden)]
+    pub fn check(&self, entries: &[Entry], nodes: usize, counting: Counting) -> Result<(), String> {
+        // The load only grows when a fault starts, so checking the start times is enough.
+        let mut by_start = Vec::from_iter(entries);
+        by_start.sort_by_key(|entry| entry.trigger.earliest());
+        let roots = roots(entries);
+        let mut active: Vec<Active<'_>> = Vec::new();
+        for entry in by_start {
+            let Some(fault) = registry::by_name(&entry.fault) else { continue };
+            active.retain(|other| other.end > entry.trigger.earliest());
+            if active.len() >= MAX_ACTIVE {
+                return Err(format!(
+                    "entry {}: more entries may be in effect at once than the limit of {MAX_ACTIVE}",
+                    entry.id
+                ));
+            }
+            if let Some(twin) = active.iter().rfind(|other| other.entry.fault == entry.fault)
+                && !fault.several_at_once()
+            {
+                return Err(format!(
+                    "only one {} may be in effect at a time (entries {}, {})",
+                    entry.fault, twin.entry.id, entry.id
+                ));
+            }
+            let group = if counting == Counting::Cautious {
+                certain_root(entry, entries)
+            } else {
+                roots[&entry.id]
+            };
+            active.push(Active {
+                entry,
+                load: fault.load(entry, nodes, self),
+                group,
+                end: counting.end(entry, fault),
+            });
+            if !(counting == Counting::WithOutages && self.survives_outage(nodes)) {
+                self.check_load(&active, nodes)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_load(&self, active: &[Active<'_>], nodes: usize) -> Result<(), String> {
+        let ids =
+            || Vec::from_iter(active.iter().map(|fault| fault.entry.id.to_string())).join(", ");
+        if active.len() > 1 && active.iter().any(|fault| fault.load == Load::Outage) {
+            return Err(format!(
+                "an outage of the whole cluster allows no other fault beside it (entries {})",
+                ids()
+            ));
+        }
+        let mut groups: BTreeMap<u64, usize> = BTreeMap::new();
+        for fault in active {
+            let largest = groups.entry(fault.group).or_default();
+            *largest = fault.load.nodes().max(*largest);
+        }
+        let lost: usize = groups.values().sum();
+        if lost > self.down {
+            return Err(format!(
+                "{lost} of {nodes} nodes may be lost at once, at most {} can be (entries {})",
+                self.down,
+                ids()
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the root of each entry's `same_as` chain: the id of the entry that chose the nodes.
+fn roots(entries: &[Entry]) -> BTreeMap<u64, u64> {
+    let mut links: BTreeMap<u64, u64> =
+        entries.iter().filter_map(|entry| Some((entry.id, entry.same_as?))).collect();
+    let mut roots = BTreeMap::new();
+    for entry in entries {
+        // Each link is followed once, so a long chain costs little, and a circle ends.
+        let (mut chain, mut id) = (vec![entry.id], entry.id);
+        while let Some(earlier) = links.remove(&id) {
+            id = earlier;
+            chain.push(id);
+        }
+        let root = roots.get(&id).copied().unwrap_or(id);
+        roots.extend(chain.into_iter().map(|id| (id, root)));
+    }
+    roots
+}
+
+/// Returns the id of the entry that is sure to choose the nodes of `entry`. An entry cannot be sure to reuse nodes that
+/// another fault takes down: if they are still down, it chooses others.
+fn certain_root(entry: &Entry, entries: &[Entry]) -> u64 {
+    let Some(root) = entry.same_as else { return entry.id };
+    let mut sharing = entries
+        .iter()
+        .filter(|other| other.id != entry.id && (other.id == root || other.same_as == Some(root)));
+    let may_be_down =
+        sharing.any(|other| registry::by_name(&other.fault).is_some_and(Fault::takes_down));
+    if may_be_down { entry.id } else { root }
+}

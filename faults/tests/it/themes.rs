@@ -1,0 +1,242 @@
+//! Tests whole series of exploring runs: what their themes reach, and that they keep the claims.
+
+use crate::fake_environment::FakeEnvironment;
+use faults::{
+    Budget, Capability, Fault, MomentLog, Nemesis, OwnClass, OwnClasses, Playback, Receipt, Round,
+    RoundOptions, Settings, registry,
+};
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::time::Duration;
+
+/// The classes of the built-in etcd. The last two are its own.
+const ETCD: [&str; 21] = [
+    "partition",
+    "slow",
+    "flap",
+    "unreachable",
+    "client-cut",
+    "packet-loss",
+    "packet-duplicate",
+    "packet-reorder",
+    "kill",
+    "crash",
+    "pause",
+    "starve",
+    "membership",
+    "transfer",
+    "power-loss",
+    "disk-error",
+    "disk-slow",
+    "disk-hang",
+    "clock",
+    "compact",
+    "defragment",
+];
+const FEW: [&str; 5] = ["partition", "kill", "pause", "snapshot", "slow"];
+const RECOVERY: Duration = Duration::from_millis(700);
+
+fn cluster(nodes: u16, crash: usize) -> FakeEnvironment {
+    let mut environment = FakeEnvironment::new(nodes);
+    environment.moments = Some(MomentLog::default().into());
+    environment.machines = Some(Default::default());
+    environment.lead(1);
+    let seen = environment.seen.get_mut().unwrap();
+    seen.budget = Some(Budget { crash, ..Budget::majority(nodes.into()) });
+    seen.recovery = RECOVERY;
+    seen.restart_delay = Duration::from_millis(300);
+    seen.refuses_second_kill = true;
+    environment
+}
+
+fn log(environment: &mut FakeEnvironment) -> &mut MomentLog {
+    environment.moments.as_mut().unwrap().get_mut().unwrap()
+}
+
+/// Explores for three minutes.
+async fn explore(environment: &FakeEnvironment, classes: &[&str], seed: u64) -> Vec<Receipt> {
+    let nodes = faults::Environment::nodes(environment).len();
+    let mut settings = Settings::new(classes, nodes, Duration::from_secs(180), seed);
+    settings.budget = environment.seen.lock().unwrap().budget.unwrap();
+    let mut options = RoundOptions::default();
+    options.election = Some(Duration::from_secs(1));
+    options.shuffles_opening = true;
+    let mut playback = Playback::default();
+    playback.election = options.election;
+    playback.strikes_moments = true;
+    playback.explores = true;
+    playback.may_omit = true;
+    playback.fits_classes = true;
+    let rounds = Round::draw(&settings, &options).unwrap();
+    let played =
+        Nemesis::play_drawn(&rounds, &settings, playback, environment, |_| pending(), pending())
+            .await;
+    assert_eq!(played.unhealed, []);
+    played.receipts
+}
+
+/// Two classes, whether the second began inside the first and not after it, and whether they shared a node.
+type Pair = (String, String, bool, bool);
+
+/// Returns the pairs in a run. *After* means sooner than the cluster could recover.
+fn pairs(receipts: &[Receipt]) -> impl Iterator<Item = Pair> {
+    let played = || receipts.iter().filter(|receipt| !receipt.nodes.is_empty());
+    played().flat_map(move |first| {
+        let healed = first.healed.unwrap();
+        let span = first.injected.0 + 1..healed.0 + RECOVERY.as_nanos() as u64;
+        played().filter(move |second| span.contains(&second.injected.0)).map(move |second| {
+            let shares_node = second.nodes.iter().any(|node| first.nodes.contains(node));
+            (first.fault.clone(), second.fault.clone(), second.injected < healed, shares_node)
+        })
+    })
+}
+
+fn is_allowed(first: &dyn Fault, second: &dyn Fault, is_inside: bool, shares_node: bool) -> bool {
+    if !is_inside {
+        return true;
+    }
+    let is_twin = first.name() == second.name() && !first.several_at_once();
+    let is_down = first.takes_down() && !(first.only_stops() && second.reaches_stopped());
+    let shares_disk = first.power() == Capability::Disk && second.power() == Capability::Disk;
+    !(is_twin || shares_node && (is_down || shares_disk))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_plays_nearly_all_pairs_of_actions() {
+    let own =
+        ETCD[ETCD.len() - 2..].iter().map(|name| OwnClass::new(name, None, false, None, None));
+    OwnClasses::from_iter(own)
+        .scope(async {
+            let mut seen = BTreeSet::new();
+            let mut played = BTreeSet::new();
+            for seed in 1..=20 {
+                let mut environment = cluster(5, 5);
+                log(&mut environment).played = played;
+                seen.extend(pairs(&explore(&environment, &ETCD, seed).await));
+                played = log(&mut environment).played.clone();
+            }
+            let classes = ETCD.map(|name| registry::by_name(name).unwrap());
+            let mut allowed = BTreeSet::new();
+            for (first, second) in
+                classes.iter().flat_map(|first| classes.map(|second| (*first, second)))
+            {
+                for (is_inside, shares_node) in
+                    [(true, true), (true, false), (false, true), (false, false)]
+                {
+                    if is_allowed(first, second, is_inside, shares_node) {
+                        allowed.insert((
+                            first.name().to_owned(),
+                            second.name().to_owned(),
+                            is_inside,
+                            shares_node,
+                        ));
+                    }
+                }
+            }
+            let missing = &allowed - &seen;
+            println!("{} of {} pairs were played", allowed.len() - missing.len(), allowed.len());
+            assert!(missing.len() * 20 <= allowed.len(), "{missing:?}");
+        })
+        .await;
+}
+
+/// Returns the most nodes that were killed or paused in a stretch without time for a recovery. A paused node counts
+/// only during its fault.
+fn most_lost(receipts: &[Receipt]) -> usize {
+    let mut by_start = Vec::from_iter(receipts);
+    by_start.sort_by_key(|receipt| receipt.injected);
+    let mut killed = BTreeSet::new();
+    let mut busy_until = 0;
+    let mut most = 0;
+    for receipt in by_start {
+        if receipt.injected.0 >= busy_until + RECOVERY.as_nanos() as u64 {
+            killed.clear();
+        }
+        busy_until = busy_until.max(receipt.healed.unwrap().0);
+        let lost = &killed | &BTreeSet::from_iter(receipt.nodes.iter().copied());
+        if ["kill", "pause"].contains(&receipt.fault.as_str()) {
+            most = most.max(lost.len());
+        }
+        if receipt.fault == "kill" {
+            killed = lost;
+        }
+    }
+    most
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_node_counts_as_lost_until_a_recovery_unless_the_system_is_durable() {
+    for seed in 1..=10 {
+        for (nodes, minority) in [(3, 1), (5, 2)] {
+            assert_eq!(
+                most_lost(&explore(&cluster(nodes, minority), &FEW, seed).await),
+                minority,
+                "seed {seed}"
+            );
+        }
+    }
+    let mut durable = cluster(3, 3);
+    durable.switched_off = &["drawn", "strike", "swap", "absence"];
+    assert_eq!(most_lost(&explore(&durable, &FEW, 1).await), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_repeats_no_theme_while_others_are_left() {
+    let mut played = BTreeSet::new();
+    let mut themes = Vec::new();
+    for _ in 0..2 {
+        let mut environment = cluster(5, 5);
+        log(&mut environment).played = played;
+        explore(&environment, &ETCD[..19], 1).await;
+        let mut sources = log(&mut environment).sources.clone();
+        sources.dedup();
+        themes.extend(
+            sources.iter().filter_map(|source| Some(source.split_once(": ")?.1.to_owned())),
+        );
+        played = log(&mut environment).played.clone();
+    }
+    assert!(themes.len() > 10 && BTreeSet::from_iter(&themes).len() == themes.len(), "{themes:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_keeps_the_pace_of_themes_and_leaves_out_a_source_that_is_switched_off() {
+    let mut first = cluster(3, 3);
+    let receipts = explore(&first, &FEW, 1).await;
+    let mut replay = |switched_off| {
+        let mut environment = cluster(3, 3);
+        environment.switched_off = switched_off;
+        log(&mut environment).replayed = log(&mut first).strikes.clone();
+        log(&mut environment).replayed_sources = log(&mut first).sources.clone();
+        environment
+    };
+    let starts = |receipts: &[Receipt]| {
+        Vec::from_iter(
+            receipts[..60].iter().map(|receipt| (receipt.fault.clone(), receipt.injected)),
+        )
+    };
+    assert_eq!(starts(&explore(&replay(&[]), &FEW, 2).await), starts(&receipts));
+    let mut without = replay(&["theme"]);
+    explore(&without, &FEW, 2).await;
+    let has_themes = |log: &MomentLog| log.sources.iter().any(|source| source.starts_with("theme"));
+    assert!(has_themes(log(&mut first)) && !has_themes(log(&mut without)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_begins_with_partitions_and_a_kill_and_tests_every_class() {
+    for seed in 1..=5 {
+        let receipts = explore(&cluster(3, 3), &ETCD[..19], seed).await;
+        assert_eq!(
+            Vec::from_iter(receipts[..3].iter().map(|receipt| receipt.fault.as_str())),
+            ["partition", "partition", "kill"]
+        );
+        let tested = receipts
+            .iter()
+            .filter(|receipt| receipt.effective)
+            .map(|receipt| receipt.fault.as_str());
+        assert_eq!(
+            BTreeSet::from_iter(tested),
+            BTreeSet::from_iter(ETCD[..19].iter().copied()),
+            "seed {seed}"
+        );
+    }
+}
