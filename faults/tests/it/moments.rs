@@ -145,6 +145,9 @@ async fn explore_without(
     let seed = replayed.len() as u64;
     let mut environment = cluster([]);
     environment.switched_off = sources;
+    // The other lines are rare beside this one.
+    let catalog = serde_json::from_value(json!({"log serving": {"seen": 100_000}})).unwrap();
+    environment.moments.as_ref().unwrap().lock().unwrap().catalog = catalog;
     environment.seen.lock().unwrap().recovery = Duration::from_millis(300);
     environment.moments.as_ref().unwrap().lock().unwrap().replayed = replayed;
     let classes = ["kill", "partition", "pause", "snapshot", "transfer"];

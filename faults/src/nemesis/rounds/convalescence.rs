@@ -7,7 +7,7 @@ use super::composer::Composer;
 use super::outcome::RoundOutcome;
 use crate::classes::registry;
 use crate::entry::Entry;
-use crate::fault::{Capability, Load};
+use crate::fault::Load;
 use crate::schedule::rounds::restarts_nodes;
 use crate::target::Target;
 use history::NodeId;
@@ -59,11 +59,9 @@ impl Convalescence {
     }
 }
 
-/// Returns whether a node may return from a fault of this class without all that it had synced.
+/// Returns whether a node may return from a fault of this class without all that it had synced. The built-in change of
+/// members brings a new member instead, which must be safe at any moment.
 pub(super) fn loses_files(class: &str) -> bool {
-    registry::by_name(class).is_some_and(|fault| {
-        fault.damages_files()
-            || fault.power() == Capability::Membership
-            || fault.is_own() && restarts_nodes(fault)
-    })
+    registry::by_name(class)
+        .is_some_and(|fault| fault.damages_files() || fault.is_own() && restarts_nodes(fault))
 }

@@ -72,7 +72,7 @@ impl Playback {
     pub fn heavy_load(self, mix: LoadMix) -> Option<LoadChange> {
         let speedup = if self.keeps_rate { NonZeroU8::MIN } else { FULL_SPEED };
         let mix = if self.keeps_keys && mix == LoadMix::Contention { LoadMix::Usual } else { mix };
-        Some(LoadChange { speedup, mix })
+        Some(LoadChange { speedup, mix, ..LoadChange::default() })
             .filter(|load| self.explores && *load != LoadChange::default())
     }
 

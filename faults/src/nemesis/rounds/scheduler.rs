@@ -143,8 +143,9 @@ impl<'a> Scheduler<'a> {
             log.exploration.get_or_insert_default();
         }
         // A strike at a restart crashes its node even if no moment comes.
-        let has_crashed = outcome.receipts.iter().any(|receipt| receipt.aim().is_some());
-        let is_needless = if explores { !has_crashed } else { account.name == STRIKE };
+        let is_left_out =
+            log.strikes.last().is_some_and(|round| round.entries.len() > outcome.receipts.len());
+        let is_needless = if explores { is_left_out } else { account.name == STRIKE };
         if outcome.strike().is_none() && is_needless {
             log.forget_aim();
         }

@@ -5,7 +5,6 @@ use super::source::{Proposal, RoundSource, RunState};
 use crate::entry::{LoadMix, whole_milliseconds};
 use crate::moments::MomentLog;
 use crate::target::Target;
-use std::time::Duration;
 
 /// The classes that silence a node. A paused node also returns with its old beliefs and all its timers overdue.
 const CLASSES: [(u64, &str); 3] = [(55, "pause"), (30, "partition"), (15, "kill")];

@@ -4,9 +4,10 @@
 //! moment. Every action is drawn by its class, and is left out if the system does not claim to survive the result.
 
 use super::RoundOutcome;
-use super::choice::{Place, Theme, Timing, is_crash, pair, remember};
+use super::choice::{Theme, is_crash};
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::convalescence::loses_files;
+use super::pairs::{Place, Timing, count_new, is_new, remember_pair};
 use super::source::RunState;
 use crate::classes::registry;
 use crate::entry::{Entry, whole_milliseconds};
@@ -18,6 +19,7 @@ use crate::schedule::budget::Counting;
 use crate::schedule::rounds::{entry_of, is_within_budget};
 use crate::target::Target;
 use history::NodeId;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -29,20 +31,23 @@ const WAIT: Duration = Duration::from_millis(300);
 /// What earlier bursts have shown.
 #[derive(Default)]
 pub(super) struct Experience {
-    /// The fault of this theme that has ended last.
-    pub(super) previous: Option<Receipt>,
+    /// The faults of the theme's last burst, in the order of their ends.
+    pub(super) previous: Vec<Receipt>,
     /// The steps that nodes have made during each class, in bursts without a restart.
     steps: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Experience {
-    pub(super) fn add(&mut self, outcome: &RoundOutcome) {
-        let played = outcome.receipts.iter().filter(|receipt| !receipt.nodes.is_empty());
-        if let Some(last) = played.clone().max_by_key(|receipt| receipt.healed) {
-            self.previous = Some(last.clone());
+    pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut BTreeSet<String>) {
+        let mut receipts = outcome.receipts.clone();
+        receipts.retain(|receipt| !receipt.nodes.is_empty());
+        receipts.sort_by_key(|receipt| receipt.healed);
+        for first in self.previous.iter().chain(&receipts) {
+            receipts.iter().for_each(|second| remember_pair(played, first, second));
         }
+        self.previous = receipts;
         if outcome.restarted().is_empty() {
-            for receipt in played {
+            for receipt in &self.previous {
                 self.steps.insert(
                     receipt.fault.clone(),
                     outcome.steps.values().flatten().cloned().collect(),
@@ -56,7 +61,7 @@ pub(super) struct Burst<'a, 'run> {
     theme: &'a Theme,
     experience: &'a Experience,
     composer: &'a mut Composer<'run>,
-    log: &'a mut MomentLog,
+    log: &'a MomentLog,
     entries: Vec<Entry>,
     /// The node for which each entry was drawn.
     nodes: Vec<NodeId>,
@@ -67,7 +72,7 @@ impl<'a, 'run> Burst<'a, 'run> {
         theme: &'a Theme,
         experience: &'a Experience,
         run: &'a mut RunState<'run>,
-        log: &'a mut MomentLog,
+        log: &'a MomentLog,
     ) -> Option<Vec<Entry>> {
         let mut burst = Self {
             theme,
@@ -77,15 +82,15 @@ impl<'a, 'run> Burst<'a, 'run> {
             entries: Vec::new(),
             nodes: Vec::new(),
         };
-        match &experience.previous {
-            Some(previous) => {
-                burst.add_related(Some(&previous.fault), previous.nodes[0], Timing::After)
+        match experience.previous.last() {
+            Some(last) => {
+                burst.add_related(registry::by_name(&last.fault)?, last.nodes[0], Timing::After)
             }
-            None => burst.add_related(None, theme.focus, Timing::After),
+            None => burst.add_related(theme.actions.first().copied()?, theme.focus, Timing::After),
         }
-        let outer = burst.entries.first()?.fault.clone();
+        let outer = registry::by_name(&burst.entries.first()?.fault)?;
         for _ in 0..burst.composer.random.below(5) {
-            burst.add_related(Some(&outer), burst.nodes[0], Timing::Inside);
+            burst.add_related(outer, burst.nodes[0], Timing::Inside);
         }
         if burst.composer.random.chance(80) {
             burst.aim_a_crash();
@@ -94,30 +99,18 @@ impl<'a, 'run> Burst<'a, 'run> {
     }
 
     /// Adds an action in relation to an `earlier` one on `node`. Pairs that the series has not played come first.
-    fn add_related(&mut self, earlier: Option<&str>, node: NodeId, timing: Timing) {
-        let mut options = Vec::new();
-        for &action in &self.theme.actions {
-            for place in [Place::Same, Place::Other] {
-                options.push((
-                    action,
-                    place,
-                    earlier.map(|earlier| pair(earlier, action.name(), timing, place)),
-                ));
-            }
-        }
+    fn add_related(&mut self, earlier: &dyn Fault, node: NodeId, timing: Timing) {
+        let actions = &self.theme.actions;
+        let mut options = Vec::from_iter(
+            actions.iter().flat_map(|action| [(*action, Place::Same), (*action, Place::Other)]),
+        );
         self.composer.random.shuffle(&mut options);
-        options.sort_by_key(|(.., name)| {
-            name.as_ref().is_some_and(|name| self.log.played.contains(name))
+        options.sort_by_cached_key(|(action, place)| {
+            let leads_to_new = count_new(&self.log.played, *action, actions) > 0;
+            Reverse((is_new(&self.log.played, earlier, *action, timing, *place), leads_to_new))
         });
-        for (action, place, name) in options {
-            let is_added = (0..DRAFTS).any(|_| self.try_to_add(action, node, place).is_some());
-            // A pair that is impossible by itself must not stay attractive.
-            if let Some(name) = name
-                && (is_added || self.entries.len() <= 1)
-            {
-                remember(&mut self.log.played, name);
-            }
-            if is_added {
+        for (action, place) in options {
+            if (0..DRAFTS).any(|_| self.try_to_add(action, node, place).is_some()) {
                 return;
             }
         }
@@ -138,7 +131,7 @@ impl<'a, 'run> Burst<'a, 'run> {
             }
             // A single node serves nothing during most faults.
             None if scope.nodes.len() == 1 => LEAD_IN + entry.duration,
-            None => self.composer.any_magnitude(BRIEF, LEAD_IN * 4),
+            None => self.composer.any_magnitude(BRIEF / 2, LEAD_IN * 2),
         });
         if !self.is_free(node, &entry, action) {
             return None;
@@ -165,17 +158,15 @@ impl<'a, 'run> Burst<'a, 'run> {
         let draft = action.draw(&mut self.composer.random, settings.nodes, &settings.budget);
         let mut entry = entry_of(action, draft, settings.nodes, &mut self.composer.random);
         let leads = leader.map(|leader| leader == node);
+        // Faults of many nodes leave little room for others, so they are seldom kept.
+        let is_for_many = entry.target.size(settings.nodes) > 1;
         entry.target = match (entry.target, leads) {
-            (Target::Leader | Target::LeaderMinority, Some(false)) => return None,
-            (Target::Follower | Target::Followers, Some(true)) => return None,
+            _ if is_for_many && self.composer.random.chance(75) => return None,
+            (Target::Leader, Some(false)) if action.is_own() => return None,
+            (Target::LeaderMinority, Some(false))
+            | (Target::Follower | Target::Followers, Some(true)) => return None,
             (Target::One | Target::Leader, Some(true)) => Target::Leader,
             (Target::One | Target::Leader | Target::Follower, _) => Target::Node(node),
-            // Faults of many nodes leave no room for others, and take long to heal.
-            (Target::All | Target::Majority, _)
-                if action.takes_down() && self.composer.random.chance(80) =>
-            {
-                return None;
-            }
             (several, _) => several,
         };
         // A command does its work at once.

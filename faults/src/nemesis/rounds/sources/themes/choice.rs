@@ -4,9 +4,11 @@
 //! series works through all combinations without a fixed order, which parallel runs would have to agree on.
 
 use super::composer::Composer;
+use super::convalescence::loses_files;
+use super::pairs::{count_new, remember};
 use super::source::RunState;
 use crate::classes::registry;
-use crate::entry::{Entry, LoadChange, LoadMix};
+use crate::entry::{Entry, LoadChange, LoadLimits, LoadMix};
 use crate::fault::Fault;
 use crate::nemesis::scope::Scope;
 use history::NodeId;
@@ -16,8 +18,6 @@ use std::time::Duration;
 /// A theme lasts so many failover times, but no more than one of so many parts of the run.
 const FAILOVERS: u32 = 20;
 const CANDIDATES: usize = 30;
-/// How many names a series remembers.
-const MEMORY_LIMIT: usize = 20_000;
 
 pub(super) struct Theme {
     pub(super) actions: Vec<&'static dyn Fault>,
@@ -38,36 +38,6 @@ impl Theme {
     }
 }
 
-/// When an action begins, in relation to another one.
-#[derive(Clone, Copy)]
-pub(super) enum Timing {
-    Inside,
-    After,
-}
-
-/// Which node an action hits, in relation to another one.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
-    Same,
-    Other,
-}
-
-/// Returns the name under which a pair of actions is remembered.
-pub(super) fn pair(first: &str, second: &str, timing: Timing, place: Place) -> String {
-    let timing = match timing {
-        Timing::Inside => "inside",
-        Timing::After => "after",
-    };
-    let place = if place == Place::Same { "there" } else { "elsewhere" };
-    format!("{second} {timing} {first}, {place}")
-}
-
-pub(super) fn remember(played: &mut BTreeSet<String>, name: String) {
-    if played.len() < MEMORY_LIMIT {
-        played.insert(name);
-    }
-}
-
 /// Returns whether the class ends a process at one instant, so that it can wait for a moment.
 pub(super) fn is_crash(fault: &dyn Fault) -> bool {
     ["kill", "power-loss"].contains(&fault.name())
@@ -80,25 +50,46 @@ pub(super) fn choose(run: &mut RunState<'_>, played: &mut BTreeSet<String>) -> O
     let mut classes = Vec::from_iter(of_kind.filter_map(|entry| registry::by_name(&entry.fault)));
     classes.dedup_by_key(|class| class.name());
     // Most themes give a turn to what is new. The others go deep with the core classes, such as a system's own.
-    if composer.random.chance(25) && classes.iter().any(|class| class.is_core()) {
+    if composer.random.chance(15) && classes.iter().any(|class| class.is_core()) {
         classes.retain(|class| class.is_core());
     }
-    let size = composer.random.weighted(&[(1, 1), (2, 2), (3, 3), (10, 4)])?;
+    let size = composer.random.weighted(&[(1, 1), (2, 2), (3, 3), (14, 4)])?;
     let has_crash = composer.random.chance(60);
     let candidates = (0..CANDIDATES).map(|_| draw_actions(composer, &classes, size, has_crash));
     let actions = candidates.max_by_key(|actions| {
         let untested = actions.iter().filter(|action| run.pacer.untested.contains(action.name()));
-        (!played.contains(&name(actions)), new_pairs(actions, played) + untested.count() * 4)
+        let new_pairs: usize = actions.iter().map(|first| count_new(played, *first, actions)).sum();
+        (!played.contains(&name(actions)), new_pairs + untested.count() * 4)
     })?;
     remember(played, name(&actions));
     let length = (composer.failover * FAILOVERS)
         .min(composer.settings.work / FAILOVERS)
         .max(composer.failover);
-    let longest = composer.any_magnitude(composer.failover / 2, composer.failover * 8).min(length);
-    let mix = composer.pick(&[LoadMix::Usual, LoadMix::Contention, LoadMix::Growth])?;
-    let load = composer.playback.heavy_load(mix);
+    let longest = composer.any_magnitude(composer.failover / 8, composer.failover * 4).min(length);
+    // A class may need writes for its first effect, and a rebuilt node to show that it follows.
+    let needs_writes = actions
+        .iter()
+        .any(|action| run.pacer.untested.contains(action.name()) || loses_files(action.name()));
+    let load = draw_load(composer, needs_writes, longest);
     let focus = composer.pick(&Scope::of(&pattern, composer.environment).nodes)?;
     Some(Theme { actions, pattern, focus, load, longest, end: run.elapsed + length })
+}
+
+fn draw_load(
+    composer: &mut Composer<'_>,
+    needs_writes: bool,
+    longest_rest: Duration,
+) -> Option<LoadChange> {
+    let playback = composer.playback;
+    let limits = LoadLimits {
+        keeps_rate: playback.keeps_rate,
+        keeps_keys: playback.keeps_keys,
+        needs_writes,
+        longest_rest,
+    };
+    let mix = composer.pick(&[LoadMix::Usual, LoadMix::Contention, LoadMix::Growth])?;
+    let load = playback.heavy_load(mix).unwrap_or_default().widened(&mut composer.random, limits);
+    (playback.explores && load != LoadChange::default()).then_some(load)
 }
 
 fn draw_actions(
@@ -119,18 +110,4 @@ fn draw_actions(
 
 fn name(actions: &[&dyn Fault]) -> String {
     Vec::from_iter(actions.iter().map(|action| action.name())).join(" ")
-}
-
-fn new_pairs(actions: &[&dyn Fault], played: &BTreeSet<String>) -> usize {
-    let mut count = 0;
-    for first in actions {
-        for second in actions {
-            for timing in [Timing::Inside, Timing::After] {
-                let names = [Place::Same, Place::Other]
-                    .map(|place| pair(first.name(), second.name(), timing, place));
-                count += names.iter().filter(|name| !played.contains(*name)).count();
-            }
-        }
-    }
-    count
 }

@@ -4,10 +4,11 @@
 //! theme keeps to at most four actions for some tens of failover times. It is played as short *bursts*, which follow
 //! each other without a recovery. Each burst is an ordinary round, so it can be replayed and shrunk like any other.
 //!
-//! `choice` chooses the actions, and `burst` composes the rounds. Both prefer what no run of the series has played.
+//! `choice` chooses the actions, and `burst` composes the rounds. Both prefer the `pairs` that are new to the series.
 
 mod burst;
 mod choice;
+mod pairs;
 
 use super::maintenance::is_maintenance;
 use super::outcome::RoundOutcome;
@@ -34,7 +35,7 @@ impl RoundSource for Themes {
             Some(theme) => theme,
             None => {
                 self.begun += 1;
-                self.experience.previous = None;
+                self.experience.previous.clear();
                 choice::choose(run, &mut log.played)?
             }
         };
@@ -48,7 +49,7 @@ impl RoundSource for Themes {
     }
 
     fn learn(&mut self, outcome: &RoundOutcome, _run: &RunState<'_>, log: &mut MomentLog) {
-        self.experience.add(outcome);
+        self.experience.add(outcome, &mut log.played);
         if let Some(first) = outcome.receipts.first()
             && registry::by_name(&first.fault).is_some_and(is_maintenance)
         {
