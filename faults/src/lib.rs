@@ -82,13 +82,13 @@ mod target;
 
 pub use classes::*;
 pub use clock::Clocks;
-pub use entry::{Entry, LoadChange, LoadMix, Trigger};
+pub use entry::{Entry, LoadChange, LoadMix, LoadWeights, Trigger};
 pub use environment::{
     Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,
     Members, Network, ObservedProcess, PowerEffect, PowerStep, ProcessState, ProcessUsage,
     Processors, Receipt, RestoreOutcome, Shard, ShardMap, Shards, SnapshotTaken,
 };
-pub use environment::{Cause, ObservedVersion, Strike, Upgrades};
+pub use environment::{Cause, ObservedShutdown, ObservedVersion, Strike, Upgrades};
 pub use environment::{CommandCall, CommandStep, Commands};
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};

@@ -9,15 +9,20 @@
 //! | `administration` | replace members, transfer the leadership, take snapshots, restore backups, or split and move shards |
 //! | `own` | run the commands of a system; these classes are not in the list |
 //!
-//! Read `process/kill.rs` first: it is the simplest class. `traffic` and `disks` hold what several classes share, and
+//! Read `disk/disk_slow.rs` first: it is the simplest class. `forms` names the small forms of classes, and `shutdown`
+//! plays that of `kill`. `traffic` and `disks` hold what several classes share, and
 //! [`registry`] finds a class by its name. The mechanisms behind the faults are not here: a class reaches the proxies,
 //! disks and clocks only through [`crate::Environment`].
 
 mod disks;
+mod forms;
 mod own;
 pub mod registry;
+mod shutdown;
 mod traffic;
 
+#[doc(hidden)]
+pub use forms::SmallForm;
 pub use own::{OwnClass, OwnClasses};
 
 use crate::fault::Fault;

@@ -238,6 +238,23 @@ pub enum WatchCommand {
     Limitations,
     /// Change nothing, and return only the files that lost data in the last power loss.
     LostFiles,
+    /// Hold the next such operation until [`DiskCommand::Heal`], and carry out all others.
+    HoldNext(OperationKind),
+    /// Make durable what scripts and tools have changed so far, but not what only the running server has changed.
+    EndSetUp,
+}
+
+/// A kind of operation that changes a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum OperationKind {
+    /// The sync of a file or a directory.
+    Sync,
+    /// A change of a file's content or length.
+    Write,
+    /// A creation, a rename or a removal.
+    Name,
 }
 
 /// The reply to a [`WatchCommand`].

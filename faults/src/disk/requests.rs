@@ -2,6 +2,7 @@
 //!
 //! Faults and open files are the business of [`super::mount`].
 
+use super::OperationKind;
 use super::file::Reshape;
 use super::fuse::{self, Arguments, DirectoryEntry, Header, op};
 use super::metadata::{Special, Times};
@@ -243,6 +244,15 @@ pub(super) fn change(header: Header, mut fields: Arguments<'_>) -> Option<(&'sta
     };
     fields.bytes(bytes_before_name).ok()?;
     Some((verb, fields.name().ok()?))
+}
+
+/// Returns the kind of a request that is a [`change`].
+pub(super) fn kind(header: Header, fields: Arguments<'_>) -> Option<OperationKind> {
+    Some(match change(header, fields)?.0 {
+        "sync" => OperationKind::Sync,
+        "write" | "resize" => OperationKind::Write,
+        _ => OperationKind::Name,
+    })
 }
 
 pub(super) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) -> nix::Result<()> {

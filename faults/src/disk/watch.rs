@@ -79,7 +79,10 @@ impl Watch {
             WatchCommand::LostFiles => {
                 return Sightings { lost_files: self.lost_files.clone(), ..Sightings::default() };
             }
-            WatchCommand::Report | WatchCommand::Limitations => {}
+            WatchCommand::Report
+            | WatchCommand::Limitations
+            | WatchCommand::HoldNext(_)
+            | WatchCommand::EndSetUp => {}
             WatchCommand::Release => self.release(),
             WatchCommand::NewProcess => self.previous = None,
             WatchCommand::StopAt(moments, seed) => {

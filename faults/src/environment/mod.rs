@@ -24,7 +24,9 @@ pub use backups::{BackupMode, Backups, RestoreOutcome};
 pub use commands::{CommandCall, CommandStep, Commands};
 pub use packets::{Disturbance, PacketCounts, Packets};
 pub use power::{PowerEffect, PowerStep};
-pub use process::{CpuShare, ObservedProcess, ProcessState, ProcessUsage, Processors};
+pub use process::{
+    CpuShare, ObservedProcess, ObservedShutdown, ProcessState, ProcessUsage, Processors,
+};
 pub use receipt::{Cause, Receipt, Strike};
 pub use shards::{Shard, ShardMap, Shards};
 pub use upgrades::{ObservedVersion, Upgrades};
@@ -32,7 +34,7 @@ pub use upgrades::{ObservedVersion, Upgrades};
 use crate::clock::Clocks;
 use crate::disk::Disks;
 use crate::entry::{Entry, LoadChange};
-use crate::error::{BoxFuture, TryFuture};
+use crate::error::{BoxFuture, EnvironmentError, TryFuture};
 use crate::fault::{Budget, NodeKind};
 use crate::message::Messages;
 use crate::moments::MomentLog;
@@ -90,6 +92,12 @@ pub trait Environment: Send + Sync {
 
     /// Returns the leader as last observed, or `None` if there is no leader or it is unknown.
     fn leader(&self) -> Option<NodeId>;
+
+    /// Returns all nodes that lead, in a system that has several leaders by design. Otherwise empty.
+    #[doc(hidden)]
+    fn leaders(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
 
     /// Returns how many leader changes have been observed. The count never decreases. While a caller polls it, the
     /// harness queries the nodes more often, so it is at most a few milliseconds out of date.
@@ -217,6 +225,18 @@ pub trait Environment: Send + Sync {
 
     /// Kills the node's process with SIGKILL and returns once the process is gone.
     fn kill(&self, node: NodeId) -> TryFuture<'_, ObservedProcess>;
+
+    /// Returns whether [`shut_down`](Self::shut_down) is likely to end a node in an orderly way.
+    #[doc(hidden)]
+    fn can_shut_down(&self) -> bool {
+        false
+    }
+
+    /// Stops the node as an operator would, kills it if it is late, and returns once the process is gone.
+    #[doc(hidden)]
+    fn shut_down(&self, _node: NodeId) -> TryFuture<'_, ObservedShutdown> {
+        Box::pin(async { Err(EnvironmentError("these nodes can only be killed".to_owned())) })
+    }
 
     /// Starts a dead node with the data it left, and returns once the node serves requests. If the node already
     /// runs, this only reports its state.

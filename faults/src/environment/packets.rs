@@ -15,6 +15,10 @@ pub enum Disturbance {
     Repeat,
     /// The packet waits for at most this long, while later ones pass it.
     Reorder(Duration),
+    /// The first TCP segment with data that is picked, and all later ones of its connection, wait until the end.
+    HoldConnection,
+    /// The first TCP segment with data that is picked is lost, and its connection is reset.
+    ResetConnection,
 }
 
 /// What a disturbance did on one link.
@@ -23,7 +27,7 @@ pub enum Disturbance {
 pub struct PacketCounts {
     /// The packets that were sent over the link.
     pub sent: u64,
-    /// The packets that were lost, repeated, or passed by a later one.
+    /// The packets that were lost, held, repeated, or passed by a later one.
     pub affected: u64,
 }
 

@@ -27,6 +27,17 @@ pub struct ObservedProcess {
     pub state: ProcessState,
 }
 
+/// What became of a process that was told to stop.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObservedShutdown {
+    pub process: ObservedProcess,
+    /// Whether the node had completed its start.
+    pub was_ready: bool,
+    /// Whether SIGKILL ended the process, because it was late or its `stop` command sends that signal.
+    pub was_killed: bool,
+}
+
 /// A duty cycle: how long a process runs, and how long it is stopped, in each period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CpuShare {

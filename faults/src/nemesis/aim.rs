@@ -3,6 +3,7 @@
 use super::scope::Scope;
 use super::sightings::{Stage, watch, watch_all};
 use super::{INJECT_LIMIT, Player, wait_until_set, with_time_limit};
+use crate::classes::SmallForm;
 use crate::disk::WatchCommand::{self, Release, Report, StopAt};
 use crate::entry::{Entry, Trigger};
 use crate::environment::Strike;
@@ -129,7 +130,8 @@ impl Player<'_> {
         others.retain(|node| !context.nodes.contains(node));
         let release_early = async {
             watch_all(self.environment, &others, Release, Stage::Running).await;
-            if !fault.tests_crashes() && !fault.has_shapes() {
+            let is_small = SmallForm::of(fault.name(), &context.entry.how).is_some();
+            if is_small || !fault.tests_crashes() && !fault.has_shapes() {
                 sleep(BRIEF_HOLD).await;
                 self.release_disks().await;
             }
@@ -222,8 +224,10 @@ impl Player<'_> {
             receipt.set_strike(&strike);
         });
         let Some(Ok(mut log)) = self.environment.moments().map(|log| log.lock()) else { return };
+        let class =
+            SmallForm::of(&entry.fault, &entry.how).map_or(&*entry.fault, |form| form.name());
         log.catalog.update(&moment, |record| {
-            *record.struck.entry(MomentRecord::key(&entry.fault, aim.in_restart)).or_default() += 1
+            *record.struck.entry(MomentRecord::key(class, aim.in_restart)).or_default() += 1
         });
         log.note_growth(in_effect);
         let mut recorded = log.strikes.last_mut().into_iter().flat_map(|round| &mut round.entries);

@@ -25,7 +25,7 @@ mod sightings;
 
 pub use rounds::Playback;
 
-use crate::classes::registry;
+use crate::classes::{SmallForm, registry};
 use crate::disk::WatchCommand;
 use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Cause, Environment, Receipt};
@@ -368,12 +368,13 @@ impl<'a> Player<'a> {
             down.clear();
         }
         let leader = self.leader_for(fault, &scope);
+        let avoided = entry.target.avoided(nodes, &down, &self.environment.leaders());
         let mut random = Random::new(entry.seed, TARGET_STREAM);
         let mut hit = self.hit.lock();
         let mut resolved = entry
             .same_as
             .and_then(|earlier| resolve_again(entry.target, nodes, hit.get(&earlier)?, &down))
-            .unwrap_or_else(|| resolve(entry.target, nodes, leader, &down, &mut random));
+            .unwrap_or_else(|| resolve(entry.target, nodes, leader, &avoided, &mut random));
         resolved.include(struck.filter(|node| !down.contains(node)));
         let mut limited =
             cluster.as_ref().and_then(|one| one.admit(entry, fault, &mut resolved.nodes));
@@ -566,6 +567,9 @@ fn event(receipt: &Receipt, phase: &str) -> Value {
     });
     if !receipt.cut.is_empty() {
         value["cut"] = json!(receipt.cut);
+    }
+    if let Some(form) = SmallForm::of(&receipt.fault, &receipt.how) {
+        value["form"] = json!(form);
     }
     if let Some(shape) = receipt.shape {
         value["shape"] = json!(shape);

@@ -96,6 +96,11 @@ impl Connections {
         }
     }
 
+    /// Resets the connection of a packet, if it is tracked; see [`Connection::reset`].
+    pub(super) fn reset(&mut self, packet: &Packet) -> Vec<(Ipv4Addr, Vec<u8>)> {
+        self.tracked.get_mut(&key(packet)).map(Connection::reset).unwrap_or_default()
+    }
+
     /// Returns the connections that the switch has not reset.
     pub(super) fn living(&mut self) -> impl Iterator<Item = &mut Connection> {
         self.tracked.values_mut().filter(|connection| !connection.is_reset)
@@ -144,6 +149,7 @@ impl Connections {
     }
 }
 
-fn key(packet: &Packet) -> [SocketAddrV4; 2] {
+/// Returns the ends of a packet's connection, in the same order for both directions.
+pub(super) fn key(packet: &Packet) -> [SocketAddrV4; 2] {
     [packet.source.min(packet.destination), packet.source.max(packet.destination)]
 }

@@ -1,10 +1,13 @@
-//! Loses, repeats and reorders single packets, by seeded chance.
+//! Loses, repeats and reorders single packets, by seeded chance. Also holds or resets single connections.
 
+use super::connections::key;
+use super::frame::Packet;
 use super::lane::{Parcel, QUEUE_LIMIT_BYTES};
 use crate::environment::{Disturbance, PacketCounts};
 use crate::network::link::Link;
 use crate::random::Random;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddrV4;
 use std::time::{Duration, Instant};
 
 /// One disturbance in effect.
@@ -14,6 +17,18 @@ struct Active {
     percent: u8,
     /// Each link has a random stream of its own, so that its fate does not depend on other links.
     links: BTreeMap<Link, (Random, PacketCounts)>,
+    /// The ends of the connection that a disturbance of one connection has picked.
+    connection: Option<[SocketAddrV4; 2]>,
+    held: Vec<Parcel>,
+    held_bytes: usize,
+}
+
+/// What happens to a packet of a picked connection.
+pub(super) enum Interception {
+    Held,
+    /// The packet is lost, because too many are held.
+    Overflow,
+    Reset,
 }
 
 /// A packet that waits so that others can pass it.
@@ -36,6 +51,8 @@ pub(super) struct Disturbances {
     last_number: u64,
     /// How many packets have gone on without a delay, for each disturbed link.
     passed: BTreeMap<Link, u64>,
+    /// The packets of connections whose hold has ended.
+    released: VecDeque<Parcel>,
 }
 
 impl Disturbances {
@@ -50,16 +67,65 @@ impl Disturbances {
         let stream =
             |link: Link| Random::new(seed, u64::from(link.from.0) << 16 | u64::from(link.to.0));
         let links = links.iter().map(|&link| (link, (stream(link), PacketCounts::default())));
-        self.active.insert(id, Active { disturbance, percent, links: links.collect() });
+        let active = Active {
+            disturbance,
+            percent,
+            links: links.collect(),
+            connection: None,
+            held: Vec::new(),
+            held_bytes: 0,
+        };
+        self.active.insert(id, active);
     }
 
     pub(super) fn end(&mut self, id: u64) -> BTreeMap<Link, PacketCounts> {
-        let links = self.active.remove(&id).into_iter().flat_map(|active| active.links);
-        links.map(|(link, (_, counts))| (link, counts)).collect()
+        let Some(active) = self.active.remove(&id) else { return BTreeMap::new() };
+        self.released.extend(active.held);
+        active.links.into_iter().map(|(link, (_, counts))| (link, counts)).collect()
     }
 
     pub(super) fn end_all(&mut self) {
-        self.active.clear();
+        let ended = std::mem::take(&mut self.active).into_values();
+        self.released.extend(ended.flat_map(|active| active.held));
+    }
+
+    /// Takes a packet if a disturbance of one connection wants it. `parcel` is called if the packet has to wait.
+    pub(super) fn intercept(
+        &mut self,
+        link: Link,
+        packet: &Packet,
+        parcel: impl Fn() -> Parcel,
+    ) -> Option<Interception> {
+        packet.segment?;
+        for active in self.active.values_mut() {
+            let holds = match active.disturbance {
+                Disturbance::HoldConnection => true,
+                Disturbance::ResetConnection => false,
+                _ => continue,
+            };
+            let Some((random, counts)) = active.links.get_mut(&link) else { continue };
+            let is_hit = match active.connection {
+                Some(ends) => holds && ends == key(packet),
+                None => packet.payload_bytes > 0 && random.chance(active.percent.into()),
+            };
+            if !is_hit {
+                continue;
+            }
+            active.connection = Some(key(packet));
+            counts.sent += 1;
+            counts.affected += 1;
+            if !holds {
+                return Some(Interception::Reset);
+            }
+            if active.held_bytes >= QUEUE_LIMIT_BYTES {
+                return Some(Interception::Overflow);
+            }
+            let parcel = parcel();
+            active.held_bytes += parcel.frame.len();
+            active.held.push(parcel);
+            return Some(Interception::Held);
+        }
+        None
     }
 
     /// Returns how many copies of a packet go on now. `parcel` is called if the packet has to wait.
@@ -70,13 +136,14 @@ impl Disturbances {
         parcel: impl Fn() -> Parcel,
     ) -> usize {
         let mut copies = 1;
-        for (&id, Active { disturbance, percent, links }) in &mut self.active {
+        for (&id, Active { disturbance, percent, links, .. }) in &mut self.active {
             let Some((random, counts)) = links.get_mut(&link) else { continue };
             counts.sent += 1;
             if copies == 0 || !random.chance((*percent).into()) {
                 continue;
             }
             match *disturbance {
+                Disturbance::HoldConnection | Disturbance::ResetConnection => {}
                 Disturbance::Lose => (copies, counts.affected) = (0, counts.affected + 1),
                 Disturbance::Repeat => {
                     (copies, counts.affected) = (copies + 1, counts.affected + 1)
@@ -100,6 +167,9 @@ impl Disturbances {
 
     /// Takes a delayed packet that is due.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Parcel> {
+        if let Some(parcel) = self.released.pop_front() {
+            return Some(parcel);
+        }
         let first = self.delayed.first_entry().filter(|first| first.key().0 <= now)?;
         let Delayed { parcel, id, passed } = first.remove();
         self.delayed_bytes -= parcel.frame.len();

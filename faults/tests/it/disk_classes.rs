@@ -184,9 +184,8 @@ fn what_somebody_wrote_wrongly_is_refused() {
     assert!(refused("disk-full", Target::One, Value::Null).contains("`how` of a disk-full"));
     assert!(refused("disk-full", Target::All, json!({ "restart": false })).contains("at most 3"));
     assert!(refused("disk-error", Target::One, json!({ "syncs": "some" })).contains("`some`"));
-    for class in ["disk-hang", "bit-flip"] {
-        assert_eq!(refused(class, Target::One, json!({})), format!("a {class} takes no `how`"));
-    }
+    assert!(refused("disk-hang", Target::One, json!({ "only": "some" })).contains("`some`"));
+    assert_eq!(refused("bit-flip", Target::One, json!({})), "a bit-flip takes no `how`");
     assert!(refused("bit-flip", Target::Minority, Value::Null).contains("at most 1 may"));
 }
 

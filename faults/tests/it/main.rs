@@ -40,6 +40,7 @@ mod shards;
 mod shared;
 #[path = "../../../cluster/tests/it/simulated_time.rs"]
 mod simulated_time;
+mod small_disk_faults;
 mod themes;
 mod transparency;
 mod upgrades;

@@ -6,9 +6,9 @@ use faults::clock::{ClockReading, Skew};
 use faults::disk::Disks;
 use faults::{
     Administration, BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment,
-    EnvironmentError, Load, Messages, Nemesis, Network, ObservedProcess, PlayedSchedule,
-    ProcessUsage, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target, Trigger,
-    registry, schedule,
+    EnvironmentError, Load, Messages, Nemesis, Network, ObservedProcess, ObservedShutdown,
+    PlayedSchedule, ProcessUsage, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target,
+    Trigger, registry, schedule,
 };
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
@@ -88,6 +88,14 @@ impl Environment for FakeProcesses {
     }
     fn kill(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.stage.kill(node)
+    }
+    fn shut_down(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedShutdown, EnvironmentError>> {
+        Box::pin(async move {
+            self.note(format!("stop {node}"));
+            let process = self.stage.kill(node).await?;
+            let was_ready = process.pid.is_multiple_of(100);
+            Ok(ObservedShutdown { process, was_ready, was_killed: !was_ready })
+        })
     }
     fn restart(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         Box::pin(async move {
@@ -290,6 +298,19 @@ async fn a_loop_kills_again_what_has_just_been_started() {
     assert!(seen.down.is_empty());
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_orderly_stop_may_come_again_in_the_start_and_says_how_it_ended() {
+    let hands =
+        FakeProcesses { recovery: Duration::from_millis(30), ..FakeProcesses::new(3, true) };
+    let how = json!({"orderly": true, "again_ms": 10});
+    let receipt = play(&hands, entry("kill", Target::Leader, 500, how)).await;
+    assert!(receipt.effective && hands.stage.seen.lock().unwrap().down.is_empty());
+    assert_eq!(
+        receipt.reason,
+        "n2 was told to stop, and ended; n2 was told to stop during its start, but ended only by SIGKILL"
+    );
+}
+
 /// If a node does not come back after a crash, the fault counts neither as healed nor as effective.
 #[tokio::test(start_paused = true)]
 async fn a_crash_after_which_a_node_does_not_come_back_is_not_healed() {
@@ -387,6 +408,7 @@ fn what_is_asked_beyond_the_claims_is_refused() {
         ("clock", Target::One, Value::Null, most, "the `how` of a clock"),
         ("crash", Target::All, together.clone(), most, ""),
         ("crash", Target::All, together, least, "5 nodes crash at once"),
+        ("kill", Target::One, json!({"again_ms": 5}), most, "only an `orderly`"),
         ("crash", Target::One, json!({"kind": "loop"}), most, "a loop needs `times`"),
         ("crash", Target::One, json!({"kind": "loop", "times": 3}), most, ""),
         ("crash", Target::All, json!({"kind": "rolling", "times": 3}), most, "only a loop"),

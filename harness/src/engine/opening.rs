@@ -18,6 +18,8 @@ use parking_lot::Mutex;
 use records::event::{Event, Phase, Sink};
 use records::values::exit::Failure;
 use records::values::secrets::{MaskedWriter, Secrets};
+use runner::deployment::Deployment;
+use runner::plans::Plan;
 use runner::systems::{RetriedCommand, SetUp};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -70,12 +72,22 @@ pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> 
     super::load::solo::compare(run).await?;
     let programs = Programs::open(run, limit).await?;
     if system.profile().faults.is_set_up_durable {
-        let written =
-            run.deployment.spawn_blocking(|deployment| deployment.write_back_disks()).await;
+        let write_back = if tests_first_start(run.plan) {
+            Deployment::write_back_set_up
+        } else {
+            Deployment::write_back_disks
+        };
+        let written = run.deployment.spawn_blocking(write_back).await;
         let written = written.map_err(|error| Failure::environment(error.to_string()))?;
         written.map_err(|error| Failure::environment(error.to_string()))?;
     }
     run.audits.audit(false).await.map(|()| programs)
+}
+
+/// Returns whether the files that the servers wrote in their first start need a sync like any others.
+fn tests_first_start(plan: &Plan) -> bool {
+    let mut entries = plan.schedules().flat_map(|schedule| &schedule.entries);
+    plan.pacing.tests_first_start || entries.any(|entry| entry.how["first_start"] == true)
 }
 
 /// Shows that the run has been waiting for `what` since `began`, unless that is only a moment.

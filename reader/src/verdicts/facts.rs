@@ -52,6 +52,8 @@ pub struct Injection {
     pub(crate) cut: Vec<Link>,
     /// The shape of a partition.
     pub(crate) shape: Option<PartitionShape>,
+    /// The form, if the fault did less than its class usually does.
+    pub(crate) form: Option<faults::SmallForm>,
     /// The nodes or the sides in words, only for display.
     pub(crate) detail: String,
     /// When the injection began.
@@ -81,6 +83,11 @@ impl Injection {
     pub(super) fn is_crash(&self) -> bool {
         self.fault == OwnClass::WIPE
             || registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
+    }
+
+    /// Returns whether the fault ends the processes of its nodes without a warning.
+    pub(super) fn tests_crashes(&self) -> bool {
+        self.form.is_none() && registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
     }
 }
 

@@ -2,7 +2,7 @@
 //! one, from the history.
 
 use super::facts::Injection;
-use faults::{Cause, Link, PartitionShape, Receipt};
+use faults::{Cause, Link, PartitionShape, Receipt, SmallForm};
 use history::{Event, NodeId};
 use records::values::text::label;
 use serde::Deserialize;
@@ -55,6 +55,7 @@ fn from_event(id: u64, event: &Event) -> Injection {
         nodes: Vec::deserialize(&event.value["nodes"]).unwrap_or_default(),
         cut: Vec::deserialize(&event.value["cut"]).unwrap_or_default(),
         shape: PartitionShape::deserialize(&event.value["shape"]).ok(),
+        form: SmallForm::deserialize(&event.value["form"]).ok(),
         detail: String::new(),
         began: event.time,
         start: event.time,
@@ -69,15 +70,22 @@ fn from_event(id: u64, event: &Event) -> Injection {
 /// Creates an injection from its receipt. The end time comes from the receipt only, because the history has an end
 /// event even if healing failed.
 fn from_receipt(receipt: &Receipt) -> Injection {
+    let form = SmallForm::of(&receipt.fault, &receipt.how);
+    let start = match form {
+        // A node may stop serving long before it ends.
+        Some(SmallForm::OrderlyStop) => receipt.injected,
+        _ => receipt.in_effect.unwrap_or(receipt.injected),
+    };
     Injection {
         id: receipt.id,
         fault: receipt.fault.clone(),
         nodes: receipt.nodes.clone(),
         cut: receipt.cut.clone(),
         shape: receipt.shape,
+        form,
         detail: String::new(),
         began: receipt.injected,
-        start: receipt.in_effect.unwrap_or(receipt.injected),
+        start,
         end: receipt.healed,
         cause: receipt.cause(),
         ineffective: (!receipt.effective).then(|| receipt.reason.clone()),
@@ -89,7 +97,8 @@ fn from_receipt(receipt: &Receipt) -> Injection {
 impl Injection {
     fn with_detail(self) -> Self {
         let shape = self.shape.map_or("", PartitionShape::name);
-        Self { detail: detail(&self.nodes, &self.shown_cut(), shape), ..self }
+        let manner = self.form.map_or(shape, SmallForm::name);
+        Self { detail: detail(&self.nodes, &self.shown_cut(), manner), ..self }
     }
 
     /// Returns the links that describe the fault. The sides of a pause would not tell which of them was paused.
@@ -113,6 +122,9 @@ impl Injection {
     /// Describes the fault and its target: `n2 killed`.
     pub(super) fn caption(&self) -> String {
         let (Self { fault, detail, shape, .. }, nodes) = (self, names(&self.nodes));
+        if let Some(form) = self.form {
+            return label(&form.caption(&nodes), 90);
+        }
         let sides = Vec::from_iter(self.sides().iter().map(|side| names(side)));
         let is_split = *shape != Some(PartitionShape::Bridge);
         let text = match (fault.as_str(), &sides[..]) {
@@ -190,6 +202,15 @@ mod tests {
     fn both(a: &[u16], b: &[u16]) -> Vec<(NodeId, NodeId)> {
         let pairs = a.iter().flat_map(|a| b.iter().map(move |b| (NodeId(*a), NodeId(*b))));
         pairs.flat_map(|(a, b)| [(a, b), (b, a)]).collect()
+    }
+
+    #[test]
+    fn an_orderly_stop_is_no_kill() {
+        let how = json!({ "orderly": true });
+        let stop = &injections(&[Receipt { how, ..receipt("kill", &json!({})) }], &[])[0];
+        assert_eq!(stop.caption(), "n2 told to stop");
+        assert_eq!(stop.detail, "orderly-stop n2");
+        assert!(!stop.tests_crashes());
     }
 
     #[test]

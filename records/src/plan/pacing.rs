@@ -40,6 +40,9 @@ pub struct Pacing {
     /// Whether they keep the number of keys, because the user gave it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keeps_keys: bool,
+    /// Whether a power loss may take what the servers of a system file left unsynced in their first start.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tests_first_start: bool,
     /// The least length of the work, if it goes on until the run has tested enough.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]

@@ -163,6 +163,20 @@ impl Deployment {
         Ok(())
     }
 
+    /// Like [`write_back_disks`](Self::write_back_disks), but leaves out what only the servers themselves have written.
+    #[doc(hidden)]
+    pub fn write_back_set_up(&self) -> Result<(), DeployError> {
+        let has_mounts = self.launcher().disks().is_some_and(NodeDisks::are_mounted);
+        if !has_mounts || self.tested_system().profile().nodes.containers.is_some() {
+            return self.write_back_disks();
+        }
+        for node in self.nodes() {
+            self.watch_disk(node, WatchCommand::EndSetUp)?;
+        }
+        self.inner.outside.lock().work_start = Some(self.inner.settings.clock.elapsed());
+        Ok(())
+    }
+
     /// Heals all faults of every disk.
     pub fn release_disks(&self) {
         if let Some(disks) = self.launcher().disks() {

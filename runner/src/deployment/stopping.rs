@@ -1,12 +1,17 @@
 //! Stops a deployment: the system prepares its nodes, each node receives a signal, and nodes that
 //! have not stopped in time are killed. Afterwards nothing is left running, or the error says what
-//! is.
+//! is. A fault stops a single node in the same way.
 
-use super::launcher::{LaunchError, NodeSignal};
+use super::evidence::sighting;
+use super::launcher::{ExitStatus, LaunchError, NodeSignal};
 use super::process_log::Intent;
 use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
+use faults::{ObservedShutdown, ProcessState};
 use history::NodeId;
 use std::time::{Duration, Instant};
+
+/// How long a node may take at least to shut down, including its `stop` command. It is killed afterwards.
+pub(super) const SHUTDOWN_LIMIT: Duration = Duration::from_secs(6);
 
 /// How a deployment ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,6 +41,37 @@ impl Deployment {
             Ok(stopped) => stopped,
             Err(error) => Err(LaunchError::LeftRunning(error.to_string()).into()),
         }
+    }
+
+    /// Stops one node while the run goes on, and kills it if it has not ended after `limit`.
+    pub(super) fn shut_down(
+        &self,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<ObservedShutdown, DeployError> {
+        let spec = self.inner.spec(node)?;
+        let address = self.address(node);
+        let pid = self.inner.process_log.lock().record_intent(node, Intent::Shutdown);
+        let process = NodeProcess { node, pid: pid.ok_or(DeployError::NotRunning(node))? };
+        let deadline = Instant::now() + limit;
+        if let Some(address) = address {
+            let system = &**self.tested_system();
+            self.launcher().prepare_shutdown(system, &spec, address, process.pid, limit / 2);
+        }
+        // A signal fails if the node has just ended.
+        let _ = self.inner.signal(node, NodeSignal::Terminate);
+        let left = deadline.saturating_duration_since(Instant::now());
+        let status = self.launcher().await_exit(process, left).or_else(|_| {
+            let _ = self.inner.signal(node, NodeSignal::Kill);
+            self.launcher().await_exit(process, KILL_LIMIT)
+        })?;
+        self.inner.await_closed_ports(node)?;
+        let kills = [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(128 + libc::SIGKILL)];
+        Ok(ObservedShutdown {
+            process: sighting(node, process.pid, ProcessState::Gone),
+            was_ready: address.is_some(),
+            was_killed: kills.contains(&status),
+        })
     }
 
     /// Lets the system prepare all running nodes for shutdown, in parallel and for at most `limit`

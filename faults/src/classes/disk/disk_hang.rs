@@ -3,18 +3,29 @@
 //! A node with a hung disk still communicates. It must not acknowledge anything that it cannot make
 //! durable, and must not block the other nodes forever. A process can still be killed while its
 //! disk hangs.
+//!
+//! With the option `only`, one operation hangs, so that the other threads of the node overtake it.
 
-use crate::classes::disks::{command_all, heal_all, prove_by_counter};
-use crate::disk::DiskCommand;
+use crate::classes::disks::{command_all, disks, heal_all, prove_by_counter};
+use crate::disk::{DiskCommand, OperationKind, WatchCommand};
+use crate::entry::Entry;
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
 use crate::random::Random;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The fault class `disk-hang`.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskHang;
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DiskHangOptions {
+    /// Only the next operation of this kind hangs.
+    only: Option<OperationKind>,
+}
 
 impl Fault for DiskHang {
     fn name(&self) -> &'static str {
@@ -39,6 +50,10 @@ impl Fault for DiskHang {
         Draft::new(target, nodes, duration)
     }
 
+    fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
+        entry.options_or_default::<DiskHangOptions>().map(drop)
+    }
+
     fn heal_time(&self) -> Duration {
         Duration::from_millis(400)
     }
@@ -48,13 +63,27 @@ impl Fault for DiskHang {
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
-        Box::pin(async move { Ok(json!(command_all(context, DiskCommand::Hang).await?)) })
+        Box::pin(async move {
+            let DiskHangOptions { only: Some(kind) } = context.options_or_default()? else {
+                return Ok(json!(command_all(context, DiskCommand::Hang).await?));
+            };
+            let before = command_all(context, DiskCommand::Look).await?;
+            for &node in context.nodes {
+                disks(context)?.watch(node, WatchCommand::HoldNext(kind)).await?;
+            }
+            Ok(json!(before))
+        })
     }
 
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let after = heal_all(context).await?;
-            let words = ("requests were held back", "the disk got no request while it hung");
+            let words = match context.options_or_default() {
+                Ok(DiskHangOptions { only: Some(_) }) => {
+                    ("of the requests had to wait", "the disk got no request of that kind")
+                }
+                _ => ("requests were held back", "the disk got no request while it hung"),
+            };
             Ok(prove_by_counter(seen, &after, |figures| figures.held, words))
         })
     }

@@ -61,6 +61,9 @@ struct PowerLossOptions {
     /// How long to wait for a crash point on every disk, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     after_rename_ms: Option<u64>,
+    /// Whether the run leaves unsynced what its servers wrote in their first start. The run reads this before the work.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    first_start: bool,
 }
 
 /// What was observed while the power loss was injected.
@@ -151,7 +154,7 @@ impl Fault for PowerLoss {
             [(40, Torn::Nothing), (20, Torn::Sectors), (20, Torn::Pages), (20, Torn::Subset)];
         let torn = random.weighted(&torn).unwrap_or_default();
         let slow_ms = 100 + random.below(301);
-        let how = json!(PowerLossOptions { slow_ms, torn, after_rename_ms: None });
+        let how = json!(PowerLossOptions { slow_ms, torn, ..PowerLossOptions::default() });
         let load = crash_load(target, nodes, budget);
         Draft { target, shape: None, heal: None, duration, load, how }
     }
@@ -202,7 +205,7 @@ impl Fault for PowerLoss {
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
-            let PowerLossOptions { slow_ms, torn, after_rename_ms } =
+            let PowerLossOptions { slow_ms, torn, after_rename_ms, .. } =
                 context.options_or_default()?;
             command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
             let mut seen = Observed::default();

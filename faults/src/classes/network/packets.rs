@@ -3,12 +3,16 @@
 //!
 //! Any IP network may do these things, so they are fair to every system. TCP repairs them and only becomes slower. A
 //! protocol on UDP sees them. A fault counts as effective if it affected at least one packet.
+//!
+//! With the option `connection`, a `packet-loss` holds or resets one TCP connection, and leaves all others alone.
 
+use crate::classes::SmallForm;
 use crate::classes::traffic::{idle, links_touching};
 use crate::entry::Entry;
 use crate::environment::{Disturbance, Packets};
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::network::link::Link;
 use crate::random::Random;
 use crate::target::Target;
 use serde::{Deserialize, Serialize};
@@ -20,12 +24,24 @@ const USUAL_PERCENT: u8 = 10;
 /// The longest delay that does not disrupt a cluster, as for `slow`.
 const HARMLESS_DELAY_MS: u64 = 100;
 
+/// The random stream that chooses the peer of a single connection.
+const PEER_STREAM: u64 = 2;
+
+/// The values of `how.connection`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum ConnectionFate {
+    Hang,
+    Reset,
+}
+
 /// Defines a class and its options. A further option is a duration, which lies between 1 and its maximum and is the
 /// argument of the disturbance. `fate` completes the sentence "3 of 40 packets …". The class's own methods follow.
 macro_rules! packet_class {
     (
         $class:ident, name: $name:literal, about: $about:literal, step: $step:literal,
         options: $options:ident $({ $option:ident: $default:literal, max: $max:literal })?,
+        $(single: $single:ident,)?
         disturbance: $disturbance:ident, fate: $fate:literal, $($methods:item)*
     ) => {
         #[doc = concat!("The fault class `", $name, "`.")]
@@ -39,11 +55,12 @@ macro_rules! packet_class {
             /// The share of the packets that is disturbed.
             percent: u8,
             $($option: u64,)?
+            $(#[serde(skip_serializing_if = "Option::is_none")] $single: Option<ConnectionFate>,)?
         }
 
         impl Default for $options {
             fn default() -> Self {
-                Self { percent: USUAL_PERCENT, $($option: $default)? }
+                Self { percent: USUAL_PERCENT, $($option: $default,)? $($single: None,)? }
             }
         }
 
@@ -85,6 +102,9 @@ macro_rules! packet_class {
             fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
                 Box::pin(async move {
                     let how: $options = context.options_or_default()?;
+                    $(if let Some(fate) = how.$single {
+                        return begin_on_connection(context, fate, how.percent);
+                    })?
                     let disturbance = Disturbance::$disturbance $((Duration::from_millis(how.$option)))?;
                     begin(context, disturbance, how.percent)
                 })
@@ -105,6 +125,7 @@ packet_class! {
     about: "loses a share of the packets between nodes; TCP resends them after a pause, UDP does not",
     step: "lose some packets between NODES and their peers for TIME",
     options: PacketLossOptions,
+    single: connection,
     disturbance: Lose,
     fate: "were lost",
 
@@ -113,7 +134,8 @@ packet_class! {
         let target = draw_target(random, nodes, budget, [50, 30, 20]);
         let duration = random.between(Duration::from_secs(2), Duration::from_secs(5));
         let percent = random.weighted(&[(1, 5), (2, 15), (1, 40)]).unwrap_or(USUAL_PERCENT);
-        Draft { how: json!(PacketLossOptions { percent }), ..Draft::new(target, nodes, duration) }
+        let how = json!(PacketLossOptions { percent, connection: None });
+        Draft { how, ..Draft::new(target, nodes, duration) }
     }
 }
 
@@ -183,7 +205,38 @@ fn begin(
     Ok(Value::Null)
 }
 
+/// Waits for a connection with one peer, so that only one part of the network chooses. Nodes that have called each
+/// other come first, and among them the leader, because followers may have nothing to say to each other.
+fn begin_on_connection(
+    context: &Context<'_>,
+    fate: ConnectionFate,
+    percent: u8,
+) -> Result<Value, EnvironmentError> {
+    let Context { environment, entry, .. } = context;
+    let mut links = links_touching(&environment.nodes(), context.nodes);
+    Random::new(entry.seed, PEER_STREAM).shuffle(&mut links);
+    let leader = environment.leader();
+    let rank = |link: &Link| {
+        let is_used = environment.network().opened_connections(*link) > 0;
+        (is_used, [Some(link.from), Some(link.to)].contains(&leader))
+    };
+    let disturbance = match fate {
+        ConnectionFate::Hang => Disturbance::HoldConnection,
+        ConnectionFate::Reset => Disturbance::ResetConnection,
+    };
+    if let Some(link) = links.into_iter().max_by_key(rank) {
+        let both = [link, link.reversed()];
+        packets(context)?.begin(entry.id, &both, disturbance, percent, entry.seed);
+    }
+    Ok(Value::Null)
+}
+
 fn end(context: &Context<'_>, fate: &str) -> Evidence {
+    let fate = match SmallForm::of(&context.entry.fault, &context.entry.how) {
+        Some(SmallForm::HungConnection) => "were held on one connection",
+        Some(SmallForm::ResetConnection) => "led to the reset of a connection",
+        _ => fate,
+    };
     let counts = packets(context).map(|packets| packets.end(context.entry.id)).unwrap_or_default();
     let sent: u64 = counts.values().map(|counts| counts.sent).sum();
     let affected: u64 = counts.values().map(|counts| counts.affected).sum();

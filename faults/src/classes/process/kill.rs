@@ -3,8 +3,11 @@
 //! The kernel keeps everything that the process had written (in the page cache). The fault
 //! therefore tests recovery from the log, and not whether the log was synced: a node that never
 //! calls fsync survives it.
+//!
+//! With the option `orderly`, the nodes are asked to stop instead; see `shutdown`.
 
 use crate::classes::disks::{crash_load, kill_together};
+use crate::classes::shutdown;
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, ProcessState};
 use crate::error::TryFuture;
@@ -15,9 +18,20 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
+/// The maximum of `again_ms`.
+const MAX_UPTIME_MS: u64 = 2000;
+
 /// The fault class `kill`.
 #[derive(Clone, Copy, Debug)]
 pub struct Kill;
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct KillOptions {
+    orderly: bool,
+    /// The nodes start at once, and are stopped again after this time.
+    again_ms: Option<u64>,
+}
 
 impl Fault for Kill {
     fn name(&self) -> &'static str {
@@ -54,6 +68,17 @@ impl Fault for Kill {
         }
     }
 
+    fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
+        let KillOptions { orderly, again_ms } = entry.options_or_default()?;
+        match again_ms {
+            Some(_) if !orderly => Err("only an `orderly` stop has `again_ms`".to_owned()),
+            Some(ms) if !(1..=MAX_UPTIME_MS).contains(&ms) => {
+                Err(format!("`again_ms` is 1 to {MAX_UPTIME_MS}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn several_at_once(&self) -> bool {
         true
     }
@@ -77,13 +102,34 @@ impl Fault for Kill {
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             context.require_nodes()?;
+            if options(context).orderly {
+                return shutdown::stop_all(context).await;
+            }
             Ok(json!(kill_together(context).await?))
         })
     }
 
+    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+        Box::pin(async move {
+            let uptime = Duration::from_millis(options(context).again_ms.unwrap_or(0));
+            if !uptime.is_zero() && !*context.stopped.borrow() {
+                shutdown::stop_again(context, uptime, seen).await?;
+            }
+            context.sleep(context.entry.duration.saturating_sub(uptime)).await;
+            Ok(())
+        })
+    }
+
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        if options(context).orderly {
+            return Box::pin(shutdown::heal(context, seen));
+        }
         Box::pin(async move { Ok(prove(seen, &context.restart_all().await?)) })
     }
+}
+
+fn options(context: &Context<'_>) -> KillOptions {
+    context.options_or_default().unwrap_or_default()
 }
 
 fn prove(seen: &Value, restarted: &[ObservedProcess]) -> Evidence {

@@ -49,10 +49,7 @@ impl Mount {
         while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
             let text: Vec<u8> = line.drain(..=end).collect();
             if let Ok(command) = serde_json::from_slice(&text) {
-                let sightings = match command {
-                    WatchCommand::Limitations => self.report_limitations(),
-                    command => self.watch.execute(command),
-                };
+                let sightings = self.execute_watch(command);
                 self.answer_due();
                 send_reply(control, Ok(sightings))?;
             } else if let Some(answer) = self.execute(serde_json::from_slice(&text)?) {
@@ -63,6 +60,20 @@ impl Mount {
             return Err(Error::other("a command is too long"));
         }
         Ok(true)
+    }
+
+    fn execute_watch(&mut self, command: WatchCommand) -> Sightings {
+        match command {
+            WatchCommand::Limitations => return self.report_limitations(),
+            WatchCommand::HoldNext(kind) => self.late_operation = Some(kind),
+            WatchCommand::EndSetUp => {
+                if let Some(set_up) = self.set_up.take() {
+                    set_up.end(&mut self.tree);
+                }
+            }
+            command => return self.watch.execute(command),
+        }
+        Sightings::default()
     }
 
     fn report_limitations(&self) -> Sightings {
@@ -110,6 +121,8 @@ impl Mount {
     fn clear(&mut self) {
         (self.sync_failure, self.sync_delay, self.hangs) = (None, Duration::ZERO, false);
         self.crash_point = None;
+        self.late_operation = None;
+        self.set_up = None;
         self.tree.fill(false);
     }
 

@@ -11,9 +11,11 @@
 //! ends.
 //!
 //! `control` carries out the commands. `syncs` decides what each sync covers, with what `caller` reads about its thread.
+//! `set_up` decides which files of the first start are durable.
 
 mod caller;
 mod control;
+mod set_up;
 mod syncs;
 
 use super::crash_point::CrashPoint;
@@ -23,7 +25,9 @@ use super::metadata::Stat;
 use super::model::{ROOT, Tree};
 use super::tripwire::Tripwire;
 use super::watch::Watch;
-use super::{DiskCommand, DiskCounters, Limitation, Promises, namespace, requests, xattrs};
+use super::{
+    DiskCommand, DiskCounters, Limitation, OperationKind, Promises, namespace, requests, xattrs,
+};
 use control::{PendingPowerLoss, send_reply};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
@@ -31,6 +35,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::stat::{Mode, fstat};
 use nix::sys::statvfs::fstatvfs;
+use set_up::SetUp;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read, Result, Write};
@@ -46,6 +51,8 @@ const KILLED_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_WAIT: Duration = Duration::from_secs(1);
 /// Half of the 5 s after which ext4 commits its journal by itself.
 const WRITEBACK_INTERVAL: Duration = Duration::from_millis(2500);
+/// The delay of a request that only a heal is meant to release.
+const UNTIL_HEALED: Duration = Duration::from_secs(1 << 24);
 /// How many kernel requests to handle before checking the pending requests again. The controller's commands are read
 /// only in iterations that stay below this limit.
 const REQUESTS_PER_TURN: usize = 64;
@@ -72,6 +79,10 @@ pub struct Mount {
     crash_point: Option<CrashPoint>,
     sync_delay: Duration,
     hangs: bool,
+    /// The kind of which the next operation is held.
+    late_operation: Option<OperationKind>,
+    /// `None` once the set-up has ended.
+    set_up: Option<SetUp>,
     watch: Watch,
     /// What each open directory held when its reader began. A reader that removes names must not miss others.
     listings: BTreeMap<u64, Vec<DirectoryEntry>>,
@@ -129,6 +140,8 @@ impl Mount {
             crash_point: None,
             sync_delay: Duration::ZERO,
             hangs: false,
+            late_operation: None,
+            set_up: Some(SetUp::default()),
             watch: Watch::default(),
             listings: BTreeMap::new(),
             power_loss: None,
@@ -264,9 +277,18 @@ impl Mount {
         }
         self.hangs |=
             self.crash_point.as_mut().is_some_and(|point| point.is_reached_by(header.operation));
+        let kind = requests::kind(header, arguments);
+        if let Some(set_up) = &mut self.set_up
+            && matches!(kind, Some(OperationKind::Write | OperationKind::Name))
+        {
+            set_up.note(header.thread, header.inode);
+        }
         let due = if self.is_stopped() && can_hang(header, arguments) {
             self.figures.held += 1;
             None
+        } else if self.late_operation.take_if(|late| Some(*late) == kind).is_some() {
+            self.figures.held += 1;
+            Some(Instant::now() + UNTIL_HEALED)
         } else if is_sync && !self.sync_delay.is_zero() {
             self.figures.slow_syncs += 1;
             Some(Instant::now() + self.sync_delay)

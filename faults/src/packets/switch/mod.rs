@@ -4,7 +4,7 @@
 //! may be turned away, and a lane may hold it or slow it down.
 
 use super::connections::Connections;
-use super::disturbance::Disturbances;
+use super::disturbance::{Disturbances, Interception};
 use super::frame::{self, FIN, Packet, RST};
 use super::lane::{Lane, Parcel};
 use super::parts::trunk::Label;
@@ -209,12 +209,26 @@ impl<P: Ports> Switch<P> {
             is_delayed.set(true);
             Parcel { link, packet: *packet, connection: None, frame: frame.to_vec(), held: None }
         };
+        match self.disturbances.intercept(link, packet, parcel) {
+            Some(Interception::Held) => return self.monitor.hold(link),
+            Some(Interception::Overflow) => return self.overflow(link, frame),
+            Some(Interception::Reset) => return self.reset_connection(link, packet, frame),
+            None => {}
+        }
         let copies = self.disturbances.copies(link, now, parcel);
         if copies == 0 && !is_delayed.get() {
             self.monitor.leave(link, frame, Fate::Dropped("packet loss"));
         }
         for _ in 0..copies {
             self.admit(link, packet, frame, now);
+        }
+    }
+
+    fn reset_connection(&mut self, link: Link, packet: &Packet, frame: &[u8]) {
+        self.monitor.leave(link, frame, Fate::Dropped("its connection was reset"));
+        self.answer_with_reset(packet);
+        for (to, reset) in self.connections.reset(packet) {
+            self.forge(to, &reset);
         }
     }
 

@@ -306,3 +306,37 @@ fn a_capture_has_each_packet_once_with_its_fate() {
         [0, 10, 20, 21].map(|at| (buckets[at].bytes, buckets[at].held, buckets[at].dropped));
     assert_eq!(counts, [(38, 1, 0), (38, 1, 0), (0, 0, 1), (38, 0, 1)]);
 }
+
+/// Returns two connections, of which the one with port 7 has been picked.
+fn lab_with_picked_connection(disturbance: Disturbance) -> Lab {
+    let mut lab = Lab::new();
+    lab.switch.disturbances.begin(1, &[LINK, LINK.reversed()], disturbance, 100, 0);
+    lab.connect(LINK, 8);
+    lab.connect(LINK, 7);
+    lab.tcp(LINK, 7, ACK, b"picked");
+    lab
+}
+
+#[test]
+fn one_connection_hangs_in_both_directions_while_another_goes_on() {
+    let mut lab = lab_with_picked_connection(Disturbance::HoldConnection);
+    lab.tcp(LINK.reversed(), 7, ACK, &[]);
+    lab.tcp(LINK, 8, ACK, b"free");
+    lab.wait(60_000);
+    assert_eq!(lab.arrived(), [(N2, 8)]);
+    let counts = lab.switch.disturbances.end(1)[&LINK];
+    assert_eq!((counts.affected, counts.sent), (1, 6));
+    lab.wait(0);
+    assert_eq!(lab.arrived(), [(N2, 7), (N1, 7)]);
+}
+
+#[test]
+fn one_connection_is_reset_once_while_another_goes_on() {
+    let mut lab = lab_with_picked_connection(Disturbance::ResetConnection);
+    assert!(lab.switch.ports.iter().all(|(_, packet)| packet.has(RST)));
+    assert_eq!(BTreeSet::from_iter(lab.arrived()), [(N1, 7), (N2, 7)].into());
+    lab.connect(LINK, 7);
+    lab.tcp(LINK, 7, ACK, b"new");
+    lab.tcp(LINK, 8, ACK, b"free");
+    assert_eq!(lab.arrived(), [(N2, 7), (N2, 8)]);
+}

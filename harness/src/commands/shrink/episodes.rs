@@ -138,9 +138,16 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
         }
     };
     let mut entries = Vec::from_iter(receipts.iter().enumerate().map(entry));
+    if plan.pacing.tests_first_start {
+        for loss in entries.iter_mut().filter(|entry| entry.fault == "power-loss") {
+            loss.how["first_start"] = true.into();
+        }
+    }
     if plan.pacing.explores && plan.kinds.is_empty() {
         let nodes = usize::from(plan.nodes);
-        plan.system().own_classes().sync_scope(|| space_out(&mut entries, nodes, &plan.fault_budget));
+        plan.system()
+            .own_classes()
+            .sync_scope(|| space_out(&mut entries, nodes, &plan.fault_budget));
     }
     entries
 }

@@ -126,9 +126,12 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
             Some((moment, false)) => format!("From {when} on, {moment}"),
             None => when,
         };
-    let action = faults::registry::by_name(&entry.fault)
-        .map(faults::Fault::reproduction_step)
-        .unwrap_or_default();
+    let action = match faults::SmallForm::of(&entry.fault, &entry.how) {
+        Some(form) => form.reproduction_step().to_owned(),
+        None => faults::registry::by_name(&entry.fault)
+            .map(faults::Fault::reproduction_step)
+            .unwrap_or_default(),
+    };
     let action = action.replace("LINKS", links(entry));
     let action =
         action.replace("NODES", &target(entry, nodes)).replace("TIME", &text(entry.duration));
@@ -152,7 +155,19 @@ fn load(load: faults::LoadChange) -> String {
         faults::LoadMix::Growth => "mostly writes, also of new keys,",
         _ => "their operations",
     };
-    format!("meanwhile, let the clients send {operations} at {} × the rate", load.speedup)
+    let mut parts = vec![format!(
+        "meanwhile, let the clients send {operations} at {} × the rate",
+        load.speedup
+    )];
+    if let Some(faults::LoadWeights { read, write, cas, delete, .. }) = load.weights {
+        parts.push(format!(
+            "weighted read × {read}, write × {write}, cas × {cas}, delete × {delete}"
+        ));
+    }
+    parts.extend(load.rest_ms.map(|time| format!("resting and working for {time} ms in turn")));
+    parts.extend(load.value_bytes.map(|bytes| format!("with further values of {bytes} bytes")));
+    parts.extend(load.cold_keys.map(|keys| format!("beside {keys} cold keys")));
+    parts.join(", ")
 }
 
 /// Describes a fault option, or returns `None` if the option has no effect.
@@ -161,7 +176,11 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
     Some(match (name, value.as_str()) {
         (_, "false" | "0" | "null") | ("accept", "serve") | ("torn", "nothing") => return None,
         // The sentence has said these.
-        ("from" | "moment" | "load", _) => return None,
+        ("from" | "moment" | "load" | "orderly" | "connection", _) => return None,
+        ("again_ms", _) => format!("in between, start and stop again after {value} ms"),
+        ("only", "name") => "choose the next creation, rename or removal".to_owned(),
+        ("only", kind) => format!("choose the next {kind}"),
+        ("first_start", _) => "that includes what the server wrote in its first start".to_owned(),
         ("among", kind) => format!("choose among the nodes of the kind {kind}"),
         ("accept", how) => format!("new connections: {how}"),
         ("alone_percent", _) => {

@@ -287,7 +287,8 @@ impl NemesisHooks {
         let list = |name: &str| value.get(name).cloned().unwrap_or_default();
         let nodes: Vec<NodeId> = serde_json::from_value(list("nodes")).unwrap_or_default();
         let cut: Vec<(NodeId, NodeId)> = serde_json::from_value(list("cut")).unwrap_or_default();
-        let detail = detail(&nodes, &cut, value["shape"].as_str().unwrap_or_default());
+        let manner = value["shape"].as_str().or(value["form"].as_str());
+        let detail = detail(&nodes, &cut, manner.unwrap_or_default());
         self.state.lock().active.insert(id, (fault.to_owned(), detail.clone()));
         let injected = Input::Injected { id, is_handover: is_handover(fault) };
         self.recorder.recovery().step(self.recorder.now(), injected);
@@ -344,6 +345,11 @@ impl RunObserver for NemesisHooks {
         drop(state);
         let reported = self.view.leader().map(|leader| leader.node);
         reported.or_else(|| self.recorder.service().sole_writer())
+    }
+
+    fn leaders(&self) -> Vec<NodeId> {
+        let has_several = self.state.lock().has_several_leaders;
+        if has_several { self.view.leaders() } else { Vec::new() }
     }
 
     fn leader_changes(&self) -> u64 {

@@ -111,9 +111,8 @@ impl<'a> Conditions<'a> {
 
     /// Returns how many nodes the fault had dead at once.
     pub(super) fn crashed_at_once(&self, fault: &Injection) -> usize {
-        let crashes = registry::by_name(&fault.fault).is_some_and(Fault::tests_crashes);
         match self.receipts.iter().find(|one| one.id == fault.id) {
-            _ if !crashes => 0,
+            _ if !fault.tests_crashes() => 0,
             Some(receipt) if receipt.in_effect.is_none() => 0,
             Some(receipt) if receipt.how["kind"] == "rolling" => fault.nodes.len().min(1),
             _ => fault.nodes.len(),
@@ -136,7 +135,7 @@ impl<'a> Conditions<'a> {
     }
 
     /// Says what the fault lacks to meet its condition.
-    fn unmet(&self, fault: &Injection) -> Option<String> {
+    pub(super) fn unmet(&self, fault: &Injection) -> Option<String> {
         let (Injection { fault: class, start, end, .. }, writes) = (fault, &self.writes);
         let is_outage = self.is_outage(fault);
         let whom = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };

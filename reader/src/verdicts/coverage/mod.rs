@@ -5,6 +5,7 @@
 //! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
 //! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
 
+pub(super) mod classes;
 mod conditions;
 pub mod failover;
 pub(super) mod moments;
@@ -244,9 +245,7 @@ pub(super) fn stalled_rounds(
 
 /// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
 fn never_killed(facts: &Facts<'_>) -> Option<String> {
-    let kills = facts.injections.iter().filter(|one| {
-        faults::registry::by_name(&one.fault).is_some_and(faults::Fault::tests_crashes)
-    });
+    let kills = facts.injections.iter().filter(|fault| fault.tests_crashes());
     let killed: Vec<&NodeId> = kills.flat_map(|one| &one.nodes).collect();
     let spared = (1..=facts.nodes).map(NodeId).filter(|node| !killed.contains(&node));
     let spared: Vec<String> = spared.map(|node| node.to_string()).collect();
@@ -260,15 +259,24 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
     if facts.injections.is_empty() {
         return "no faults were asked for".to_owned();
     }
-    let classes: Vec<String> = coverage
-        .faults
-        .iter()
-        .map(|(class, one)| match one.effective {
-            1 => format!("1 {class}"),
-            n if class.ends_with(['s', 'h']) => format!("{n} {class}es"),
-            n => format!("{n} {class}s"),
-        })
-        .collect();
+    let mut counts = BTreeMap::new();
+    for (class, counted) in &coverage.faults {
+        counts.insert(class.as_str(), counted.effective);
+    }
+    for fault in facts.injections.iter().filter(|fault| fault.ineffective.is_none()) {
+        if let Some(form) = fault.form {
+            let class = fault.fault.as_str();
+            if let Some(count @ 2..) = counts.remove(class) {
+                counts.insert(class, count - 1);
+            }
+            *counts.entry(form.name()).or_default() += 1;
+        }
+    }
+    let classes = Vec::from_iter(counts.into_iter().map(|(class, count)| match count {
+        1 => format!("1 {class}"),
+        n if class.ends_with(['s', 'h', 'x']) => format!("{n} {class}es"),
+        n => format!("{n} {class}s"),
+    }));
     let changes = match coverage.leader_changes {
         1 => "1 leader change".to_owned(),
         n => format!("{n} leader changes"),

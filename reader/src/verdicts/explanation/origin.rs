@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const FACT: &str = "origin";
 /// How long after its heal a fault still counts, because nodes restart, elect and catch up.
 const AFTERMATH_NANOS: u64 = 5_000_000_000;
+/// How long a write may be on its way to the other nodes.
+const REPLICATION_NANOS: u64 = 1_000_000_000;
 /// The maximum number of faults to name, and of files that lost data.
 const NAMED_LIMIT: usize = 2;
 /// The receipt of a power loss lists at most this many files of a node.
@@ -209,6 +211,7 @@ impl Origin {
             std::cmp::Reverse((moves_key(one), hits(one), one.is_crash() && is_between, one.start))
         });
         self.promote_writer(&mut named, conflict.and_then(|row| row.node));
+        promote_partition(&mut named, from);
         let suspects = named.iter().filter(|one| hits(one)).count();
         // Either node of two contradicting revisions may be the wrong one, and a restart is what changes its count.
         let crash = named.iter().copied().filter(|one| {
@@ -313,6 +316,19 @@ impl Origin {
     }
 }
 
+/// Moves a partition that was in effect at the time of a write before a fault that came much later. A lost write may show
+/// only in the final reads, after many faults that have nothing to do with it.
+fn promote_partition(named: &mut [&Injection], written: Nanos) {
+    let soon = Nanos(written.0 + REPLICATION_NANOS);
+    let partition =
+        named.iter().position(|fault| !fault.cut.is_empty() && fault.overlaps(written, soon));
+    if let Some(place) = partition
+        && named[0].start.0 > written.0 + AFTERMATH_NANOS
+    {
+        named[..=place].rotate_right(1);
+    }
+}
+
 /// A fault that takes nodes down is without a proven effect also if they never come back.
 fn may_matter(fault: &Injection) -> bool {
     fault.ineffective.is_none()
@@ -337,6 +353,7 @@ pub(in crate::verdicts) fn strike_sentence(receipt: &Receipt) -> Option<String> 
     let strike = receipt.strike()?;
     let what = match receipt.fault.as_str() {
         "power-loss" => "lost power".to_owned(),
+        "kill" if receipt.how["orderly"] == true => "was told to stop".to_owned(),
         "kill" => "was killed".to_owned(),
         "pause" => "was paused".to_owned(),
         "partition" => "was cut off".to_owned(),

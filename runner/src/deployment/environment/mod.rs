@@ -8,6 +8,7 @@ mod new_lines;
 mod restores;
 mod upgrades;
 
+use super::stopping::SHUTDOWN_LIMIT;
 use super::{DeployError, Deployment};
 use crate::systems::Administrator;
 use faults::disk::{
@@ -18,12 +19,13 @@ use faults::{
     Members, Messages, Network, NodeKind, ObservedProcess, ProcessUsage, Processors, Receipt,
     Shards,
 };
-use faults::{Commands, LoadChange, MomentLog};
+use faults::{Commands, LoadChange, MomentLog, ObservedShutdown};
 use history::{Nanos, NodeId};
 use new_lines::NewLines;
 use restores::RestoreLog;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -36,6 +38,12 @@ pub trait RunObserver: Send + Sync {
 
     /// Returns the last observed leader.
     fn leader(&self) -> Option<NodeId>;
+
+    /// Returns all nodes that lead, in a system that has several leaders by design. Otherwise empty.
+    #[doc(hidden)]
+    fn leaders(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
 
     /// Returns the number of observed leader changes. The count never decreases.
     fn leader_changes(&self) -> u64;
@@ -97,6 +105,8 @@ pub struct RealEnvironment<W> {
     shares: BTreeMap<String, u32>,
     moments: Option<Arc<Mutex<MomentLog>>>,
     new_lines: parking_lot::Mutex<NewLines>,
+    /// How many more shutdowns were orderly than ended by SIGKILL.
+    shutdown_balance: AtomicI64,
 }
 
 impl<W: RunObserver> RealEnvironment<W> {
@@ -110,6 +120,7 @@ impl<W: RunObserver> RealEnvironment<W> {
         Self {
             new_lines: NewLines::new(&deployment).into(),
             moments: None,
+            shutdown_balance: AtomicI64::new(0),
             deployment,
             observer,
             kinds,
@@ -168,6 +179,10 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn leader(&self) -> Option<NodeId> {
         self.observer.leader()
+    }
+
+    fn leaders(&self) -> Vec<NodeId> {
+        self.observer.leaders()
     }
 
     fn leader_changes(&self) -> u64 {
@@ -284,6 +299,25 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn kill(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.run_blocking(move |deployment| deployment.kill(node))
+    }
+
+    /// A system that can be upgraded is meant to stop at SIGTERM. A container often does not pass the signal on.
+    fn can_shut_down(&self) -> bool {
+        let system = self.deployment.tested_system();
+        let nodes = &system.profile().nodes;
+        (system.lifecycle().is_some() || nodes.has_variants)
+            && nodes.containers.is_none()
+            && self.shutdown_balance.load(Ordering::Relaxed) >= 0
+    }
+
+    fn shut_down(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedShutdown, EnvironmentError>> {
+        Box::pin(async move {
+            let stop = move |deployment: &Deployment| deployment.shut_down(node, SHUTDOWN_LIMIT);
+            let stopped = self.run_blocking(stop).await?;
+            let change = if stopped.was_killed { -1 } else { i64::from(stopped.was_ready) };
+            self.shutdown_balance.fetch_add(change, Ordering::Relaxed);
+            Ok(stopped)
+        })
     }
 
     fn restart(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {

@@ -3,18 +3,12 @@
 //! The variant is a part of a node's specification, so every later start, probe and command of the node follows it.
 
 use super::{RealEnvironment, RunObserver};
-use crate::deployment::evidence::sighting;
-use crate::deployment::launcher::NodeSignal;
-use crate::deployment::process_log::Intent;
-use crate::deployment::{DeployError, Deployment, KILL_LIMIT, NodeProcess};
-use faults::{
-    BoxFuture, EnvironmentError, ObservedProcess, ObservedVersion, ProcessState, Upgrades,
-};
+use crate::deployment::stopping::SHUTDOWN_LIMIT;
+use crate::deployment::{DeployError, Deployment, NodeProcess};
+use faults::{BoxFuture, EnvironmentError, ObservedProcess, ObservedVersion, Upgrades};
 use history::NodeId;
 use std::time::{Duration, Instant};
 
-/// How long a node may take at least to shut down, including its `stop` command. It is killed afterwards.
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(6);
 /// How long a node may take at least to report its version. A slow system gets a part of the time of its restart.
 const VERSION_LIMIT: Duration = Duration::from_secs(3);
 /// The pause after a request for the version has failed. A node may open its port before it answers.
@@ -25,9 +19,7 @@ impl Deployment {
     /// shutdown, so the node gets the time for one.
     fn switch(&self, node: NodeId, is_upgraded: bool) -> Result<ObservedProcess, DeployError> {
         let (inner, system) = (&self.inner, &**self.tested_system());
-        let (old, address) = (inner.spec(node)?, self.address(node));
-        let pid = inner.process_log.lock().record_intent(node, Intent::Shutdown);
-        let process = NodeProcess { node, pid: pid.ok_or(DeployError::NotRunning(node))? };
+        let old = inner.spec(node)?;
         // A shell that is the first process of a container ignores SIGTERM, and would use up a longer limit.
         let is_container = system.profile().nodes.containers.is_some();
         let limit = if is_container {
@@ -35,23 +27,12 @@ impl Deployment {
         } else {
             SHUTDOWN_LIMIT.max(self.restart_limit() / 2)
         };
-        let deadline = Instant::now() + limit;
-        if let Some(address) = address {
-            self.launcher().prepare_shutdown(system, &old, address, process.pid, limit / 2);
-        }
-        // A signal fails if the node has just ended.
-        let _ = inner.signal(node, NodeSignal::Terminate);
-        let left = deadline.saturating_duration_since(Instant::now());
-        if self.launcher().await_exit(process, left).is_err() {
-            let _ = inner.signal(node, NodeSignal::Kill);
-            self.launcher().await_exit(process, KILL_LIMIT)?;
-        }
-        inner.await_closed_ports(node)?;
+        let stopped = self.shut_down(node, limit)?;
         let mut new = old.clone();
         new.settings.variant = inner.settings.node.variant.clone().filter(|_| is_upgraded);
         self.launcher().change_variant(system, &old, &new)?;
         inner.is_upgraded.lock().insert(node, is_upgraded);
-        Ok(sighting(node, process.pid, ProcessState::Gone))
+        Ok(stopped.process)
     }
 }
 

@@ -193,6 +193,9 @@ impl NodeDisks for DiskSet {
     }
 
     fn watch(&self, node: NodeId, command: WatchCommand) -> Result<Sightings, String> {
+        if command == WatchCommand::EndSetUp {
+            self.ignore_syncs(node, self.request(node, DiskCommand::Look)?.figures.syncs);
+        }
         self.connections.get(&node).ok_or("it is not a simulated disk")?.lock().request(command)
     }
 

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// A shorter run of a cluster needs its time for the drawn rounds.
 const LEAST_TIME: Duration = Duration::from_secs(20);
+/// The least length of a run that tests the files of the first start.
+const FIRST_START_TIME: Duration = Duration::from_secs(120);
 
 impl Plan {
     /// Decides which rounds the run adds to the drawn ones. A system that is tuned for fast rounds does not explore: it
@@ -25,6 +27,11 @@ impl Plan {
             let has_no_clients = self.has_only_programs();
             self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
             self.pacing.keeps_keys = request.keys != Request::default().keys || has_no_clients;
+            // A defect of the first start shows early and every time, so it would hide all others.
+            self.pacing.tests_first_start = self.time >= FIRST_START_TIME
+                && self.seed.0.is_multiple_of(2)
+                && self.system().profile().faults.is_set_up_durable
+                && self.system().profile().nodes.containers.is_none();
         }
         self.shares = self.usual_shares();
     }

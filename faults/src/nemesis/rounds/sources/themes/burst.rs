@@ -9,7 +9,7 @@ use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::convalescence::loses_files;
 use super::pairs::{Place, Timing, count_new, is_new, remember_pair};
 use super::source::RunState;
-use crate::classes::registry;
+use crate::classes::{SmallForm, registry};
 use crate::entry::{Entry, whole_milliseconds};
 use crate::environment::Receipt;
 use crate::fault::{Capability, Fault, Load};
@@ -83,24 +83,43 @@ impl<'a, 'run> Burst<'a, 'run> {
             nodes: Vec::new(),
         };
         match experience.previous.last() {
-            Some(last) => {
-                burst.add_related(registry::by_name(&last.fault)?, last.nodes[0], Timing::After)
-            }
-            None => burst.add_related(theme.actions.first().copied()?, theme.focus, Timing::After),
+            Some(last) => burst.add_related(
+                &theme.actions,
+                registry::by_name(&last.fault)?,
+                last.nodes[0],
+                Timing::After,
+            ),
+            None => burst.add_related(
+                &theme.actions,
+                theme.actions.first().copied()?,
+                theme.focus,
+                Timing::After,
+            ),
         }
         let outer = registry::by_name(&burst.entries.first()?.fault)?;
         for _ in 0..burst.composer.random.below(5) {
-            burst.add_related(outer, burst.nodes[0], Timing::Inside);
+            burst.add_related(&theme.actions, outer, burst.nodes[0], Timing::Inside);
         }
-        if burst.composer.random.chance(80) {
+        // A crash meets another state each time, so it is worth repeating when its pairs are no longer new.
+        let crashes =
+            Vec::from_iter(theme.actions.iter().copied().filter(|action| is_crash(*action)));
+        if burst.last_crash().is_none() && burst.composer.random.chance(60) {
+            burst.add_related(&crashes, outer, burst.nodes[0], Timing::Inside);
+        }
+        if burst.composer.random.chance(90) {
             burst.aim_a_crash();
         }
         Some(burst.entries)
     }
 
     /// Adds an action in relation to an `earlier` one on `node`. Pairs that the series has not played come first.
-    fn add_related(&mut self, earlier: &dyn Fault, node: NodeId, timing: Timing) {
-        let actions = &self.theme.actions;
+    fn add_related(
+        &mut self,
+        actions: &[&'static dyn Fault],
+        earlier: &dyn Fault,
+        node: NodeId,
+        timing: Timing,
+    ) {
         let mut options = Vec::from_iter(
             actions.iter().flat_map(|action| [(*action, Place::Same), (*action, Place::Other)]),
         );
@@ -155,7 +174,8 @@ impl<'a, 'run> Burst<'a, 'run> {
     /// Draws an action that hits `node`. Returns `None` if its class has drawn one for another role.
     fn draw(&mut self, action: &dyn Fault, node: NodeId, leader: Option<NodeId>) -> Option<Entry> {
         let settings = self.composer.settings_of(&self.theme.pattern);
-        let draft = action.draw(&mut self.composer.random, settings.nodes, &settings.budget);
+        let mut draft = action.draw(&mut self.composer.random, settings.nodes, &settings.budget);
+        SmallForm::vary(action, &mut draft, self.composer.environment, &mut self.composer.random);
         let mut entry = entry_of(action, draft, settings.nodes, &mut self.composer.random);
         let leads = leader.map(|leader| leader == node);
         // Faults of many nodes leave little room for others, so they are seldom kept.
@@ -216,11 +236,14 @@ impl<'a, 'run> Burst<'a, 'run> {
         budget.check(entries, settings.nodes, counting).is_ok()
     }
 
+    fn last_crash(&self) -> Option<usize> {
+        self.entries.iter().rposition(|entry| registry::by_name(&entry.fault).is_some_and(is_crash))
+    }
+
     /// Lets one crash wait for a moment: a rare step of the first action, or else a step of the usual work. The crash
     /// becomes the last entry, so that it can be dropped from the record if its moment does not come.
     fn aim_a_crash(&mut self) {
-        let is_a_crash = |entry: &Entry| registry::by_name(&entry.fault).is_some_and(is_crash);
-        let Some(position) = self.entries.iter().rposition(is_a_crash) else { return };
+        let Some(position) = self.last_crash() else { return };
         let mut entries = self.entries.clone();
         let mut crash = entries.remove(position);
         if entries.iter().any(|entry| entry.same_as == Some(crash.id)) {
