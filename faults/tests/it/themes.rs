@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::future::pending;
 use std::time::Duration;
 
-/// The classes of the built-in etcd. The last two are its own.
-const ETCD: [&str; 21] = [
+/// The classes of the built-in etcd. The last three are its own.
+const ETCD: [&str; 22] = [
     "partition",
     "slow",
     "flap",
@@ -32,6 +32,7 @@ const ETCD: [&str; 21] = [
     "clock",
     "compact",
     "defragment",
+    "backup",
 ];
 const FEW: [&str; 5] = ["partition", "kill", "pause", "snapshot", "slow"];
 const RECOVERY: Duration = Duration::from_millis(700);
@@ -104,7 +105,7 @@ fn is_allowed(first: &dyn Fault, second: &dyn Fault, is_inside: bool, shares_nod
 #[tokio::test(start_paused = true)]
 async fn a_series_plays_nearly_all_pairs_of_actions() {
     let own =
-        ETCD[ETCD.len() - 2..].iter().map(|name| OwnClass::new(name, None, false, None, None));
+        ETCD[ETCD.len() - 3..].iter().map(|name| OwnClass::new(name, None, false, None, None));
     OwnClasses::from_iter(own)
         .scope(async {
             let mut seen = BTreeSet::new();
@@ -223,8 +224,10 @@ async fn a_replay_keeps_the_pace_of_themes_and_leaves_out_a_source_that_is_switc
 
 #[tokio::test(start_paused = true)]
 async fn a_run_begins_with_partitions_and_a_kill_and_tests_every_class() {
+    // The fake environment cannot kill a process that is starting, as most faults of `crash` do.
+    let classes = Vec::from_iter(ETCD[..19].iter().copied().filter(|class| *class != "crash"));
     for seed in 1..=5 {
-        let receipts = explore(&cluster(3, 3), &ETCD[..19], seed).await;
+        let receipts = explore(&cluster(3, 3), &classes, seed).await;
         assert_eq!(
             Vec::from_iter(receipts[..3].iter().map(|receipt| receipt.fault.as_str())),
             ["partition", "partition", "kill"]
@@ -235,7 +238,7 @@ async fn a_run_begins_with_partitions_and_a_kill_and_tests_every_class() {
             .map(|receipt| receipt.fault.as_str());
         assert_eq!(
             BTreeSet::from_iter(tested),
-            BTreeSet::from_iter(ETCD[..19].iter().copied()),
+            BTreeSet::from_iter(classes.iter().copied()),
             "seed {seed}"
         );
     }

@@ -110,19 +110,25 @@ impl<'a> Pacer<'a> {
         }
     }
 
+    /// Returns the time that an exploring run keeps at its end for the classes that are still untested.
+    pub(super) fn reserve(&self) -> Duration {
+        if !self.playback.explores || self.has_opened() {
+            return Duration::ZERO;
+        }
+        let needed = (TIME_PER_CLASS + self.assumed_failover()) * self.untested.count() as u32;
+        if self.playback.may_omit { needed.min(self.settings.work / 2) } else { needed * 3 }
+    }
+
     /// Returns whether the drawn rounds must come before all others. An exploring run begins with a partition and a kill,
     /// and ends with the classes that are still untested. In another run with an opening, every class has its turn
     /// first, but classes that may be left out get only half of the run.
     pub(super) fn is_behind(&self, left: Duration) -> bool {
-        let Playback { is_scaled, fits_classes, explores, may_omit, .. } = self.playback;
+        let Playback { is_scaled, fits_classes, explores, .. } = self.playback;
         let work = &self.settings.work;
         if explores {
             let is_beginning =
                 ["partition", "kill"].iter().any(|class| self.unplayed.contains(class));
-            let time_per_class = (TIME_PER_CLASS + self.assumed_failover()) * 2;
-            let reserve = *work / 8 + time_per_class * self.untested.count() as u32;
-            let reserve = if may_omit { reserve.min(*work / 2) } else { reserve };
-            return is_beginning || !self.has_opened() && left < reserve;
+            return is_beginning || !self.has_opened() && left < self.reserve() + *work / 16;
         }
         (fits_classes || is_scaled && left > *work / 2) && !self.unplayed.is_empty()
     }

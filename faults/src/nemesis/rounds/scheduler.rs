@@ -56,7 +56,8 @@ impl<'a> Scheduler<'a> {
         let accounts = Vec::from_iter(SOURCES.iter().map(|row| {
             let usual = row.share(playback, environment.nodes().len(), settings);
             let percent = if usual > 0 { environment.share(row.name).unwrap_or(usual) } else { 0 };
-            let earned_at = if percent > 0 { early(8) } else { Duration::ZERO };
+            // A first round costs nothing, so a source with a small share begins later.
+            let earned_at = if percent > 0 { early(percent.div_ceil(4)) } else { Duration::ZERO };
             Account { name: row.name, source: (row.create)(), percent, earned_at }
         }));
         let pacer = Pacer::new(rounds, settings, playback, environment.shards().is_some());

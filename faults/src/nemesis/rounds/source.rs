@@ -35,11 +35,11 @@ pub(super) struct RunState<'a> {
 }
 
 impl RunState<'_> {
-    /// Proposes these entries, if they can end in the time that is left.
+    /// Proposes these entries, if they leave time for the classes that are untested.
     pub(super) fn fit(&self, mut entries: Vec<Entry>) -> Option<Proposal> {
-        entries.iter_mut().for_each(|entry| entry.limit_wait(self.left));
-        let fits =
-            !self.left.is_zero() && entries.iter().all(|entry| entry.latest_end() <= self.left);
+        let room = self.left.saturating_sub(self.pacer.reserve());
+        entries.iter_mut().for_each(|entry| entry.limit_wait(room));
+        let fits = !room.is_zero() && entries.iter().all(|entry| entry.latest_end() <= room);
         fits.then(|| Proposal::of(Schedule { entries }))
     }
 }

@@ -54,7 +54,7 @@ pub(super) fn choose(run: &mut RunState<'_>, played: &mut BTreeSet<String>) -> O
         classes.retain(|class| class.is_core());
     }
     let size = composer.random.weighted(&[(1, 1), (2, 2), (3, 3), (14, 4)])?;
-    let has_crash = composer.random.chance(60);
+    let has_crash = composer.random.chance(75);
     let candidates = (0..CANDIDATES).map(|_| draw_actions(composer, &classes, size, has_crash));
     let actions = candidates.max_by_key(|actions| {
         let untested = actions.iter().filter(|action| run.pacer.untested.contains(action.name()));
@@ -64,7 +64,8 @@ pub(super) fn choose(run: &mut RunState<'_>, played: &mut BTreeSet<String>) -> O
     remember(played, name(&actions));
     let length = (composer.failover * FAILOVERS)
         .min(composer.settings.work / FAILOVERS)
-        .max(composer.failover);
+        .max(composer.failover)
+        .max(run.restart.unwrap_or_default() * 2);
     let longest = composer.any_magnitude(composer.failover / 8, composer.failover * 4).min(length);
     // A class may need writes for its first effect, and a rebuilt node to show that it follows.
     let needs_writes = actions
