@@ -52,6 +52,19 @@ impl Random {
         Duration::from_millis(low + self.below((high - low).saturating_add(1)))
     }
 
+    /// Returns a number from 0 to `most`. Each end has a quarter of the draws, and the orders of magnitude share the rest.
+    #[doc(hidden)]
+    pub fn extreme(&mut self, most: u64) -> u64 {
+        match self.below(4) {
+            0 => 0,
+            1 => most,
+            _ => {
+                let high = most >> self.below(u64::from(most.max(1).ilog2()) + 1);
+                high - self.below(high.div_ceil(2))
+            }
+        }
+    }
+
     /// Returns `true` with the given probability, in percent.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent

@@ -70,7 +70,7 @@ pub use evidence::NeededAnswer;
 pub use external::{ExternalModel, ModelEffects};
 pub use generator::mix::Argument;
 pub use generator::settings::Settings;
-pub use generator::{Caller, Completion, Emphasis, Generator, Invocation};
+pub use generator::{Caller, Completion, Emphasis, Generator, Invocation, WeightFactors};
 pub use isolation::{
     AnomalySummary, Dependency, IsolationResult, LevelVerdict, TransactionProof, TransactionVerdict,
 };

@@ -1,7 +1,12 @@
 //! How the clients work during a fault, if not as usual.
 
+use crate::random::Random;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU8;
+use std::time::Duration;
+
+/// The most cold keys that are drawn. Maintenance that visits them all must stay brief.
+const MOST_COLD_KEYS: u16 = 30_000;
 
 /// Which operations the clients prefer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +22,27 @@ pub enum LoadMix {
     Growth,
 }
 
+/// The factors for the workload's own weights of operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LoadWeights {
+    /// The factor for reads. Clients that only read ignore it.
+    pub read: u8,
+    /// The factor for writes and appends.
+    pub write: u8,
+    /// The factor for compare-and-sets.
+    pub cas: u8,
+    /// The factor for deletes.
+    pub delete: u8,
+}
+
+impl Default for LoadWeights {
+    fn default() -> Self {
+        Self { read: 1, write: 1, cas: 1, delete: 1 }
+    }
+}
+
 /// A change of the clients' work: the option `load` of an entry. The default changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -26,10 +52,96 @@ pub struct LoadChange {
     pub speedup: NonZeroU8,
     /// Which operations the clients prefer.
     pub mix: LoadMix,
+    /// How much more or less often each operation is drawn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weights: Option<LoadWeights>,
+    /// All clients rest for this long, then work for as long, and so on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rest_ms: Option<u16>,
+    /// The size of a further value that writes store, if their client can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_bytes: Option<u16>,
+    /// Writes also add keys that are never used again, if their client can, until the run has added this many.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cold_keys: Option<u16>,
 }
 
 impl Default for LoadChange {
     fn default() -> Self {
-        Self { speedup: NonZeroU8::MIN, mix: LoadMix::Usual }
+        Self {
+            speedup: NonZeroU8::MIN,
+            mix: LoadMix::Usual,
+            weights: None,
+            rest_ms: None,
+            value_bytes: None,
+            cold_keys: None,
+        }
+    }
+}
+
+/// What a drawn load must leave as it is.
+#[derive(Clone, Copy)]
+pub(crate) struct LoadLimits {
+    pub(crate) keeps_rate: bool,
+    pub(crate) keeps_keys: bool,
+    pub(crate) needs_writes: bool,
+    pub(crate) longest_rest: Duration,
+}
+
+impl LoadChange {
+    /// Draws the optional parts. Each is mostly absent, because one extreme hides what another would show.
+    pub(crate) fn widened(mut self, random: &mut Random, limits: LoadLimits) -> Self {
+        if random.chance(50) {
+            let mut factor = || random.weighted(&[(1, 0), (2, 1), (1, 8)]).unwrap_or(1);
+            self.weights = Some(LoadWeights {
+                read: factor(),
+                write: factor().max(limits.needs_writes.into()),
+                cas: factor(),
+                delete: factor(),
+            });
+        }
+        if !limits.keeps_rate && !limits.needs_writes && random.chance(30) {
+            let rest = random.between(limits.longest_rest / 10, limits.longest_rest);
+            self.rest_ms = Some(u16::try_from(rest.as_millis()).unwrap_or(u16::MAX));
+        }
+        if random.chance(30) {
+            self.value_bytes = u16::try_from(random.extreme(u16::MAX.into())).ok();
+        }
+        if !limits.keeps_keys && random.chance(20) {
+            self.cold_keys = Some(MOST_COLD_KEYS >> random.below(5));
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn drawn(keeps_settings: bool, needs_writes: bool) -> Vec<LoadChange> {
+        let limits = LoadLimits {
+            keeps_rate: keeps_settings,
+            keeps_keys: keeps_settings,
+            needs_writes,
+            longest_rest: Duration::from_secs(1),
+        };
+        let mut random = Random::new(1, 1);
+        (0..200).map(|_| LoadChange::default().widened(&mut random, limits)).collect()
+    }
+
+    #[test]
+    fn drawn_loads_reach_the_extremes_that_their_limits_allow() {
+        let reached = |loads: Vec<LoadChange>| {
+            [
+                loads.iter().filter_map(|load| load.weights).any(|weights| weights.write == 0),
+                loads.iter().any(|load| load.rest_ms.is_some()),
+                loads.iter().any(|load| load.cold_keys == Some(MOST_COLD_KEYS)),
+                loads.iter().any(|load| load.value_bytes == Some(0)),
+                loads.iter().any(|load| load.value_bytes == Some(u16::MAX)),
+            ]
+        };
+        assert_eq!(reached(drawn(false, false)), [true; 5]);
+        assert_eq!(reached(drawn(true, false)), [true, false, false, true, true]);
+        assert_eq!(reached(drawn(false, true)), [false, false, true, true, true]);
     }
 }

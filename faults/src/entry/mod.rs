@@ -3,7 +3,8 @@
 mod load;
 pub(crate) mod milliseconds;
 
-pub use load::{LoadChange, LoadMix};
+pub(crate) use load::LoadLimits;
+pub use load::{LoadChange, LoadMix, LoadWeights};
 
 use crate::moments::Aim;
 use crate::network::link::Heal;

@@ -50,6 +50,9 @@ pub struct CommandCall {
     pub step: CommandStep,
     /// The last line that `inject` printed. Empty if it has not succeeded.
     pub injected: String,
+    /// The seed of the entry, from which a built-in system draws the arguments of its maintenance.
+    #[serde(default)]
+    pub seed: u64,
 }
 
 /// Runs the commands of a system's own classes.

@@ -112,7 +112,7 @@ fn members_are_compared_after_their_maintenance() {
         return;
     }
     let place = Place::new();
-    place.valid("run --system etcd --nodes 3 --faults compact,defragment --min-time 2s --attempt 20s --seed 1");
+    place.valid("run --system etcd --nodes 3 --faults compact,defragment,backup --min-time 2s --attempt 20s --seed 1");
     let verdict = value(&place, "verdict.json");
     let message = check(&verdict, "replicas")["message"].to_string();
     assert!(message.contains("3 nodes hold the same state"), "{message}");

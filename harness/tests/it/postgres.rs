@@ -51,7 +51,7 @@ fn read_committed_survives_a_kill_and_is_not_serializable() {
 #[test]
 fn repeatable_read_keeps_its_promise_and_has_phantoms() {
     let place = Place::new();
-    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum --min-time 2s --rate 2000 --clients 8 --keys 1 --attempt 20s");
+    let left = place.harness("run --system postgres --workload predicate --isolation repeatable-read --faults checkpoint,vacuum,reindex --min-time 2s --rate 2000 --clients 8 --keys 1 --attempt 20s");
     if left.stderr.contains("apt-get install postgresql") {
         return writeln!(std::io::stderr().lock(), "skipped: {}", left.stderr).unwrap();
     }

@@ -24,6 +24,8 @@
 
 mod administrator;
 mod backups;
+#[doc(hidden)]
+pub mod ballast;
 mod bugs;
 #[doc(hidden)]
 pub mod call;

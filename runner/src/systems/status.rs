@@ -135,6 +135,7 @@ pub trait Probe: Send {
     fn maintain<'a>(
         &'a mut self,
         class: &'a str,
+        _arguments: faults::Random,
         _limit: Duration,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(async move { Err(format!("the system has no `{class}`")) })

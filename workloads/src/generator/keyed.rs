@@ -16,7 +16,9 @@
 use crate::client::is_unsupported;
 use crate::generator::keys::ActiveKeys;
 use crate::generator::random::Random;
-use crate::{Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, Settings};
+use crate::{
+    Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, Settings, WeightFactors,
+};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -65,6 +67,7 @@ const GROWTH_WRITES: u64 = 8;
 /// The state that all workers share.
 struct SharedState {
     weights: FunctionWeights,
+    factors: WeightFactors,
     values: Values,
     keys: ActiveKeys,
     written: i64,
@@ -78,6 +81,7 @@ impl KeyedGenerator {
     pub(crate) fn new(settings: &Settings, weights: FunctionWeights, values: Values) -> Self {
         let shared = SharedState {
             weights,
+            factors: WeightFactors::default(),
             values,
             keys: ActiveKeys::new(settings),
             written: 0,
@@ -122,7 +126,14 @@ impl SharedState {
         let FunctionWeights { read, write, cas, delete } = self.weights;
         let grows = self.keys.emphasis == Emphasis::Growth;
         let write = if grows { write * GROWTH_WRITES } else { write };
-        let drawn = worker.draw.weighted([read, write, cas, delete].into_iter());
+        let factors = self.factors;
+        let weights = [
+            read * factors.read,
+            write * factors.write,
+            cas * factors.cas,
+            delete * factors.delete,
+        ];
+        let drawn = worker.draw.weighted(weights.into_iter());
         let key = self.keys.draw(&mut worker.draw);
         let is_active = |value: &(String, i64)| self.keys.is_active(&value.0);
         let known_value = worker.known_value.clone().filter(is_active);
@@ -217,6 +228,10 @@ impl Generator for KeyedGenerator {
 
     fn preserve_writes(&mut self) {
         self.shared.acknowledged = Some(0);
+    }
+
+    fn scale_weights(&mut self, factors: WeightFactors) {
+        self.shared.factors = factors;
     }
 
     fn emphasize(&mut self, emphasis: Emphasis) {

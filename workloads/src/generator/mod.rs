@@ -92,6 +92,22 @@ impl Emphasis {
     }
 }
 
+/// The factors for a generator's own weights of operations.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct WeightFactors {
+    pub read: u64,
+    pub write: u64,
+    pub cas: u64,
+    pub delete: u64,
+}
+
+impl Default for WeightFactors {
+    fn default() -> Self {
+        Self { read: 1, write: 1, cas: 1, delete: 1 }
+    }
+}
+
 /// The source of a run's operations.
 pub trait Generator: Send {
     /// Returns the next operation of `caller`. There is always a next operation. The run decides when the work ends.
@@ -120,6 +136,11 @@ pub trait Generator: Send {
     fn emphasize(&mut self, emphasis: Emphasis) {
         let _ = emphasis;
     }
+
+    /// Multiplies the weights of operations until the next call. If no weight is left, clients read. A generator may
+    /// ignore this.
+    #[doc(hidden)]
+    fn scale_weights(&mut self, _factors: WeightFactors) {}
 
     /// Returns the operations that are invoked on each node at the end of the run. For workloads with keys, these
     /// read every key that was ever used, in the order of first use. Workloads without reads repeat one of their

@@ -11,6 +11,7 @@
 use crate::client::is_unsupported;
 use crate::{
     Caller, Completion, Emphasis, Generator, Invocation, MISMATCH, OPTIONAL_FUNCTIONS, Properties,
+    WeightFactors,
 };
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -145,6 +146,10 @@ impl<G: Generator> Generator for Opening<G> {
 
     fn preserve_writes(&mut self) {
         self.usual.preserve_writes();
+    }
+
+    fn scale_weights(&mut self, factors: WeightFactors) {
+        self.usual.scale_weights(factors);
     }
 
     fn emphasize(&mut self, emphasis: Emphasis) {

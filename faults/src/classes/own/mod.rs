@@ -231,7 +231,8 @@ impl<'a> Player<'a> {
     /// Runs the command of a step for a node, and returns the last line that it printed.
     fn run(&self, step: CommandStep, node: NodeId, injected: &str) -> TryFuture<'a, String> {
         let (class, injected) = (self.class.name.to_owned(), injected.to_owned());
-        self.commands.run(node, CommandCall { class, step, injected })
+        self.commands
+            .run(node, CommandCall { class, step, injected, seed: self.context.entry.seed })
     }
 
     fn permit_exits(&self, is_permitted: bool) {

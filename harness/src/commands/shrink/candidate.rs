@@ -1,7 +1,7 @@
 //! A candidate run for reproducing the failure, and its smaller variants.
 
 use crate::commands::batch::RunCommand;
-use faults::{Entry, LoadMix, PartitionShape, Target, Trigger};
+use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
 use reader::output::terminal::status::count;
 use records::values::duration;
 use runner::plans::Plan;
@@ -167,12 +167,36 @@ impl Candidate {
             .collect()
     }
 
+    /// Returns a variant without changes of the load, and then variants in which all loads lack one part.
+    fn plainer_loads(&self) -> Vec<Self> {
+        let removals: [fn(&mut LoadChange); 5] = [
+            |load| *load = LoadChange::default(),
+            |load| load.value_bytes = None,
+            |load| load.cold_keys = None,
+            |load| load.weights = None,
+            |load| load.rest_ms = None,
+        ];
+        let mut variants = Vec::new();
+        for remove in removals {
+            let mut variant = self.clone();
+            for entry in &mut variant.faults {
+                let Some(mut load) = entry.load_change() else { continue };
+                remove(&mut load);
+                if entry.load_change() != Some(load) {
+                    entry.set_load_change((load != LoadChange::default()).then_some(load));
+                }
+            }
+            if variant != *self && !variants.contains(&variant) {
+                variants.push(variant);
+            }
+        }
+        variants
+    }
+
     /// Returns variants with one fault simplified: either it is triggered by the election that the previous fault
-    /// causes, or a partition just isolates the leader. The first variant has no changes of the load.
+    /// causes, or a partition just isolates the leader. The [plainer loads](Self::plainer_loads) come first.
     pub(super) fn plainer_faults(&self) -> Vec<Self> {
-        let mut calm = self.clone();
-        calm.faults.iter_mut().for_each(|entry| entry.set_load_change(None));
-        let mut variants = Vec::from_iter((calm != *self).then_some(calm));
+        let mut variants = self.plainer_loads();
         for (position, entry) in self.faults.iter().enumerate() {
             let mut offer = |changed| {
                 let mut faults = self.faults.clone();

@@ -72,6 +72,17 @@ fn exactly_what_a_certain_bug_needs_remains() {
 }
 
 #[test]
+fn each_part_of_a_load_is_dropped_by_itself() {
+    let mut candidate = start(&["kill"]);
+    candidate.faults[0].how = serde_json::json!({"load": {"rest_ms": 5, "cold_keys": 9}});
+    let parts = |variant: &Candidate| {
+        variant.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
+    };
+    let left = Vec::from_iter(candidate.plainer_faults().iter().map(parts));
+    assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
+}
+
+#[test]
 fn a_rare_bug_gets_runs_that_are_long_enough() {
     let is_shrunk = |seed: &u64| {
         let mut bug = SimulatedBug { random: Random::new(*seed, 0), percent: 10 };
@@ -171,9 +182,13 @@ fn the_faults_of_a_theme_are_delayed_only_as_far_as_the_claims_need() {
         let mut entries = [(0, "kill"), (300, "kill"), (310, "snapshot")].map(|(ms, class)| {
             let entry = serde_json::json!({"id": ms + 1, "fault": class, "trigger": {"at": {"ms": ms}},
                 "duration_ms": 100, "target": "n1", "seed": 1});
-            serde_json::from_value::<faults::Entry>(entry).unwrap()
+            serde_json::from_value::<Entry>(entry).unwrap()
         });
-        super::episodes::space_out(&mut entries, 3, &faults::Budget { crash, ..faults::Budget::majority(3) });
+        super::episodes::space_out(
+            &mut entries,
+            3,
+            &faults::Budget { crash, ..faults::Budget::majority(3) },
+        );
         entries.map(|entry| entry.trigger.earliest().as_millis())
     };
     assert_eq!(starts(3), [0, 300, 310]);

@@ -68,6 +68,26 @@ fn an_entry_changes_the_load_while_it_lasts() {
     assert!(before < 25 && during > 60 && after < 25, "{before} {during} {after}");
 }
 
+#[test]
+fn clients_rest_and_leave_out_operations_only_while_an_entry_lasts() {
+    let entry = "[[entry]]\nat = '3s'\nfault = 'pause'\ntarget = 'n2'\nfor = '2s'\n\
+        how.load = { rest_ms = 1000, weights = { write = 0 } }";
+    let run = Simulation::default().schedule(entry).run("--time 9s --rate 200").expect(Exit::Valid);
+    let events = run.lines("history.jsonl");
+    let is_invoked = |f: &str, second: u64| {
+        let middle_ms = second * 1000 + 250..second * 1000 + 950;
+        let invoked = events.iter().filter(|event| event["type"] == "invoke" && event["f"] == f);
+        let mut times_ms = invoked.map(|event| event["time"].as_u64().unwrap() / 1_000_000);
+        times_ms.any(|time| middle_ms.contains(&time))
+    };
+    let seconds = [1, 2, 3, 4, 6];
+    assert_eq!(seconds.map(|second| is_invoked("read", second)), [true, false, true, false, true]);
+    assert_eq!(
+        seconds.map(|second| is_invoked("write", second)),
+        [true, false, false, false, true]
+    );
+}
+
 /// A replay checks each round against the claim, with other code than the one that chose it.
 #[test]
 fn an_exploring_run_keeps_a_given_rate_and_the_claim() {

@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use workloads::{Caller, Completion, Generator};
+use workloads::{Caller, Completion, Generator, WeightFactors};
 
 /// The initial backoff after a definite failure. It doubles with each consecutive failure, so that a node that refuses
 /// immediately is not retried in a tight loop.
@@ -84,12 +84,13 @@ impl Worker {
             };
             tokio::select! {
                 biased;
-                _ = end.wait_for(|ended| *ended) => return Ok(()),
+                _ = end.wait_for(|ended| *ended) => break,
                 () = turn => {}
             }
             self.generator().emphasize(self.pace.emphasis());
+            self.generator().scale_weights(self.pace.weight_factors());
             let invocation = self.generator().next(&caller);
-            let completion = session.perform(&invocation).await?;
+            let completion = self.pace.with_ballast(session.perform(&invocation)).await?;
             self.generator().complete(&caller, &invocation, &completion);
             if matches!(&completion, Completion::Fail { error } if is_refusal(error)) {
                 tokio::time::sleep(pause).await;
@@ -98,6 +99,9 @@ impl Worker {
                 pause = FIRST_PAUSE_AFTER_FAIL;
             }
         }
+        // After the work, every function that has failed must be drawn again.
+        self.generator().scale_weights(WeightFactors::default());
+        Ok(())
     }
 
     fn generator(&self) -> std::sync::MutexGuard<'_, Box<dyn Generator>> {

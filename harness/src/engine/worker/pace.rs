@@ -10,10 +10,11 @@ use faults::{LoadChange, LoadMix};
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
+use runner::systems::ballast::BallastSupply;
 use std::time::Duration;
 use tokio::sync::{RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
-use workloads::Emphasis;
+use workloads::{Emphasis, WeightFactors};
 
 /// The cap on a gap, as a multiple of the mean. One draw in 3,000 exceeds it.
 const MAX_GAP: f64 = 8.0;
@@ -24,6 +25,8 @@ const BURST: u32 = 4;
 const FAST_OPERATIONS: u64 = 500_000;
 /// The pause of a read-only client while writes have priority at a raised rate.
 const READER_PAUSE: Duration = Duration::from_millis(20);
+/// How often a resting client looks whether its rest is over.
+const REST_POLL: Duration = Duration::from_millis(10);
 
 /// The times at which the operations of one run start, shared by its workers.
 #[derive(Debug)]
@@ -42,6 +45,9 @@ struct PaceState {
     /// The next start time that no worker has taken; `None` before the first operation.
     next: Option<Instant>,
     load: LoadChange,
+    /// When the first rest of the load began.
+    first_rest: Instant,
+    ballast: BallastSupply,
     /// How many more operations may start at a raised rate.
     fast_operations: u64,
 }
@@ -52,8 +58,14 @@ impl Pace {
     #[must_use]
     pub fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
         let mean = if rate_per_second > 0.0 { rate_per_second.recip() } else { 0.0 };
-        let (load, fast_operations) = (LoadChange::default(), FAST_OPERATIONS);
-        let state = Mutex::new(PaceState { rng, next: None, load, fast_operations });
+        let state = Mutex::new(PaceState {
+            rng,
+            next: None,
+            load: LoadChange::default(),
+            first_rest: Instant::now(),
+            ballast: BallastSupply::default(),
+            fast_operations: FAST_OPERATIONS,
+        });
         Self { mean_seconds: mean, burst: 1, state, gate: RwLock::new(()) }
     }
 
@@ -69,12 +81,15 @@ impl Pace {
         self.gate.write().await
     }
 
-    /// Changes the rate and the mix until the next call.
+    /// Changes the load until the next call.
     pub(crate) fn change(&self, mut load: LoadChange) {
         let mut state = self.state.lock();
         // A few spare operations would not last for a round.
         if state.fast_operations < FAST_OPERATIONS / 10 {
             load.speedup = LoadChange::default().speedup;
+        }
+        if state.load.rest_ms != load.rest_ms {
+            state.first_rest = Instant::now();
         }
         state.load = load;
     }
@@ -88,6 +103,29 @@ impl Pace {
         }
     }
 
+    pub(super) fn weight_factors(&self) -> WeightFactors {
+        let weights = self.state.lock().load.weights.unwrap_or_default();
+        WeightFactors {
+            read: weights.read.into(),
+            write: weights.write.into(),
+            cas: weights.cas.into(),
+            delete: weights.delete.into(),
+        }
+    }
+
+    /// Performs an operation with the ballast that the load asks for.
+    pub(super) fn with_ballast<F: Future>(&self, operation: F) -> impl Future<Output = F::Output> {
+        let state = self.state.lock();
+        state.ballast.clone().offer(state.load, operation)
+    }
+
+    fn is_resting(&self) -> bool {
+        let state = self.state.lock();
+        let rest_ms = state.load.rest_ms.unwrap_or(0);
+        let period = state.first_rest.elapsed().as_millis().checked_div(rest_ms.into());
+        period.is_some_and(|period| period.is_multiple_of(2))
+    }
+
     /// Waits until the caller's next operation starts.
     pub(super) async fn await_turn(&self, reads_only: bool) {
         let load = self.state.lock().load;
@@ -96,6 +134,9 @@ impl Pace {
         }
         drop(self.gate.read().await);
         tokio::time::sleep_until(self.take(Instant::now())).await;
+        while self.is_resting() {
+            tokio::time::sleep(REST_POLL).await;
+        }
     }
 
     /// Returns the time at which the caller's next operation starts.

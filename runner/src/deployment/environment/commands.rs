@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 const PAUSE: Duration = Duration::from_millis(200);
 /// How long a built-in system may take for its maintenance.
 const MAINTENANCE_LIMIT: Duration = Duration::from_secs(10);
+/// The random stream for the arguments of that maintenance.
+const ARGUMENT_STREAM: u64 = 40;
 
 impl Deployment {
     /// Carries out a step of a built-in system's class. The node's answer is the evidence, and nothing is to be healed.
@@ -24,6 +26,7 @@ impl Deployment {
             |why: &str| EnvironmentError(format!("`{}` for {node} failed: {why}", call.class));
         let address = self.address(node).ok_or_else(|| failed("it is down"))?;
         let mut probe = self.probe(address);
+        let arguments = faults::Random::new(call.seed, ARGUMENT_STREAM);
         // After a power loss, the connection would stay silent.
         let ended = async {
             while self.address(node).is_some() {
@@ -31,7 +34,7 @@ impl Deployment {
             }
         };
         tokio::select! {
-            done = probe.maintain(&call.class, MAINTENANCE_LIMIT) => done.map_err(|why| failed(&why)),
+            done = probe.maintain(&call.class, arguments, MAINTENANCE_LIMIT) => done.map_err(|why| failed(&why)),
             () = ended => Err(failed("it has ended")),
         }
     }

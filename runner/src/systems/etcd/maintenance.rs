@@ -1,15 +1,14 @@
 //! Brings etcd into the states that it reaches only after hours by default: maintenance on demand, and small thresholds.
 
-use super::api::{RangeRequest, Stub};
+use super::api::{HashKvRequest, RangeRequest, Stub};
 use crate::systems::Choice;
-use faults::OwnClass;
+use faults::{OwnClass, Random};
 use prost::Message;
 use tonic::Status;
 use tonic::codegen::http::uri::PathAndQuery;
 
 const COMPACT: &str = "compact";
-/// How many revisions a compaction keeps, so that a watch which is behind must deliver them. A younger store keeps half.
-const KEPT_REVISIONS: i64 = 5_000;
+const BACKUP: &str = "backup";
 
 #[derive(Clone, PartialEq, Eq, Message)]
 struct CompactionRequest {
@@ -18,18 +17,39 @@ struct CompactionRequest {
 }
 
 pub(super) fn classes() -> Vec<&'static OwnClass> {
-    [COMPACT, "defragment"].map(|name| OwnClass::new(name, None, false, None, None)).into()
+    [COMPACT, "defragment", BACKUP].map(|name| OwnClass::new(name, None, false, None, None)).into()
 }
 
-/// Carries out one of the [`classes`]. All members delete compacted revisions in the background, after the answer.
-pub(super) async fn perform(mut stub: Stub, class: &str) -> Result<String, Status> {
-    if class != COMPACT {
-        let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Defragment");
-        return stub.call(path, ()).await.map(|()| "rewrote its database file".to_owned());
+/// Carries out one of the [`classes`].
+pub(super) async fn perform(mut stub: Stub, class: &str, random: Random) -> Result<String, Status> {
+    match class {
+        COMPACT => compact(stub, random).await,
+        BACKUP => back_up(stub, random).await,
+        _ => {
+            let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Defragment");
+            stub.call(path, ()).await.map(|()| "rewrote its database file".to_owned())
+        }
     }
+}
+
+/// Downloads the member's database, or hangs up after the first piece.
+async fn back_up(mut stub: Stub, mut random: Random) -> Result<String, Status> {
+    let mut pieces = stub.snapshot().await?;
+    pieces.message().await?.ok_or_else(|| Status::internal("an empty backup"))?;
+    if random.chance(25) {
+        return Ok("began a backup, which the client abandoned".to_owned());
+    }
+    while pieces.message().await?.is_some() {}
+    Ok("sent a backup".to_owned())
+}
+
+/// Compacts up to any revision after the last compaction. All members delete in the background, after the answer.
+async fn compact(mut stub: Stub, mut random: Random) -> Result<String, Status> {
+    let oldest = stub.hash_kv(HashKvRequest {}).await?.compact_revision.max(0) + 1;
     let read = stub.range(RangeRequest { key: vec![0], range_end: Vec::new() }).await?;
     let newest = read.header.map_or(0, |header| header.revision);
-    let revision = newest - KEPT_REVISIONS.min(newest / 2);
+    let kept = random.extreme(u64::try_from(newest - oldest).unwrap_or(0));
+    let revision = newest.saturating_sub_unsigned(kept);
     let path = PathAndQuery::from_static("/etcdserverpb.KV/Compact");
     let compacted = stub.call(path, CompactionRequest { revision }).await;
     compacted.map(|()| format!("compacted up to revision {revision} of {newest}"))

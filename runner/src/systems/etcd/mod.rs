@@ -14,7 +14,8 @@
 //! | [`client`] | an operation as several attempts before one deadline, without sessions |
 //! | [`probe`] | a member's status, and which node a member ID belongs to |
 //! | `administrator` | changes the members and the leader |
-//! | `maintenance` | compaction, defragmentation and small thresholds |
+//! | `maintenance` | compaction, defragmentation, backups and small thresholds |
+//! | `ballast` | large values and cold keys |
 //! | `replica` | the digests by which members are compared |
 //! | `containers`, `protocol` | lend the client to a compose file and to a system file |
 //! | `version` | the version of the etcd program |
@@ -28,6 +29,7 @@
 mod administrator;
 pub mod answer;
 pub mod api;
+mod ballast;
 pub mod client;
 mod containers;
 mod maintenance;
@@ -174,6 +176,7 @@ impl System for Etcd {
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
         Box::new(
             client::EtcdClient::new(settings, observers.revisions.clone())
+                .with_ballast(self.hosts.is_none() && ballast::fits(&self.arguments))
                 .with_hosts(self.hosts.clone()),
         )
     }

@@ -170,9 +170,10 @@ impl Probe for EtcdProbe {
     fn maintain<'a>(
         &'a mut self,
         class: &'a str,
+        arguments: faults::Random,
         limit: Duration,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(within(limit, maintenance::perform(self.stub(limit), class)))
+        Box::pin(within(limit, maintenance::perform(self.stub(limit), class, arguments)))
     }
 }
 

@@ -5,6 +5,7 @@
 //! writes. That happens during the work as well, before a wrong value is overwritten and compacted away.
 
 use super::api::{HashKvRequest, HashKvResponse, LocalRangeRequest, Stub};
+use super::ballast;
 use crate::systems::ReplicaState;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -59,9 +60,15 @@ pub(super) async fn at(
     revision: i64,
     limit: usize,
 ) -> Result<ReplicaState, Status> {
-    let (key, range_end) = (vec![0], vec![0]);
-    let request =
-        LocalRangeRequest { key, range_end, limit: limit as i64, revision, serializable: true };
+    // Ballast is large, so it is read only at the end, and only if etcd's own hash cannot cover it.
+    let range_end = if limit == MOST_KEYS { vec![0] } else { ballast::PREFIX.to_vec() };
+    let request = LocalRangeRequest {
+        key: vec![0],
+        range_end,
+        limit: limit as i64,
+        revision,
+        serializable: true,
+    };
     let read: StoredKeys =
         stub.call(PathAndQuery::from_static("/etcdserverpb.KV/Range"), request).await?;
     Ok(digest(revision.unsigned_abs(), &read.keys, limit))
@@ -72,15 +79,16 @@ fn digest(index: u64, keys: &[StoredKey], limit: usize) -> ReplicaState {
     let hash = |keys: &[StoredKey]| {
         format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(keys))
     };
-    let (first, further) = keys.split_at(keys.len().min(KEYS));
+    let of_workload = keys.partition_point(|stored| stored.key.as_slice() < ballast::PREFIX);
+    let (first, further) = keys.split_at(of_workload.min(KEYS));
     let mut digests = BTreeMap::from([("data".to_owned(), hash(first))]);
     digests.extend((limit == MOST_KEYS).then(|| ("further data".to_owned(), hash(further))));
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let pairs = keys.iter().map(|one| (text(&one.key), text(&one.value)));
+    let pairs = keys[..of_workload].iter().map(|stored| (text(&stored.key), text(&stored.value)));
     ReplicaState {
         index,
         digests,
-        content: (keys.len() < limit.min(SHOWN_KEYS)).then(|| pairs.collect()),
+        content: (of_workload < limit.min(SHOWN_KEYS)).then(|| pairs.collect()),
     }
 }
 
@@ -95,5 +103,14 @@ mod tests {
         };
         assert_ne!(data(2, KEYS), data(3, KEYS));
         assert_eq!(data(2, KEYS), data(2, MOST_KEYS));
+    }
+
+    #[test]
+    fn ballast_counts_only_as_further_data() {
+        let cold = StoredKey { key: ballast::PREFIX.to_vec(), ..StoredKey::default() };
+        let with = digest(9, &[StoredKey::default(), cold], MOST_KEYS).digests;
+        let without = digest(9, &[StoredKey::default()], MOST_KEYS).digests;
+        assert_eq!(with["data"], without["data"]);
+        assert_ne!(with["further data"], without["further data"]);
     }
 }

@@ -1,28 +1,76 @@
 //! Makes PostgreSQL recycle its log, evict pages and rewrite tables within a short run.
 
+use super::connection::{Connection, SqlError};
+use super::statements::{SCHEMA, table_names};
 use crate::systems::Choice;
-use faults::{OwnClass, Target};
+use faults::{OwnClass, Random, Target};
+use std::time::Duration;
 
 const CHECKPOINT: &str = "checkpoint";
+const REINDEX: &str = "reindex";
+/// The options of a plain vacuum that all versions have.
+const VACUUM_OPTIONS: [&str; 5] =
+    ["freeze", "analyze", "disable_page_skipping", "index_cleanup", "truncate"];
+/// The largest legal `vacuum_freeze_min_age`.
+const OLDEST_FREEZE: u64 = 1_000_000_000;
+/// The pause between two looks at whether other maintenance has ended.
+const TURN_PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) fn classes(primary: Target) -> Vec<&'static OwnClass> {
-    [CHECKPOINT, "vacuum"].map(|name| OwnClass::new(name, None, false, Some(primary), None)).into()
+    [CHECKPOINT, "vacuum", REINDEX]
+        .map(|name| OwnClass::new(name, None, false, Some(primary), None))
+        .into()
 }
 
-/// Returns the statements of one of the [`classes`], and what they achieve. The tables stand in for `TABLES`.
-pub(super) fn statements(class: &str) -> (&'static [&'static str], &'static str) {
+/// Carries out one of the [`classes`] in a session of its own, and says what it did.
+pub(super) async fn perform(
+    mut sql: Connection,
+    class: &str,
+    mut random: Random,
+) -> Result<String, SqlError> {
     if class == CHECKPOINT {
-        let switch_and_write =
-            &["select pg_switch_wal() where not pg_is_in_recovery()", CHECKPOINT];
-        return (switch_and_write, "wrote a checkpoint");
+        if random.chance(50) {
+            sql.query("select pg_switch_wal() where not pg_is_in_recovery()").await?;
+        }
+        return sql.query(CHECKPOINT).await.map(|_| "wrote a checkpoint".to_owned());
+    }
+    // A statement that waits for a lock holds a snapshot, and a concurrent reindex would deadlock with it.
+    while sql.query("select pg_try_advisory_lock(0)").await? != ["t"] {
+        tokio::time::sleep(TURN_PAUSE).await;
     }
     // In a conflict with a client, the client gives way.
-    let rewrite = &[
-        "set lock_timeout = '5s'; set deadlock_timeout = '5s'",
-        "vacuum freeze TABLES",
-        "vacuum full TABLES",
-    ];
-    (rewrite, "froze and rewrote the tables")
+    sql.query("set lock_timeout = '5s'; set deadlock_timeout = '5s'").await?;
+    sql.query(&format!("set vacuum_freeze_min_age = {}", random.extreme(OLDEST_FREEZE))).await?;
+    drop_invalid_indexes(&mut sql).await?;
+    let statement = draw_statement(class, &mut random);
+    for table in table_names().split(", ") {
+        let index = format!("{}_pkey", table.rsplit('.').next().unwrap_or(table));
+        sql.query(&statement.replace("TABLE", table).replace("INDEX", &index)).await?;
+    }
+    Ok(format!("ran `{statement}` for each table"))
+}
+
+/// Returns a statement in which `TABLE` and `INDEX` stand for a table and its primary key.
+fn draw_statement(class: &str, random: &mut Random) -> String {
+    match (class, random.below(4)) {
+        (REINDEX, 0) => "reindex table TABLE".to_owned(),
+        (REINDEX, _) => format!("reindex index concurrently {SCHEMA}.INDEX"),
+        (_, 0) => "vacuum full TABLE".to_owned(),
+        (_, 1) => "cluster TABLE using INDEX".to_owned(),
+        _ => {
+            let options = VACUUM_OPTIONS.map(|option| format!("{option} {}", random.chance(50)));
+            format!("vacuum ({}) TABLE", options.join(", "))
+        }
+    }
+}
+
+/// Drops what an interrupted concurrent reindex has left behind, as the manual advises.
+async fn drop_invalid_indexes(sql: &mut Connection) -> Result<(), SqlError> {
+    for index in sql.query("select indexrelid::regclass from pg_index where not indisvalid").await?
+    {
+        sql.query(&format!("drop index {index}")).await?;
+    }
+    Ok(())
 }
 
 /// None of these weakens isolation or durability, and all versions accept them.

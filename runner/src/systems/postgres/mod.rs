@@ -8,7 +8,7 @@
 //! | `probe` | a server's role and its position in the log |
 //! | `statements` | the tables, and the SQL of each operation |
 //! | `client` | which server gets a transaction, and what each error proves |
-//! | `maintenance` | checkpoints, vacuums and small thresholds |
+//! | `maintenance` | checkpoints, vacuums, new indexes and small thresholds |
 //! | `containers`, `protocol` | lend the client to a compose file and to a system file |
 //! | `tables` | creates the tables on the servers of such files |
 //! | [`node`] | the process that creates a database, runs the server and fails over |
@@ -150,7 +150,8 @@ impl System for Postgres {
     }
 
     fn client(&self, settings: &ClientSettings, _: &ClientObservers) -> Box<dyn KvClient> {
-        Box::new(client::PostgresClient::new(settings, self.isolation, self.login()))
+        let client = client::PostgresClient::new(settings, self.isolation, self.login());
+        Box::new(client.with_ballast(self.login.is_none()))
     }
 
     fn probe(&self, _: Option<&NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {

@@ -2,7 +2,6 @@
 
 use super::connection::{Connection, Login, SqlError, within};
 use super::maintenance;
-use super::statements::table_names;
 use crate::systems::{NodeStatus, Probe, Role};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -63,16 +62,12 @@ impl Probe for StatusProbe {
     fn maintain<'a>(
         &'a mut self,
         class: &'a str,
+        arguments: faults::Random,
         limit: Duration,
     ) -> BoxFuture<'a, Result<String, String>> {
         let work = async move {
-            let mut connection = Connection::open(self.address, &self.login).await?;
-            let tables = table_names();
-            let (statements, done) = maintenance::statements(class);
-            for statement in statements {
-                connection.query(&statement.replace("TABLES", &tables)).await?;
-            }
-            Ok(done.to_owned())
+            let connection = Connection::open(self.address, &self.login).await?;
+            maintenance::perform(connection, class, arguments).await
         };
         Box::pin(async move { within(limit, work).await.map_err(|error| error.to_string()) })
     }

@@ -8,6 +8,7 @@
 
 use super::connection::{Connection, SqlError};
 use crate::systems::Isolation;
+use crate::systems::ballast::Ballast;
 use records::values::secrets::masked;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -18,6 +19,8 @@ use workloads::Invocation;
 pub(super) const SCHEMA: &str = "harness_test";
 const NUMBERS: &str = "harness_test.numbers";
 const ACCOUNTS: &str = "harness_test.accounts";
+/// Maintenance leaves this table alone. Its rewrites would fill more log than the primary keeps for its replicas.
+const BALLAST: &str = "harness_test.ballast";
 const TABLES: u64 = 3;
 /// One in this many transactions reads by an unindexed column, which forces a scan.
 const TRANSACTIONS_PER_SCAN: u64 = 11;
@@ -50,6 +53,25 @@ pub(super) fn table_names() -> String {
 
 fn table_of(key: u64) -> String {
     format!("{SCHEMA}.txn{}", key % TABLES)
+}
+
+/// Returns the line that creates the table for [`store_ballast`].
+pub(super) fn ballast_table() -> String {
+    format!("create table {BALLAST} (value text)\n")
+}
+
+/// Adds ballast to an open transaction. Cold rows lie among those of lists and registers, under negative keys.
+pub(super) async fn store_ballast(sql: &mut Connection, ballast: Ballast) -> Result<(), SqlError> {
+    if let Some(value) = ballast.value {
+        sql.change(&format!("insert into {BALLAST} values ('{value}')")).await?;
+    }
+    let keys = ballast.cold_keys;
+    if !keys.is_empty() {
+        let table = table_of(keys.start.into());
+        let numbers = format!("generate_series({}, {})", keys.start + 1, keys.end);
+        sql.change(&format!("insert into {table} select -n, -n, '' from {numbers} n")).await?;
+    }
+    Ok(())
 }
 
 /// An operation of a workload.

@@ -4,7 +4,7 @@
 //! often go wrong around rows that were just inserted.
 
 use crate::generator::random::{Random, WorkerStreams};
-use crate::{Caller, Completion, Emphasis, Generator, Invocation, Settings};
+use crate::{Caller, Completion, Emphasis, Generator, Invocation, Settings, WeightFactors};
 use history::NodeId;
 use serde_json::{Value, json};
 
@@ -63,6 +63,7 @@ pub(super) struct MixedTransactions {
     /// The keys that the last acknowledged transaction wrote, if readers follow the writes.
     last_written: Option<Vec<u64>>,
     emphasis: Emphasis,
+    factors: WeightFactors,
 }
 
 impl MixedTransactions {
@@ -71,7 +72,16 @@ impl MixedTransactions {
         let active = (FIRST_KEY..next_key).map(|key| (key, MOST_STEPS)).collect();
         let streams = WorkerStreams::new(settings.seed);
         let emphasis = Emphasis::Usual;
-        Self { write, streams, active, next_key, last_value: 0, last_written: None, emphasis }
+        Self {
+            write,
+            streams,
+            active,
+            next_key,
+            last_value: 0,
+            last_written: None,
+            emphasis,
+            factors: WeightFactors::default(),
+        }
     }
 }
 
@@ -89,8 +99,9 @@ impl Generator for MixedTransactions {
         {
             return transaction(vec![read(keys[random.below(keys.len() as u64) as usize])]);
         }
-        if self.emphasis == Emphasis::Growth && !caller.reads_only && random.below(BULK_STEPS) == 0
-        {
+        let factors = self.factors;
+        let may_write = !caller.reads_only && factors.write > 0;
+        if self.emphasis == Emphasis::Growth && may_write && random.below(BULK_STEPS) == 0 {
             let (key, first) = (self.next_key, self.last_value + 1);
             (self.next_key, self.last_value) = (key + 1, self.last_value + BULK_STEPS);
             let writes = (first..=self.last_value).map(|value| json!([self.write, key, value]));
@@ -100,7 +111,7 @@ impl Generator for MixedTransactions {
         for _ in 0..=random.below(MOST_STEPS) {
             let place = skewed(random, self.emphasis.keys(self.active.len()));
             let (key, writes_left) = self.active[place];
-            let writes = !caller.reads_only && random.below(2) == 0;
+            let writes = may_write && random.below(factors.write + factors.read) < factors.write;
             // The version order of a register can only be inferred if each writer first reads the version that it
             // overwrites.
             if !writes || self.write == "w" && !steps.iter().any(|step| step[1] == key) {
@@ -130,6 +141,10 @@ impl Generator for MixedTransactions {
         if !keys.is_empty() {
             *last_written = keys;
         }
+    }
+
+    fn scale_weights(&mut self, factors: WeightFactors) {
+        self.factors = factors;
     }
 
     fn emphasize(&mut self, emphasis: Emphasis) {
@@ -208,5 +223,16 @@ mod tests {
             assert!(is_recovery_key(key), "n{node}");
         }
         assert!(!is_recovery_key(FIRST_KEY) && !is_recovery_key(1 << 32));
+    }
+
+    #[test]
+    fn a_step_without_weight_is_never_drawn() {
+        let settings = Settings { seed: 1, keys: 3, retire_operations: 300, retire_unknown: 10 };
+        let mut generator = MixedTransactions::new(&settings, "append");
+        let caller = Caller { worker: 0, reads_only: false };
+        for (read, write, step) in [(0, 1, "append"), (1, 0, "r"), (0, 0, "r")] {
+            generator.scale_weights(WeightFactors { read, write, ..WeightFactors::default() });
+            assert!((0..50).all(|_| generator.next(&caller).value[0][0] == step));
+        }
     }
 }

@@ -215,6 +215,18 @@ impl Stub {
         self.open_stream("/etcdserverpb.Watch/Watch", request).await
     }
 
+    /// Asks for a copy of the member's database. The content of its pieces is dropped.
+    pub(super) async fn snapshot(&mut self) -> Result<Streaming<()>, Status> {
+        let request = self.signed(()).await?;
+        self.grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Snapshot");
+        Ok(self
+            .grpc
+            .server_streaming(request, path, Codec::<(), ()>::default())
+            .await?
+            .into_inner())
+    }
+
     /// Renews a lease, over a stream with one request.
     ///
     /// # Errors

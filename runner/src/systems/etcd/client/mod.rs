@@ -25,7 +25,7 @@ use super::api::{
 };
 use super::probe::{Hosts, Members};
 use crate::recording::recorder::RevisionLog;
-use crate::systems::{ClientSettings, Route};
+use crate::systems::{ClientSettings, Route, ballast};
 use history::NodeId;
 use records::Revision;
 use std::collections::BTreeMap;
@@ -79,6 +79,7 @@ pub struct EtcdClient {
     attempt: Duration,
     /// Whether to retry a write after a definite error.
     retries_writes: bool,
+    has_ballast: bool,
     /// Index in `nodes` of the member to ask next.
     target: usize,
     pinned: bool,
@@ -114,6 +115,7 @@ impl EtcdClient {
             nodes,
             attempt: settings.attempt,
             retries_writes: true,
+            has_ballast: false,
             target,
             pinned,
             located: false,
@@ -137,6 +139,20 @@ impl EtcdClient {
 
     pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
         Self { login, ..self }
+    }
+
+    pub(super) fn with_ballast(self, has_ballast: bool) -> Self {
+        Self { has_ballast, ..self }
+    }
+
+    /// Returns further steps for a write. None are wasted on a client whose last attempt has failed.
+    fn take_ballast(&self) -> Vec<RequestOp> {
+        let is_served = self.asked.is_some_and(|node| self.channels.contains_key(&node));
+        if self.has_ballast && is_served {
+            super::ballast::steps(ballast::take())
+        } else {
+            Vec::new()
+        }
     }
 
     /// Retries until an attempt succeeds or the operation must end. `send` makes one attempt on a member.
@@ -255,7 +271,9 @@ impl KvClient for EtcdClient {
         self.deadline = Instant::now() + deadline;
         let reads = matches!(operation, KvOperation::Read { .. });
         let repeat = if reads { Repeat::Always } else { Repeat::IfRefused };
-        Box::pin(self.perform(repeat, |_, stub| send(stub, operation)))
+        let is_write = matches!(operation, KvOperation::Write { .. });
+        let ballast = if is_write { self.take_ballast() } else { Vec::new() };
+        Box::pin(self.perform(repeat, move |_, stub| send(stub, operation, ballast.clone())))
     }
 
     fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {
@@ -293,11 +311,22 @@ fn final_error(worst: Option<AttemptError>) -> ClientError {
     }
 }
 
-async fn send(mut stub: Stub, operation: &KvOperation) -> AttemptResult<KvAnswer> {
+async fn send(
+    mut stub: Stub,
+    operation: &KvOperation,
+    ballast: Vec<RequestOp>,
+) -> AttemptResult<KvAnswer> {
     let key = operation.key().as_bytes().to_vec();
     let Answer { answer, revision, wrote } = match operation {
         KvOperation::Read { key: name } => {
             answer::of_range(name, &stub.range(RangeRequest { key, range_end: Vec::new() }).await?)?
+        }
+        KvOperation::Write { value, .. } if !ballast.is_empty() => {
+            let put = Some(PutRequest { key, value: text(*value), lease: 0 });
+            let mut success = ballast;
+            success.push(RequestOp { put, ..RequestOp::default() });
+            let header = stub.txn(api::TxnRequest { compare: Vec::new(), success }).await?.header;
+            answer::of_put(&api::PutResponse { header })
         }
         KvOperation::Write { value, .. } => {
             answer::of_put(&stub.put(PutRequest { key, value: text(*value), lease: 0 }).await?)

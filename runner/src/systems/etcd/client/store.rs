@@ -24,7 +24,11 @@ impl EtcdClient {
         steps: Vec<StoreStep>,
         lease: u64,
     ) -> Result<Option<Committed>, ClientError> {
-        let success = steps.iter().map(|step| request_op(step, lease)).collect::<Result<_, _>>()?;
+        let mut success =
+            steps.iter().map(|step| request_op(step, lease)).collect::<Result<Vec<_>, _>>()?;
+        if success.iter().any(|step| step.put.is_some()) {
+            success.extend(self.take_ballast());
+        }
         let request = &TxnRequest { compare: guards.into_iter().map(compare).collect(), success };
         let (f, repeat) = match steps.iter().all(|step| matches!(step, StoreStep::Read(_))) {
             true => ("read", Repeat::Always),

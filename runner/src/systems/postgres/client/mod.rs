@@ -12,8 +12,8 @@
 //! pinned one asks its own node first, and waits for that node while it is down.
 
 use super::connection::{Connection, Login, SqlError, within};
-use super::statements::Transaction;
-use crate::systems::{ClientSettings, Isolation, Role, Route};
+use super::statements::{Transaction, store_ballast};
+use crate::systems::{ClientSettings, Isolation, Role, Route, ballast};
 use history::NodeId;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -57,6 +57,7 @@ pub(super) struct PostgresClient {
     asked: Option<NodeId>,
     /// Whether a pinned client reads on its own node even if that is a replica.
     reads_replicas: bool,
+    has_ballast: bool,
 }
 
 impl PostgresClient {
@@ -69,6 +70,7 @@ impl PostgresClient {
             primary: NodeId(1),
             asked: None,
             reads_replicas: true,
+            has_ballast: false,
         }
     }
 
@@ -78,6 +80,10 @@ impl PostgresClient {
         let first = nodes.nth(self.settings.first % nodes.len().max(1));
         let primary = self.pinned().or(first).unwrap_or(self.primary);
         Self { primary, reads_replicas: false, ..self }
+    }
+
+    pub(super) fn with_ballast(self, has_ballast: bool) -> Self {
+        Self { has_ballast, ..self }
     }
 
     fn pinned(&self) -> Option<NodeId> {
@@ -92,7 +98,14 @@ impl PostgresClient {
         let left = || end.saturating_duration_since(Instant::now());
         let routed = within(left(), self.route(transaction.writes())).await;
         let mut session = routed.map_err(|error| before_commit(&error))?;
-        let executed = within(left(), transaction.execute(&mut session.sql, self.isolation)).await;
+        let statements = async {
+            let answer = transaction.execute(&mut session.sql, self.isolation).await?;
+            if self.has_ballast && transaction.writes() {
+                store_ballast(&mut session.sql, ballast::take()).await?;
+            }
+            Ok(answer)
+        };
+        let executed = within(left(), statements).await;
         let (outcome, is_idle) = match executed {
             Ok(answer) => {
                 let ended = within(left(), session.sql.commit()).await;

@@ -181,7 +181,8 @@ impl<'a> PostgresNode<'a> {
         self.run_program("initdb", &args, "").await?;
         Confined::entry(password.as_ref()).remove()?;
         let args = format!("--single -D {path} --exit_on_error=on --log_checkpoints=off {USER}");
-        self.run_program("postgres", &args, &(statements::schema() + DROP_TEMPLATES)).await?;
+        let set_up = statements::schema() + &statements::ballast_table() + DROP_TEMPLATES;
+        self.run_program("postgres", &args, &set_up).await?;
         self.run_program("initdb", &format!("-D {path} --sync-only"), "").await?;
         self.folder.install(self.args.id)
     }
