@@ -71,6 +71,22 @@ impl Target {
         }
     }
 
+    /// Returns the nodes that the target must not choose: those that are `down`, and for followers all `leaders`. If every
+    /// node leads, a follower is any node but the one that counts as the leader.
+    pub(crate) fn avoided(
+        self,
+        nodes: &[NodeId],
+        down: &BTreeSet<NodeId>,
+        leaders: &[NodeId],
+    ) -> BTreeSet<NodeId> {
+        let mut avoided = down.clone();
+        let has_follower = nodes.iter().any(|node| !down.contains(node) && !leaders.contains(node));
+        if self.spares_leader() && has_follower {
+            avoided.extend(leaders);
+        }
+        avoided
+    }
+
     fn spares_leader(self) -> bool {
         matches!(self, Self::Follower | Self::Followers)
     }
@@ -218,5 +234,15 @@ mod tests {
         assert_eq!(blind.note.as_deref(), Some("no leader was known: any node"));
         let alone = resolve(Target::Follower, &nodes[..1], Some(NodeId(1)), &none, &mut random);
         assert_eq!(alone.nodes, []);
+    }
+
+    #[test]
+    fn a_follower_is_none_of_several_leaders_unless_all_lead() {
+        let nodes = [1, 2, 3].map(NodeId);
+        let avoided =
+            |target: Target, leaders| target.avoided(&nodes, &BTreeSet::new(), leaders).len();
+        assert_eq!(avoided(Target::Follower, &nodes[..2]), 2);
+        assert_eq!(avoided(Target::Follower, &nodes), 0);
+        assert_eq!(avoided(Target::Leader, &nodes[..2]), 0);
     }
 }

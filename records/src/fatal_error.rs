@@ -79,6 +79,30 @@ pub fn is_rust_panic(line: &str) -> bool {
     line.starts_with("thread '") && line.contains("panicked at")
 }
 
+/// Returns whether a line begins the report of a defect by a sanitizer, or by the race detector of Go. A sanitizer that
+/// cannot work or runs out of memory reports no defect, and neither does one that only relays an abort.
+#[doc(hidden)]
+pub fn is_sanitizer_report(line: &str) -> bool {
+    let line = line.trim_end();
+    if let Some((start, finding)) = line.split_once("Sanitizer: ") {
+        let is_excused = ["out of memory", "out-of-memory", "RSS limit", "failed", "ABRT"]
+            .iter()
+            .any(|words| finding.contains(words));
+        return start.contains("==ERROR: ") && !is_excused
+            || start.ends_with("WARNING: Thread") && finding.contains("(pid=")
+            || start.ends_with("WARNING: Memory") && finding.starts_with("use-of-");
+    }
+    line == "WARNING: DATA RACE"
+        || line.split_once(": runtime error: ").is_some_and(|(place, _)| is_place_in_c(place))
+}
+
+/// Returns whether a text is like `src/log.c:12:5`. Go and interpreters have runtime errors too, which a server may handle.
+fn is_place_in_c(text: &str) -> bool {
+    let [file, line, column] = Vec::from_iter(text.split(':'))[..] else { return false };
+    [".c", ".cc", ".cpp", ".cxx", ".h", ".hh", ".hpp"].iter().any(|end| file.ends_with(end))
+        && [line, column].iter().all(|number| number.parse::<u32>().is_ok())
+}
+
 /// Returns whether a runtime prints this line only when it ends the process.
 #[doc(hidden)]
 pub fn is_abort(line: &str) -> bool {
@@ -168,6 +192,9 @@ fn other(lines: &[&str], first: usize) -> Option<Found> {
         // Programs often print the trace of an error that they have handled, and continue.
         return python(lines, first).filter(|(_, _, last)| lines.len() - last <= LINES_AFTER_TRACE);
     }
+    if is_sanitizer_report(line) {
+        return Some(with_place(lines, first, line, sanitizer_place));
+    }
     let is_go = ["panic: ", "fatal error: "].iter().any(|start| line.starts_with(start));
     if is_go {
         return Some(with_place(lines, first, line, go_source_location));
@@ -232,6 +259,18 @@ fn with_place(
 fn go_source_location(line: &str) -> Option<&str> {
     let place = line.strip_prefix('\t')?.split(' ').next()?;
     (place.contains(".go:") && !place.contains("/runtime/")).then_some(place)
+}
+
+/// Finds the source location in a frame of a sanitizer's report, unless the frame belongs to the runtime.
+fn sanitizer_place(line: &str) -> Option<&str> {
+    let is_place = |word: &&str| {
+        word.rsplit_once(':')
+            .is_some_and(|(file, number)| file.contains('.') && number.parse::<u32>().is_ok())
+    };
+    let place = line.strip_prefix("    ")?.split(' ').find(is_place)?;
+    let is_of_runtime =
+        ["libsanitizer", "compiler-rt", "/runtime/"].iter().any(|name| place.contains(name));
+    (!is_of_runtime).then_some(place)
 }
 
 /// Finds the source location in an indented line like `at com.example.Node.main(Node.java:12)`.
@@ -356,5 +395,26 @@ mod tests {
         let whole = &output[..MESSAGE_LIMIT];
         assert_eq!(message(&output).unwrap(), format!("{whole}…"));
         assert_eq!(message(whole).unwrap(), whole);
+    }
+
+    #[test]
+    fn only_a_defect_is_the_report_of_a_sanitizer() {
+        for (line, is_report) in [
+            ("==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x60", true),
+            ("==7==ERROR: LeakSanitizer: detected memory leaks", true),
+            ("==7==WARNING: MemorySanitizer: use-of-uninitialized-value", true),
+            ("WARNING: ThreadSanitizer: data race (pid=7)", true),
+            ("WARNING: DATA RACE\n", true),
+            ("log.c:3:9: runtime error: signed integer overflow", true),
+            ("==7==LeakSanitizer has encountered a fatal error.", false),
+            ("==7==ERROR: AddressSanitizer: allocator is out of memory", false),
+            ("WARNING: ThreadSanitizer: memory layout is incompatible", false),
+            ("ERROR: HtmlSanitizer: bad input", false),
+            ("12:00:01: runtime error: index out of range", false),
+        ] {
+            assert_eq!(is_sanitizer_report(line), is_report, "{line}");
+        }
+        let race = "WARNING: DATA RACE\nWrite at 0x1\n      /go/runtime/map.go:2 +0x0\n      /app/a.go:5 +0x4";
+        assert_eq!(message(race).unwrap(), "WARNING: DATA RACE (/app/a.go:5)");
     }
 }

@@ -19,6 +19,7 @@ pub mod disks;
 pub mod event;
 pub mod fatal_error;
 mod folder;
+pub mod growth;
 pub mod inventory;
 mod json_lines;
 pub mod limits;
@@ -62,3 +63,5 @@ pub const WHEN_ASKED: &str = "; it was asked ";
 pub const UNKNOWN_ERROR: &str = "unknown-error";
 /// The note of a run whose network carried every packet, and saw none from one node to another.
 pub const NO_PEER_TRAFFIC: &str = "the nodes sent each other nothing in the whole run, so no fault between them could affect them";
+/// How the reason ends for a class that a plan omits only for lack of time. This text never changes.
+pub const LEFT_TO_OTHER_SEEDS: &str = "other seeds play these";

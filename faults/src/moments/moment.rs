@@ -1,6 +1,6 @@
 //! The name of a moment, and the part of an entry that waits for one.
 
-use super::names::path_kind;
+use super::names::{line_kind, path_kind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -38,6 +38,14 @@ pub enum Moment {
 }
 
 impl Moment {
+    /// Returns the moment of a log line. Lines that differ only in numbers, ids and folders have the same one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_line(line: &str) -> Self {
+        let kind = line_kind(line);
+        Self::Log(if kind.is_empty() { "N".to_owned() } else { kind })
+    }
+
     /// Returns whether only a simulated disk can see the moment.
     #[must_use]
     pub fn is_on_disk(&self) -> bool {

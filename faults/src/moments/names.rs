@@ -18,16 +18,25 @@ fn has_digit(word: &str) -> bool {
     word.bytes().any(|byte| byte.is_ascii_digit())
 }
 
-/// Returns whether a word looks like the letters that `mkstemp` draws. A final capital may be the `N` of a kind.
+fn is_hex(word: &str) -> bool {
+    word.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Returns whether a word looks like drawn letters: those of `mkstemp`, or more with too many capitals for camel case.
+/// A final capital may be the `N` of a kind.
 fn is_random(word: &str) -> bool {
-    word.len() == RANDOM_LETTERS
-        && word.bytes().any(|byte| byte.is_ascii_lowercase())
-        && word.as_bytes()[1..RANDOM_LETTERS - 1].iter().any(u8::is_ascii_uppercase)
+    if word.len() < RANDOM_LETTERS || !word.bytes().any(|byte| byte.is_ascii_lowercase()) {
+        return false;
+    }
+    let stem = word.trim_end_matches(|c: char| c == 'N' || c.is_ascii_digit());
+    match word.len() {
+        RANDOM_LETTERS => word.as_bytes()[1..RANDOM_LETTERS - 1].iter().any(u8::is_ascii_uppercase),
+        _ => stem.bytes().skip(1).filter(u8::is_ascii_uppercase).count() * 3 >= stem.len(),
+    }
 }
 
 /// Returns a path with `N` in place of each number or id: `snap/0a1f-17.tmp` becomes `snap/N.tmp`.
 pub(crate) fn path_kind(path: &str) -> String {
-    let is_hex = |word: &str| word.bytes().all(|byte| byte.is_ascii_hexdigit());
     let (mut kind, mut rest) = (String::new(), path);
     while let Some(first) = rest.chars().next() {
         let is_temporary = rest.starts_with("tmp");
@@ -55,13 +64,38 @@ pub(crate) fn path_kind(path: &str) -> String {
     kind.chars().take(KIND_LIMIT).collect()
 }
 
-/// Returns the first words of a log line, without punctuation, colours, dates and words that contain a digit.
+/// Returns the first words of a log line, without punctuation, colours, dates, numbers, ids and the folders of paths.
 pub(crate) fn line_kind(line: &str) -> String {
-    let parts = line.split("\x1b[").enumerate().map(|(place, part)| match place {
+    let is_in_name = |c: char| c.is_alphanumeric() || "-_./".contains(c);
+    let names = uncoloured(line).flat_map(|part| part.split(|c| !is_in_name(c)));
+    let parts = names.map(without_folders).flat_map(|name| name.split(['_', '.', '/']));
+    // One group of an id such as `9b1d-face` may have no digit by chance.
+    let words = parts.filter(|part| !has_digit(part)).flat_map(|part| part.split('-'));
+    let is_id = |word: &str| is_random(word) || word.len() >= RANDOM_LETTERS && is_hex(word);
+    first_words(words.filter(|word| !is_id(word)))
+}
+
+/// Like [`line_kind`], with the folders and ids that have no digit. Schedules of 0.5.0 name lines in this way.
+pub(crate) fn released_line_kind(line: &str) -> String {
+    first_words(uncoloured(line).flat_map(|part| part.split(|c: char| !c.is_alphanumeric())))
+}
+
+fn without_folders(name: &str) -> &str {
+    match name.rsplit_once('/') {
+        Some((folders, file)) if folders.contains('/') => file,
+        _ => name,
+    }
+}
+
+/// Returns the parts of a line between its colour codes.
+fn uncoloured(line: &str) -> impl Iterator<Item = &str> {
+    line.split("\x1b[").enumerate().map(|(place, part)| match place {
         0 => part,
         _ => part.split_once('m').map_or(part, |(_, text)| text),
-    });
-    let words = parts.flat_map(|part| part.split(|c: char| !c.is_alphanumeric()));
+    })
+}
+
+fn first_words<'a>(words: impl Iterator<Item = &'a str>) -> String {
     let words =
         words.filter(|word| !(word.is_empty() || has_digit(word) || DATE_WORDS.contains(word)));
     let kind: String =
@@ -94,6 +128,7 @@ mod tests {
             ("segment12/db", "segmentN/db"),
             ("9b1deb4d-face-4bad-9bdd-2b0d7b3dcb6d/meta", "N/meta"),
             ("tmp-EmHuiM/Tables", "tmp-N/Tables"),
+            ("yrzKKRBu/currentEpoch", "N/currentEpoch"),
             ("tmpk_xqzwab.json", "tmpN.json"),
             ("größe\n 1", "größe__N"),
         ] {
@@ -114,5 +149,12 @@ mod tests {
         assert!(!matches("sync snap/", "sync snap/N") && !matches("ab*ba", "aba"));
         assert!(contains("became*term", "n2 became leader in term 4"));
         assert!(!contains("term*became", "n2 became leader in term 4"));
+    }
+
+    #[test]
+    fn a_kind_of_line_ignores_ids_and_the_folder_of_the_run() {
+        let line = "yrzKKRBu re-opened dir=/home/results/7-kv/n1/wal for 9b1d-face, fbcade";
+        assert_eq!(line_kind(line), "re opened dir wal for");
+        assert!(released_line_kind(line).ends_with("dir home results kv wal for face fbcade"));
     }
 }

@@ -3,7 +3,7 @@
 use crate::disk::{Sightings, WatchCommand};
 use crate::environment::Environment;
 use crate::moments::Moment;
-use crate::moments::names::{contains, line_kind};
+use crate::moments::names::{contains, released_line_kind};
 use crate::network::link::Link;
 use history::NodeId;
 
@@ -30,9 +30,10 @@ pub(super) async fn watch(
         None => Sightings::default(),
     };
     let mut add = |moment: Moment, line: &str| {
+        let names_line = |text: &str| contains(text, line) || text == released_line_kind(line);
         let is_wanted = |one: &Moment| {
             *one == moment
-                || matches!(one, Moment::Log(text) if !line.is_empty() && contains(text, line))
+                || matches!(one, Moment::Log(text) if !line.is_empty() && names_line(text))
         };
         if reached.is_none() {
             reached = wanted.iter().position(is_wanted).map(|place| (place, moment.clone()));
@@ -40,8 +41,7 @@ pub(super) async fn watch(
         *seen.entry(moment).or_default() += 1;
     };
     for line in environment.new_log_lines(node) {
-        let kind = line_kind(&line);
-        add(Moment::Log(if kind.is_empty() { "N".to_owned() } else { kind }), &line);
+        add(Moment::of_line(&line), &line);
     }
     let (mut log, now) = (log.lock().ok()?, connections(environment, node));
     let before = log.connections.insert(node, now).unwrap_or(now);

@@ -1,14 +1,16 @@
 //! Records how busy this machine and the hosts are, at each change of phase and every second in between.
 //!
 //! A sample holds only the longest of its delays. Samples must therefore be short, or repeated stalls would count as
-//! one.
+//! one. The memory and the descriptors of the nodes are sampled along the way.
 
 use history::Nanos;
 use parking_lot::Mutex;
 use records::Observed;
+use records::growth::Growth;
 use records::recovery::{Loss, Wait, WaitRecord};
 use runner::deployment::Deployment;
 use runner::recording::recorder::Journal;
+use runner::recording::resources::ResourceMeter;
 use runner::recording::stall::{StallMonitor, WaitMeter};
 use std::io;
 use std::sync::Arc;
@@ -25,6 +27,7 @@ pub(super) struct Sampler(Mutex<SamplerState>);
 struct SamplerState {
     monitor: StallMonitor,
     meter: WaitMeter,
+    resources: ResourceMeter,
     sampled: Nanos,
     journal: Arc<Journal>,
     deployment: Option<Deployment>,
@@ -37,7 +40,9 @@ impl Sampler {
     pub(super) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
         let (monitor, due) = (StallMonitor::start()?, Some(Instant::now() + INTERVAL));
         let (meter, sampled) = (WaitMeter::start(), journal.now());
-        let state = SamplerState { monitor, meter, sampled, journal, deployment: None, due };
+        let resources = ResourceMeter::default();
+        let state =
+            SamplerState { monitor, meter, resources, sampled, journal, deployment: None, due };
         let sampler = Arc::new(Self(Mutex::new(state)));
         let weak = Arc::downgrade(&sampler);
         // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
@@ -46,6 +51,7 @@ impl Sampler {
             let mut state = sampler.0.lock();
             if state.due.is_some_and(|due| due <= Instant::now()) {
                 state.sample();
+                state.sample_resources();
             }
         }));
         Ok(sampler)
@@ -61,15 +67,22 @@ impl Sampler {
         self.0.lock().sample();
     }
 
-    /// Takes a sample, and from then on only those that are asked for.
-    pub(super) fn finish(&self) {
+    /// Takes a sample, and from then on only those that are asked for. Returns the resources that only grew.
+    pub(super) fn finish(&self) -> Vec<Growth> {
         let mut state = self.0.lock();
         state.sample();
         (state.due, state.deployment) = (None, None);
+        state.resources.growth()
     }
 }
 
 impl SamplerState {
+    fn sample_resources(&mut self) {
+        if let Some(deployment) = &self.deployment {
+            self.resources.sample(|| deployment.local_processes());
+        }
+    }
+
     fn sample(&mut self) {
         let (own, launcher) =
             (self.monitor.sample(), self.deployment.as_ref().map(Deployment::launcher));

@@ -42,7 +42,10 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
         let were = if nodes.len() == 1 { "was" } else { "were" };
         run.warn(format!("{} did not stop when asked to and {were} killed", nodes.join(" ")));
     }
-    run.sampler.iter().for_each(|sampler| sampler.finish());
+    let growth = run.sampler.as_ref().map(|sampler| sampler.finish()).unwrap_or_default();
+    if let Err(error) = records::growth::write(run.folder, growth) {
+        run.warn(error.to_string());
+    }
     write_panics(run);
     write_protocol_reports(run);
     write_marks(run);

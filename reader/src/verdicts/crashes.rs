@@ -69,6 +69,10 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                             unexplained.push((*node, late));
                         }
                     }
+                    ExitCause::Unexplained if is_sanitizer_report(log) => {
+                        let report = format!("a sanitizer found a defect in {node} at {at:.1} s");
+                        unexplained.push((*node, with_reason(report, log)));
+                    }
                     ExitCause::Unexplained => unexplained.push((*node, with_reason(exit, log))),
                 }
             }
@@ -102,6 +106,10 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
     .fact("unexplained", unexplained)
+}
+
+fn is_sanitizer_report(log: &[String]) -> bool {
+    log.first().is_some_and(|line| fatal_error::is_sanitizer_report(line))
 }
 
 fn with_reason(exit: String, log: &[String]) -> String {

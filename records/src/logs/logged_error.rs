@@ -33,6 +33,9 @@ enum Level {
 
 /// Returns the message of the error that explains the end of a log, with the indexes of its first and last line.
 pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
+    if let Some(index) = redis_cause(lines) {
+        return Some((lines[index].to_owned(), index, index));
+    }
     let records = (0..lines.len()).rev().filter(|index| !is_in_trace(lines, *index));
     let (mut errors, mut gap) = (Vec::new(), 0);
     for index in records {
@@ -61,6 +64,22 @@ pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
         Some((cause, last)) => (format!("{record}: {cause}"), first, last),
         None => (record, first, first),
     })
+}
+
+/// Finds the cause in a bug report of Redis, which has no levels and goes on for hundreds of lines. The signal may be only
+/// the consequence of an assertion.
+fn redis_cause(lines: &[&str]) -> Option<usize> {
+    let is_assertion = |line: &&str| {
+        line.contains("# ==> ") && line.ends_with("is not true")
+            || line.contains("# Guru Meditation: ")
+    };
+    let signal = || lines.iter().rposition(|line| line.contains(" crashed by signal: "));
+    lines.iter().rposition(is_assertion).or_else(signal)
+}
+
+/// Returns the message of a line whose level is that of an error, or higher.
+pub fn error_message(line: &str) -> Option<String> {
+    (level(line)? >= Level::Error).then(|| message(line))
 }
 
 /// Returns the innermost exception of the Java stack trace that begins in line `first`, and the index of its line.
@@ -215,5 +234,13 @@ mod tests {
         assert_eq!(reason(&log).as_deref(), Some("1:01 ERROR new"));
         let log = format!("Exception in thread \"a\" a.Old\n{}1:01 ERROR new", served(30));
         assert_eq!(reason(&log).as_deref(), Some("1:01 ERROR new"));
+    }
+
+    #[test]
+    fn a_bug_report_of_redis_is_quoted_by_its_assertion() {
+        let assertion = "7:M 1:00 # ==> db.c:9 'de != NULL' is not true";
+        let report = "errorstat_ERR:count=1\n".repeat(200);
+        let log = format!("{assertion}\n7:M 1:00 # Redis 6 crashed by signal: 11\n{report}bye");
+        assert_eq!(reason(&log).as_deref(), Some(assertion));
     }
 }

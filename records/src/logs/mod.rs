@@ -8,6 +8,7 @@ pub mod cross_device;
 pub(crate) mod logged_error;
 mod reader;
 
+pub use logged_error::error_message;
 pub use reader::{LogLine, LogReader};
 
 use std::path::PathBuf;

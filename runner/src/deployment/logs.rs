@@ -6,7 +6,7 @@ use super::supervisor::LEFT_PROCESSES;
 use crate::systems::ProtocolMarks;
 use history::NodeId;
 use records::ExitCause;
-use records::fatal_error::{self, is_rust_panic};
+use records::fatal_error::{self, is_rust_panic, is_sanitizer_report};
 use records::lost_output::{LostOutput, OutputTotals};
 use records::values::text::without_colours;
 use std::collections::BTreeMap;
@@ -24,6 +24,8 @@ const PANIC_LIMIT: usize = 10;
 const GO_STARTS: [&str; 2] = ["panic: ", "fatal error: "];
 /// How many lines of a Go panic show whether it was fatal.
 const GO_TRACE_LINES: usize = 12;
+/// How many lines after the heading of a sanitizer's report show where the defect is.
+const REPORT_LINES: usize = 8;
 /// The maximum number of protocol violations to quote per node. All of them are counted.
 const VIOLATION_LIMIT: usize = 10;
 
@@ -33,7 +35,7 @@ pub struct Panic {
     /// The node.
     pub node: NodeId,
     /// The line that reports the panic. For a Rust panic, also the next line, which holds the
-    /// message.
+    /// message. For the report of a sanitizer, its first frames.
     pub lines: Vec<String>,
 }
 
@@ -80,7 +82,7 @@ impl Deployment {
     }
 
     /// Returns how many bytes of a node's log can show a crash. What the node of a file logs after it was told to stop
-    /// does not count.
+    /// does not count, except for the report of a sanitizer.
     pub(super) fn judged_length(&self, node: NodeId) -> u64 {
         let stopped_at = self.inner.process_log.lock().stopped_at(node);
         stopped_at.filter(|_| self.tested_system().lifecycle().is_some()).unwrap_or(u64::MAX)
@@ -156,14 +158,16 @@ fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -> io::Resul
     }
 }
 
-/// Returns whether a line reports a panic or contains one of the system's own crash markers.
+/// Returns whether a line reports a panic or the finding of a sanitizer, or contains one of the system's own crash markers.
 fn is_panic(line: &str, marks: &[String]) -> bool {
-    is_rust_panic(line) || marks.iter().any(|mark| line.contains(mark.as_str()))
+    is_rust_panic(line)
+        || is_sanitizer_report(line)
+        || marks.iter().any(|mark| line.contains(mark.as_str()))
 }
 
 /// Returns the first panics in the first `length` bytes of a node's log, and lines that contain one of the system's own crash
 /// markers. Empty if the log cannot be read. Unless the node `may_abort`, aborts count too: a wrapper may have started the
-/// server again, so that no exit was seen.
+/// server again, so that no exit was seen. The reports of sanitizers count in the whole log, because leaks show only at the stop.
 pub(super) fn panics(
     node: NodeId,
     path: &Path,
@@ -172,7 +176,7 @@ pub(super) fn panics(
     may_abort: bool,
 ) -> Vec<Panic> {
     let Ok(file) = File::open(path) else { return Vec::new() };
-    let mut lines = BufReader::new(file.take(length)).split(b'\n').map_while(Result::ok);
+    let mut lines = BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok);
     let (mut found, mut go_panic) = (Vec::new(), None::<Vec<String>>);
     let judge = |trace: Vec<String>| {
         fatal_error::ends_go_program(&trace).then(|| Panic { node, lines: trace[..1].to_vec() })
@@ -189,6 +193,8 @@ pub(super) fn panics(
         go_panic.iter_mut().for_each(|trace| trace.push(shorten(&text)));
         if is_go {
             go_panic = (!may_abort).then(|| vec![shorten(&text)]);
+        } else if is_sanitizer_report(&text) {
+            found.push(sanitizer_report(node, &text, &mut lines));
         } else if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
             // Only a Rust panic has its message in the next line.
             let message = if is_rust_panic(&text) { lines.next() } else { None };
@@ -198,7 +204,18 @@ pub(super) fn panics(
         }
     }
     found.extend(go_panic.and_then(judge));
+    if found.is_empty() {
+        let mut rest = BufReader::new(&file).split(b'\n').map_while(Result::ok);
+        let heading = rest.find(|line| is_sanitizer_report(&plain(line)));
+        found.extend(heading.map(|heading| sanitizer_report(node, &plain(&heading), rest)));
+    }
     found
+}
+
+fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<u8>>) -> Panic {
+    let mut lines = vec![shorten(heading)];
+    lines.extend(rest.take(REPORT_LINES).map(|line| shorten(&plain(&line))));
+    Panic { node, lines }
 }
 
 /// Builds a report from the protocol checker's markers in a node's log. A marker may appear
@@ -385,5 +402,17 @@ mod tests {
         let found = panics(NodeId(1), log.path(), u64::MAX, &[], false);
         let lines = Vec::from_iter(found.into_iter().flat_map(|panic| panic.lines));
         assert_eq!(lines, ["fatal error: concurrent map writes"]);
+    }
+
+    #[test]
+    fn the_report_of_a_sanitizer_counts_also_after_the_stop() {
+        let heading = "==7==ERROR: LeakSanitizer: detected memory leaks";
+        let log = file(&format!("fine\nbye\n{heading}\n    #1 put db.c:3\n"));
+        for length in [5, u64::MAX] {
+            let lines = vec![heading.to_owned(), "    #1 put db.c:3".to_owned()];
+            let node = NodeId(1);
+            assert_eq!(panics(node, log.path(), length, &[], true), [Panic { node, lines }]);
+        }
+        assert!(has_new_panic(log.path(), &mut 0, &[]).unwrap());
     }
 }

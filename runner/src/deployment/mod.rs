@@ -247,6 +247,18 @@ impl Deployment {
         self.inner.process_log.lock().set_listener(listener);
     }
 
+    /// Returns the [live](Self::live) nodes with their process IDs. Empty if the nodes run on other hosts.
+    #[doc(hidden)]
+    pub fn local_processes(&self) -> Vec<(NodeId, i32)> {
+        if !self.launcher().hosts().is_empty() {
+            return Vec::new();
+        }
+        let mut running = self.inner.process_log.lock().running();
+        let live = self.live();
+        running.retain(|(node, _)| live.contains(node));
+        running
+    }
+
     /// Returns all exits of node processes so far.
     #[must_use]
     pub fn exits(&self) -> Vec<NodeExit> {

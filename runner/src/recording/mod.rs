@@ -8,6 +8,7 @@ pub(crate) mod live_recovery;
 pub mod logs;
 pub mod network;
 pub mod recorder;
+pub mod resources;
 pub mod ring;
 pub mod stall;
 mod thread;

@@ -2,6 +2,7 @@
 //!
 //! After the planned time, the checks say what the files of the run still lack. Each lack gets a few turns: a further
 //! round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
+//! When a pass lacks nothing more, the untested classes of `--faults all` take turns.
 
 use crate::engine::context::RunContext;
 use crate::engine::nemesis_hooks::{Activity, SLOW_POLL};
@@ -16,6 +17,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// How often one remedy is tried. The time for the clients doubles with each turn.
 const TURNS: u32 = 8;
+/// How often a class is tried that a pass does not need.
+const OPTIONAL_TURNS: u32 = 3;
+/// The time before the bound that such classes leave for the recovery, and for what a pass needs.
+const RESERVE: Duration = Duration::from_secs(10);
 /// How long the last round may take to end before the files are read anyway.
 const ROUND_WAIT: Duration = Duration::from_secs(1);
 /// The limit of [`schedule_wait`].
@@ -53,20 +58,36 @@ async fn go_on(run: &RunContext<'_>) {
     let (hooks, start) = (&run.nemesis_hooks, Instant::now());
     let (mut turns, mut is_announced) = (BTreeMap::<Remedy, u32>::new(), false);
     let mut activity = hooks.activity.subscribe();
+    let mut is_optional = false;
     while !hooks.is_late(run.plan.recovery_limit) && hooks.recorder.len() <= MAX_EVENTS {
         let rests = activity.wait_for(|one| matches!(one, Activity::Idle | Activity::Ended));
         let is_resting = timeout(ROUND_WAIT, rests).await.is_ok();
         let has_ended = *activity.borrow() == Activity::Ended;
+        if is_optional && !is_resting {
+            continue;
+        }
         let lacks = shortfalls(run, is_resting).await.into_iter();
-        let mut curable = lacks.filter(|lack| match &lack.remedy {
+        let left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
+        let curable = lacks.filter(|lack| match &lack.remedy {
             Remedy::Patience => !is_resting,
             Remedy::Round(_) if has_ended => false,
+            Remedy::OptionalRound(_) => {
+                !has_ended && left > RESERVE && turns.get(&lack.remedy) < Some(&OPTIONAL_TURNS)
+            }
             remedy => !is_resting || turns.get(remedy) < Some(&TURNS),
         });
-        let Some(Shortfall { remedy, text: why }) = curable.next() else { return };
+        let next = curable.min_by_key(|lack| match lack.remedy {
+            Remedy::OptionalRound(_) => Some(turns.get(&lack.remedy).copied()),
+            _ => None,
+        });
+        let Some(Shortfall { remedy, text: why }) = next else { return };
+        is_optional = matches!(remedy, Remedy::OptionalRound(_));
         if !std::mem::replace(&mut is_announced, true) {
-            let why =
-                if hooks.active().is_empty() { why.as_str() } else { "a fault has not ended" };
+            let why = if is_optional || hooks.active().is_empty() {
+                why.as_str()
+            } else {
+                "a fault has not ended"
+            };
             let most = text(Plan::LONGEST_EXTENSION);
             run.emit(Event::Warning(format!(
                 "{why} so far, so the run goes on for at most {most}"
@@ -76,14 +97,17 @@ async fn go_on(run: &RunContext<'_>) {
             continue;
         }
         let turn = *turns.entry(remedy.clone()).and_modify(|turn| *turn += 1).or_insert(1);
-        let Remedy::Round(class) = remedy else {
-            sleep(SLOW_POLL * (1 << (turn - 1))).await;
-            continue;
-        };
         let drawn = run.plan.rounds.iter().flat_map(|round| round.schedule.classes());
         let any = || drawn.cycle().nth(turn as usize - 1).map(str::to_owned);
-        let left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
-        hooks.activity.send_replace(Activity::Asked(class.or_else(any).unwrap_or_default(), left));
+        let request = match remedy {
+            Remedy::Round(class) => Activity::Asked(class.or_else(any).unwrap_or_default(), left),
+            Remedy::OptionalRound(class) => Activity::Asked(class, left - RESERVE),
+            Remedy::Patience | Remedy::Operations => {
+                sleep(SLOW_POLL * (1 << (turn - 1))).await;
+                continue;
+            }
+        };
+        hooks.activity.send_replace(request);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::simulation::{Reply, Simulation};
 use records::values::exit::Exit;
+use std::time::Duration;
 use workloads::KvOperation;
 
 /// Returns a durable cluster that takes the write that tests its start, and no other until its first heal.
@@ -62,4 +63,14 @@ fn a_single_outage_tests_durability_although_writes_come_first_after_it() {
     let outage = "[[entry]]\nat = '500ms'\nfault = 'kill'\ntarget = 'all'\nfor = '100ms'\n";
     let run = system.schedule(outage).run("--nodes 1 --keys 1 --rate 100 --time 9s");
     assert_eq!(run.expect(Exit::Valid).check("coverage").facts["durability"], "crash");
+}
+
+#[test]
+fn a_run_of_all_goes_on_until_every_class_is_tested_unless_its_time_is_fixed() {
+    let system = || Simulation::default().restarting_in(Duration::from_secs(2));
+    let fixed = system().run("--faults all --time 1s");
+    let counts = &fixed.check("coverage").facts["classes"];
+    assert!(counts["tested"].as_u64() < counts["available"].as_u64(), "{counts}");
+    let extended = system().run("--faults all --min-time 1s").expect(Exit::Valid);
+    assert_eq!(extended.check("coverage").facts["classes"]["tested"], counts["available"]);
 }

@@ -103,7 +103,8 @@ fn finding(check: &Check) -> Markup {
     let strongest = check.strongest_level();
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
     let unreached = check.unreached().map(|text| format!("Not seen: {text}"));
-    let notes = warnings.chain(unreached).chain(undecided).chain(strongest);
+    let leads = check.leads().map(|text| format!("Lead: {text}"));
+    let notes = warnings.chain(leads).chain(unreached).chain(undecided).chain(strongest);
     html! { (prose(&check.message)) (paragraphs("note", notes)) }
 }
 

@@ -174,7 +174,7 @@ pub fn one_line(
         Some(check) if document.verdict != Verdict::Valid => {
             format!(" · {}: {}", check.title(), printable(&check.message))
         }
-        _ => String::new(),
+        _ => document.tested_classes().map(|text| format!(" · {text}")).unwrap_or_default(),
     };
     let line = format!("{of} · seed {seed} · {operations}{reason} · {}", style.path(place));
     style.unbroken_in_pipes().labelled(&word, &line) + "\n"
@@ -231,6 +231,7 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
     if (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run) {
         parts.push(short(Duration::from_secs_f64(document.seconds.run)));
     }
+    parts.extend(document.tested_classes());
     // The workload's check comes first, unless only the user's programs worked.
     let first = document.checks.first().and_then(Check::known_name);
     if matches!(first, Some(CheckName::Assertions | CheckName::Programs | CheckName::Crashes)) {
@@ -294,7 +295,7 @@ fn warnings(checks: &ShownChecks, style: &Style) -> Vec<String> {
         .collect()
 }
 
-/// Returns the hints, what holds in a foreign history that fails, and what a pass has not seen.
+/// Returns the hints, what holds in a foreign history that fails, and the leads and gaps of a pass.
 fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
     let is_wanted = |check: &&Check| match document.verdict {
         // If there is a counterexample, hints on how to find more are only noise.
@@ -318,6 +319,8 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
         let hints = hints.chain(check.advice());
         lines.extend(hints.map(|hint| style.labelled("hint:", &style.path(&hint))));
     }
+    let leads = document.checks.iter().flat_map(Check::leads);
+    lines.extend(leads.map(|text| style.labelled("Lead", &printable(text))));
     let unreached = document.checks.iter().flat_map(Check::unreached);
     lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(text))));
     lines

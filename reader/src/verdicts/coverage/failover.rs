@@ -6,8 +6,11 @@ use super::warn_of_one_leader;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Receipt;
+use records::event::Phase;
 use records::plan::PlanRecord;
+use records::recovery::time_between;
 use records::values::duration::{short, text};
+use records::{Observation, Observed};
 use std::time::Duration;
 
 /// The fact of the check `coverage` that is false if no node ever claimed to lead.
@@ -29,20 +32,38 @@ impl VerdictDocument {
 ///
 /// How many faults fit into rounds depends on how fast the system is. If the user did not name the classes, a
 /// class is left out if the run ended before its turn, or before a fault without an effect could be repeated. A command
-/// that failed has had its turn.
+/// that failed has had its turn. A vain attempt after the planned time does not count, because the run was valid without it.
 pub(in crate::verdicts) fn required_classes(
     plan: &PlanRecord,
     injections: &[Injection],
+    observations: &[Observation],
 ) -> [Vec<String>; 2] {
+    let work = observations.iter().find(|seen| seen.what == Observed::Phase { phase: Phase::Work });
+    let is_optional = |fault: &Injection| {
+        let is_late = work.is_some_and(|work| time_between(work.time, fault.began) >= plan.time);
+        super::classes::are_awaited(plan) && is_late
+            || plan.pacing.explores && !had_a_chance(fault, injections)
+    };
+    let counted =
+        injections.iter().filter(|fault| fault.ineffective.is_none() || !is_optional(fault));
     let may_omit = plan.pacing.may_omit && injections.iter().any(|one| one.ineffective.is_none());
     let had_its_turn = |class: &String| {
-        let faults = || injections.iter().filter(|one| one.fault == *class);
+        let faults = || counted.clone().filter(|fault| fault.fault == *class);
         let is_settled =
             |one: &Injection| one.ineffective.is_none() || one.command_failure.is_some();
         !may_omit || faults().count() > 1 || faults().any(is_settled)
     };
     let (required, omitted) = plan.faults.iter().cloned().partition(had_its_turn);
     [required, omitted]
+}
+
+/// Returns whether a fault could show its own effect. Those of a theme may be too brief, or hinder each other.
+fn had_a_chance(fault: &Injection, all: &[Injection]) -> bool {
+    const BRIEF: Duration = Duration::from_millis(500);
+    let end = fault.end.unwrap_or(fault.start);
+    let is_alone =
+        all.iter().all(|other| other.id == fault.id || !other.overlaps(fault.began, end));
+    is_alone && (fault.command_failure.is_some() || length(fault) >= BRIEF)
 }
 
 /// Describes the failovers of the run. The part is unknown if the system is known to fail over, and no partition lasted
@@ -53,13 +74,7 @@ pub(in crate::verdicts) fn part(
     receipts: &[Receipt],
 ) -> Check {
     let mut check = summary("");
-    let [_, omitted] = required_classes(plan, facts.injections);
-    if !omitted.is_empty() {
-        check.warn_of_time(format!(
-            "the run had no time to test {}; name them in `--faults`, or give a longer `--time`",
-            omitted.join(", ")
-        ));
-    }
+    warn_of_omitted(&mut check, facts, plan);
     if !facts.has_leaders() {
         check.facts.insert(LEADERS_OBSERVED.to_owned(), false.into());
     }
@@ -101,6 +116,26 @@ pub(in crate::verdicts) fn part(
     check
 }
 
+fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
+    let [_, omitted] = required_classes(plan, facts.injections, facts.observations);
+    let mut unplayed = Vec::new();
+    for class in omitted {
+        let last = facts.injections.iter().rfind(|fault| fault.fault == class);
+        match last.and_then(|fault| fault.command_failure.as_ref().or(fault.ineffective.as_ref())) {
+            Some(why) => {
+                check.warn_of_time(format!("no {class} had an effect ({why}), so it is untested"))
+            }
+            None => unplayed.push(class),
+        }
+    }
+    if !unplayed.is_empty() {
+        check.warn_of_time(format!(
+            "the run had no time to test {}; name them in `--faults`, or give a longer `--time`",
+            unplayed.join(", ")
+        ));
+    }
+}
+
 fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
     match failover {
         _ if !plan.pacing.scales_rounds => {
@@ -137,7 +172,6 @@ fn length(injection: &Injection) -> Duration {
 mod tests {
     use super::*;
     use history::{Header, History, Order};
-    use records::Observation;
     use records::plan::Pacing;
     use serde_json::json;
 
@@ -238,12 +272,23 @@ mod tests {
         ];
         let omitted = |may_omit, receipts: &[Receipt]| {
             let plan = plan(Pacing { may_omit, ..Pacing::default() });
-            required_classes(&plan, &crate::verdicts::injection::injections(receipts, &[]))[1]
+            required_classes(&plan, &crate::verdicts::injection::injections(receipts, &[]), &[])[1]
                 .join(" ")
         };
         assert_eq!(omitted(true, &receipts), "kill");
         assert_eq!(omitted(true, &receipts[..2]), "kill slow");
         assert_eq!(omitted(true, &receipts[1..]), "", "nothing was tested at all");
         assert_eq!(omitted(false, &receipts), "");
+        let exploring = plan(Pacing { may_omit: true, explores: true, ..Pacing::default() });
+        let overlapping = crate::verdicts::injection::injections(&receipts, &[]);
+        assert_eq!(required_classes(&exploring, &overlapping, &[])[1], ["kill", "slow"]);
+    }
+
+    #[test]
+    fn a_class_without_an_effect_is_no_lack_of_time() {
+        let receipts = [receipt(1, "partition", 2, None), receipt(2, "slow", 0, None)];
+        let check = judged_with(Pacing { may_omit: true, ..Pacing::default() }, &[], &receipts);
+        assert!(check.warnings[0].starts_with("no slow had an effect"), "{check:?}");
+        assert!(check.warnings[1].contains("no time to test kill;"), "{check:?}");
     }
 }

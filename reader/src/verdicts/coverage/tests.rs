@@ -1,6 +1,7 @@
 //! Tests the condition of every class and claim, with a history that meets it and one that just does not.
 
 use super::conditions::{Condition, needs_surviving_writes};
+use super::failover::required_classes;
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
 use crate::verdicts::coverage::failover::required_classes;
 use crate::verdicts::facts::{Facts, Injection};
@@ -50,7 +51,7 @@ fn judge_plan(plan: &PlanRecord, history: &History, receipts: &[Receipt]) -> Che
             |(time, phase)| Observation { time: Nanos(time), what: Observed::Phase { phase } },
         );
     let injections = &injections(receipts, &[]);
-    let [requested, _] = &required_classes(plan, injections);
+    let [requested, _] = &required_classes(plan, injections, observations);
     let facts = Facts { nodes: 3, requested, injections, observations, ..Facts::of(history) };
     let conditions = Conditions::new(&facts, receipts, Some(plan), facts.properties(), false);
     let mut check = coverage_of(&conditions).0;
@@ -262,6 +263,25 @@ fn a_state_is_named_in_one_line_until_it_is_reached() {
     log.catalog = serde_json::from_value(struck).unwrap();
     log.exploration.get_or_insert_default().lags = 1;
     assert_eq!(codes(&coverage, &log), "catch-up");
+    let mut logged = log.clone();
+    logged.catalog =
+        serde_json::from_value(json!({ "log Installed remote snapshot": { "seen": 1 } })).unwrap();
+    assert_eq!(codes(&coverage, &logged), "");
     log.exploration.get_or_insert_default().different_returns = 1;
     assert_eq!(codes(&coverage, &log), "");
+}
+
+#[test]
+fn vain_attempts_after_the_planned_time_leave_a_pass_valid() {
+    let vain = |start| Receipt { effective: false, ..fault("slow", 1, start) };
+    let receipts = [fault("pause", 1, 20), vain(40), vain(60)];
+    let history = history("kv", "15 write 1; 25 read 1; 90 read 1");
+    let mut plan = plan(&receipts);
+    plan.rounds = vec![faults::Round { name: "slow".to_owned(), schedule: Default::default() }];
+    plan.pacing.may_omit = true;
+    for (nanos, verdict) in [(40, Verdict::Valid), (70, Verdict::Unknown)] {
+        plan.time = std::time::Duration::from_nanos(nanos);
+        plan.pacing.min_time = Some(plan.time);
+        assert_eq!(judge_plan(&plan, &history, &receipts).verdict, verdict);
+    }
 }

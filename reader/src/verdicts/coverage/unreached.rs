@@ -63,17 +63,29 @@ pub(super) fn find(
 fn catch_up(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
     let lagged = log.exploration.as_ref().filter(|one| one.lags > 0);
     let is_reached = coverage.snapshots_installed > Some(0)
-        || lagged.is_some_and(|one| one.different_returns > 0);
+        || lagged.is_some_and(|one| one.different_returns > 0)
+        || coverage.snapshots_installed.is_none() && has_logged_catch_up(log);
     let remedy = match lagged {
         _ if is_reached || plan.nodes < 2 => return None,
         None if coverage.snapshots_installed.is_none() => {
             return Some(("a follower far behind", more_time(log)));
         }
-        Some(_) if plan.pacing.keeps_rate => "leave out `--rate`",
         _ if plan.snapshot_every.is_some() => "lower `--snapshot-every`",
-        _ => "let the server keep a shorter log",
+        // A built-in system without that setting sends no snapshots.
+        _ if !plan.has_client_program() && coverage.snapshots_installed.is_none() => return None,
+        _ => "if the server has them, shorten its log",
     };
     Some(("a catch-up by snapshot", remedy))
+}
+
+/// Returns whether a node has logged that it got a snapshot. Any fault can cause that, not only a planned absence.
+fn has_logged_catch_up(log: &MomentLog) -> bool {
+    log.catalog.iter().any(|(moment, _)| {
+        let Moment::Log(words) = moment else { return false };
+        let words = words.to_lowercase();
+        let verbs = ["installed", "installing", "received", "receiving", "getting"];
+        words.contains("snapshot") && verbs.iter().any(|verb| words.contains(verb))
+    })
 }
 
 fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {

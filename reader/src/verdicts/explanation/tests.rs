@@ -484,3 +484,15 @@ fn the_terminal_does_not_repeat_the_objection_of_the_drawing() {
     assert!(!text.contains("These states count"), "{text}");
     assert!(violation.explanation.as_ref().unwrap().reasons.concat().contains(why));
 }
+
+#[test]
+fn a_partition_during_a_write_comes_before_a_much_later_kill() {
+    let input = input("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
+    let check = &judge(&input, &CheckOptions::default()).unwrap().0.checks[0];
+    let cut = Injection { cut: vec![faults::Link::new(NodeId(1), NodeId(2))], ..partition(5) };
+    let injections = &[cut, kill(2, 130_000, 131_000)];
+    let facts = Facts { injections, ..Facts::of(&input.history) };
+    let mut origin = Origin::of(check);
+    origin.name_faults(check, Nanos(140_000_000_000), &facts, &[]);
+    assert_eq!(json!(origin)["starts"], json!([5_000_000, 130_000_000_000_u64]));
+}

@@ -11,6 +11,7 @@ pub mod certificate;
 pub mod crash_states;
 mod figures;
 mod input;
+mod leads;
 mod limited;
 mod load;
 mod marks;
@@ -365,13 +366,14 @@ fn judge_since(
     };
     document.checks[0].warnings.extend(recorded.notes.iter().cloned());
     annotations::add(&mut document, &evidence);
+    leads::add(&mut document, &evidence);
     Ok((document, orders.unwrap_or_default()))
 }
 
 /// Returns the classes of faults that the run had to test.
 fn requested_classes(recorded: &CheckInput, injections: &[Injection]) -> Vec<String> {
     let Some(plan) = &recorded.plan else { return Vec::new() };
-    let [mut requested, _] = failover::required_classes(plan, injections);
+    let [mut requested, _] = failover::required_classes(plan, injections, &recorded.observations);
     // Nodes that fail over must talk to each other, so their silence is no excuse.
     if plan.pacing.failover.is_none() {
         requested.retain(|class| !advice::cannot_matter(class, injections, &recorded.observations));

@@ -13,7 +13,7 @@ use records::plan::{OwnWorkload, PlanRecord};
 use records::recovery::time_between;
 use records::{NO_PEER_TRAFFIC, Observation, Observed, RunFolder};
 
-/// A reason why the verdict would be unknown if the work ended now.
+/// A reason why the verdict would be unknown if the work ended now, or a pass incomplete.
 pub struct Shortfall {
     pub remedy: Remedy,
     pub text: String,
@@ -26,6 +26,8 @@ pub enum Remedy {
     /// A further round of faults, with this class or with any.
     Round(Option<String>),
     Operations,
+    /// A further round with this class, without which the run is valid too.
+    OptionalRound(String),
 }
 
 /// Returns nothing if the run has tested enough, or if it cannot become valid.
@@ -78,6 +80,7 @@ pub fn find(
         let text = "the cluster was not seen to recover".to_owned();
         lacks.push(Shortfall { remedy: Remedy::Patience, text });
     }
+    lacks.extend(coverage::classes::awaited(plan, &conditions));
     lacks
 }
 

@@ -1,14 +1,15 @@
 //! Chooses the fault classes and the size of the cluster for `--faults all` and `--faults swarm`, and the
 //! default classes.
 //!
-//! A run is too short for every class, because a fault must last until the remaining nodes have elected a leader and
-//! taken writes. So each run only plays as many classes as fit, and consecutive seeds choose different ones.
+//! A fixed time may be too short for every class, because a fault must last until the remaining nodes have elected a leader and
+//! taken writes. Such a run only plays as many classes as fit, and consecutive seeds choose different ones.
 
 pub(super) mod settings;
 
 use crate::plans::Omitted;
 use crate::systems::System;
 use faults::{Capability, Fault, Intensity, Random, registry};
+use records::LEFT_TO_OTHER_SEEDS;
 use records::values::duration;
 use records::values::seed::Seed;
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +79,7 @@ pub(super) fn some_of_all(
     let dealt = deal(&others, room, seed, CLASSES_STREAM);
     let count = core.len() + dealt.len();
     let time = duration::text(time);
-    let reason = format!("{time} is enough for {count} classes; other seeds play these");
+    let reason = format!("{time} is enough for {count} classes; {LEFT_TO_OTHER_SEEDS}");
     let left = others.iter().filter(|class| !dealt.contains(class));
     let omitted = left.map(|class| Omitted { fault: class.clone(), reason: reason.clone() });
     let omitted = omitted.collect();

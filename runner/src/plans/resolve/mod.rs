@@ -544,7 +544,7 @@ fn find_faults(
         if text == "swarm" {
             (chosen.classes, chosen.intensities) = choice::swarm(&available, request.time, seed);
             chosen.swarm = available;
-        } else if is_fast {
+        } else if is_fast || request.min_time.is_some() {
             chosen.classes = available;
         } else {
             let uses_udp = system.profile().uses_udp;
