@@ -250,7 +250,10 @@ impl<'a, 'run> Burst<'a, 'run> {
             return;
         }
         if crash.fault == POWER_LOSS {
-            // The node is held at the moment, so slow syncs would only delay the loss.
+            // Slow syncs and a moment both decide when the power goes, so a loss keeps one of the two.
+            if crash.how["slow_ms"].as_u64() > Some(0) && self.composer.random.chance(50) {
+                return;
+            }
             crash.how["slow_ms"] = 0.into();
         }
         let outer = &self.entries[0];
