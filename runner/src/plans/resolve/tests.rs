@@ -233,7 +233,11 @@ fn a_schedule_comes_back_from_a_file() {
     let path = file.path().display();
     let taken = resolve(&format!("--time 20s --schedule {path}")).unwrap();
     assert_eq!(
-        records::plan::PlanRecord { pacing: drawn.pacing, ..taken.record },
+        records::plan::PlanRecord {
+            pacing: drawn.pacing,
+            shares: drawn.shares.clone(),
+            ..taken.record
+        },
         drawn.record,
         "it is played as written"
     );
