@@ -39,8 +39,8 @@ macro_rules! declare {
                     programs: Programs::default(),
                     pacing: Pacing::default(),
                     strikes: Vec::new(),
-strike_sources: Vec::new(),
-shares: Default::default(),
+                    strike_sources: Vec::new(),
+                    shares: Default::default(),
                     own_workload: OwnWorkload::default(),
                 })
             }

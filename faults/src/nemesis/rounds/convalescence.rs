@@ -20,6 +20,8 @@ const IDLE_ROUNDS: u32 = 3;
 #[derive(Default)]
 pub(super) struct Convalescence {
     restarted: BTreeSet<NodeId>,
+    /// The nodes that any fault has hit. They may have missed writes, which a restart of another node could then lose.
+    hit: BTreeSet<NodeId>,
     has_lost_files: bool,
     idle_rounds: u32,
 }
@@ -27,6 +29,7 @@ pub(super) struct Convalescence {
 impl Convalescence {
     pub(super) fn add(&mut self, outcome: &RoundOutcome) {
         self.restarted.extend(outcome.restarted());
+        self.hit.extend(outcome.receipts.iter().flat_map(|receipt| &receipt.nodes));
         self.has_lost_files |= outcome.receipts.iter().any(|receipt| loses_files(&receipt.fault));
         self.idle_rounds = if outcome.writes == 0 { self.idle_rounds + 1 } else { 0 };
     }
@@ -48,14 +51,15 @@ impl Convalescence {
         if round.iter().any(|entry| load(entry) == Some(Load::Outage)) {
             return false;
         }
+        let restarts = |entry: &Entry| registry::by_name(&entry.fault).is_some_and(restarts_nodes);
+        let lost = if round.iter().any(restarts) { &self.hit } else { &self.restarted };
         let is_counted = |entry: &Entry| {
-            let is_restarted =
-                matches!(entry.target, Target::Node(node) if self.restarted.contains(&node));
-            is_restarted && load(entry) == Some(Load::Nodes(1))
+            let is_lost = matches!(entry.target, Target::Node(node) if lost.contains(&node));
+            is_lost && load(entry) == Some(Load::Nodes(1))
         };
         let further: usize =
             round.iter().filter(|entry| !is_counted(entry)).filter_map(load).map(Load::nodes).sum();
-        self.restarted.is_empty() || self.restarted.len() + further <= settings.budget.down
+        lost.is_empty() || lost.len() + further <= settings.budget.down
     }
 }
 

@@ -219,7 +219,9 @@ impl Interlude<'_> {
                 {
                     self.recover().await;
                 }
-                return Some(sequel);
+                if sequel.schedule.entries.iter().all(|entry| entry.latest_end() <= self.left()) {
+                    return Some(sequel);
+                }
             }
         }
         loop {

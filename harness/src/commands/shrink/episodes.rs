@@ -3,7 +3,7 @@
 //! An episode is a round, or else a group of faults that overlap. Most failures come from one of the last episodes.
 
 use super::candidate::{delayed, lead_in};
-use faults::{Budget, Counting, Entry, Receipt, Target, Trigger};
+use faults::{Counting, Entry, NodeKind, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
 use reader::verdicts::coverage::failover;
 use records::{Observation, Role};
@@ -29,6 +29,7 @@ pub(super) fn schedules(
     schedules.extend(ranges.iter().map(replay));
     for range in ranges.first().into_iter().chain(ranges.last()) {
         let named = |(entry, receipt): (Entry, &Receipt)| match receipt.nodes[..] {
+            [_] if plan.pacing.explores && entry.same_as.is_some() => entry,
             [node] => Entry { target: Target::Node(node), same_as: None, ..entry },
             _ => entry,
         };
@@ -92,7 +93,14 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
             None if plan.shards.is_some() => receipt.target,
             None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
         };
-        let follows = matches!(target, Target::Follower | Target::Followers)
+        let surrounds = |earlier: &Receipt| {
+            earlier.nodes == receipt.nodes
+                && earlier.healed.is_none_or(|end| end > receipt.injected)
+        };
+        // The rounds that a run has chosen itself are not in its plan.
+        let is_nested = plan.pacing.explores && receipts[..position].iter().any(surrounds);
+        let follows = is_nested
+            || matches!(target, Target::Follower | Target::Followers)
             || receipt.aim().is_some()
             || planned.is_some_and(|entry| entry.same_as.is_some());
         // A strike may also wait beside other faults, which then neither follow it nor wait for it.
@@ -143,18 +151,28 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
             loss.how["first_start"] = true.into();
         }
     }
-    if plan.pacing.explores && plan.kinds.is_empty() {
-        let nodes = usize::from(plan.nodes);
-        plan.system()
-            .own_classes()
-            .sync_scope(|| space_out(&mut entries, nodes, &plan.fault_budget));
+    if plan.pacing.explores {
+        let space = || space_out(&mut entries, |near| is_claimed(near, plan));
+        plan.system().own_classes().sync_scope(space);
     }
     entries
 }
 
+fn is_claimed(entries: &[Entry], plan: &Plan) -> bool {
+    let kinds = Vec::from_iter(plan.kinds.iter().map(|profile| profile.kind.clone()));
+    if kinds.is_empty() {
+        return plan.fault_budget.check(entries, plan.nodes.into(), Counting::WithOutages).is_ok();
+    }
+    kinds.iter().all(|kind| {
+        let mut own = entries.to_vec();
+        own.retain(|entry| NodeKind::of(entry, &kinds).is_none_or(|hit| hit == kind));
+        kind.budget.check(&own, kind.nodes.len(), Counting::WithOutages).is_ok()
+    })
+}
+
 /// Delays faults until the schedule stays within the claims. A theme goes on as soon as a heal is complete, but a
 /// schedule must allow for the longest usual heal.
-pub(super) fn space_out(entries: &mut [Entry], nodes: usize, budget: &Budget) {
+pub(super) fn space_out(entries: &mut [Entry], is_claimed: impl Fn(&[Entry]) -> bool) {
     const STEP: Duration = Duration::from_millis(200);
     const MOST_STEPS: usize = 25;
     /// How many earlier entries can still be in effect.
@@ -165,7 +183,7 @@ pub(super) fn space_out(entries: &mut [Entry], nodes: usize, budget: &Budget) {
         for _ in 0..MOST_STEPS {
             entries[position].trigger = delayed(recorded, |time| time + delay);
             let near = &entries[position.saturating_sub(NEIGHBOURS)..=position];
-            if budget.check(near, nodes, Counting::WithOutages).is_ok() {
+            if is_claimed(near) {
                 break;
             }
             delay += STEP;

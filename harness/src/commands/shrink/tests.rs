@@ -184,11 +184,10 @@ fn the_faults_of_a_theme_are_delayed_only_as_far_as_the_claims_need() {
                 "duration_ms": 100, "target": "n1", "seed": 1});
             serde_json::from_value::<Entry>(entry).unwrap()
         });
-        super::episodes::space_out(
-            &mut entries,
-            3,
-            &faults::Budget { crash, ..faults::Budget::majority(3) },
-        );
+        let budget = faults::Budget { crash, ..faults::Budget::majority(3) };
+        super::episodes::space_out(&mut entries, |near| {
+            budget.check(near, 3, faults::Counting::WithOutages).is_ok()
+        });
         entries.map(|entry| entry.trigger.earliest().as_millis())
     };
     assert_eq!(starts(3), [0, 300, 310]);

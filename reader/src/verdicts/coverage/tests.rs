@@ -3,7 +3,6 @@
 use super::conditions::{Condition, needs_surviving_writes};
 use super::failover::required_classes;
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, unreached};
-use crate::verdicts::coverage::failover::required_classes;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::injection::injections;
 use crate::verdicts::{Check, Verdict};

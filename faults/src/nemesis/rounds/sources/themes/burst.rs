@@ -155,7 +155,8 @@ impl<'a, 'run> Burst<'a, 'run> {
         if !self.is_free(node, &entry, action) {
             return None;
         }
-        if place == Place::Same && entry.target.size(scope.nodes.len()) == 1 {
+        let can_follow = !action.is_own() || entry.target == Target::Node(node);
+        if place == Place::Same && can_follow && entry.target.size(scope.nodes.len()) == 1 {
             entry.same_as = self
                 .entries
                 .first()
@@ -185,6 +186,9 @@ impl<'a, 'run> Burst<'a, 'run> {
             (Target::Leader, Some(false)) if action.is_own() => return None,
             (Target::LeaderMinority, Some(false))
             | (Target::Follower | Target::Followers, Some(true)) => return None,
+            // The system may allow its command only for this role, which can move before the action begins.
+            (role @ (Target::Leader | Target::Follower), _) if action.is_own() => role,
+            (Target::One, _) if action.is_own() => Target::Node(node),
             (Target::One | Target::Leader, Some(true)) => Target::Leader,
             (Target::One | Target::Leader | Target::Follower, _) => Target::Node(node),
             (several, _) => several,
@@ -197,8 +201,14 @@ impl<'a, 'run> Burst<'a, 'run> {
             None => self.theme.longest,
         };
         let least = if action.tests_crashes() { BRIEF } else { LEAD_IN };
-        entry.duration =
-            self.composer.any_magnitude(least, longest).max(least).max(action.shortest_duration());
+        let has_stated_length = action.is_own() && !action.shortest_duration().is_zero();
+        if !has_stated_length {
+            entry.duration = self
+                .composer
+                .any_magnitude(least, longest)
+                .max(least)
+                .max(action.shortest_duration());
+        }
         self.theme.pattern.kind().into_iter().for_each(|kind| entry.set_kind(kind));
         entry.set_load_change(self.theme.load);
         action.check(&entry, settings.nodes, &settings.budget).is_ok().then_some(entry)
