@@ -28,8 +28,9 @@ fn a_difference_that_would_be_repaired_before_the_end_stops_the_run() {
 
 #[test]
 fn a_node_that_stays_behind_does_not_hide_a_difference_of_the_others() {
-    let run =
-        diverging_for(SECOND * 35).at(SECOND * 20, |cluster| cluster.set_lagging(NodeId(3), true));
+    // A node that has followed the log and then stays behind would fail `recovery` first.
+    let run = diverging_for(SECOND * 35)
+        .at(Duration::ZERO, |cluster| cluster.set_lagging(NodeId(3), true));
     let run = run.run(FLAGS).expect(Exit::Invalid);
     let message = &run.check("replicas").message;
     assert!(message.starts_with("n2 has applied the same entries as n1 "), "{message}");

@@ -11,6 +11,7 @@ use faults::{Capability, Fault, PowerLoss, Upgrade, registry};
 use history::{Nanos, NodeId};
 use records::limits::Limit;
 use records::logs::{LogFile, LogReader, cross_device};
+use records::plan::built_in;
 use records::values::exit_status::ExitStatus;
 use records::{ExitCause, Observed, fatal_error};
 
@@ -374,8 +375,8 @@ fn reports_illegal_instruction(line: &str) -> bool {
 
 /// Finds a replica of the built-in PostgreSQL that has missed more of the log than its primary keeps.
 fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
-    let is_built_in = matches!(evidence.plan?.system.as_str(), "postgres" | "postgres-failover");
-    if is_built_in { logged_wal_removal(evidence, check) } else { None }
+    let system = built_in::find(&evidence.plan?.system)?;
+    if system.has_limited_wal { logged_wal_removal(evidence, check) } else { None }
 }
 
 /// The replica stands still before it asks for the segment, so a line counts until the failed period ends.

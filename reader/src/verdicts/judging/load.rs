@@ -190,7 +190,9 @@ impl CheckInput {
         };
         use Dependents::{All, Only};
         self.receipts = lines(stock, folder.faults(), All).unwrap_or_default();
-        self.observations = until_check(lines(stock, folder.cluster(), All).unwrap_or_default());
+        let observations = read_json_lines(&folder.cluster(), "cluster", 1).map(until_check);
+        self.observations =
+            stock.take(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
         self.waits = lines(stock, folder.waits(), Only(&[Crashes, Recovery, Coverage]));
         self.statements =
             lines(stock, folder.assertions(), Only(&[Assertions, Programs, Coverage]))
@@ -200,7 +202,7 @@ impl CheckInput {
             self.revisions.get_or_insert_default();
         }
         let further = &mut self.further;
-        further.states = lines(stock, folder.states(), Only(&[States]));
+        further.states = lines(stock, folder.states(), Only(&[States, Coverage]));
         if plan.shards.is_some() {
             further.shards =
                 Some(lines(stock, folder.shards(), Only(&[Shards, Recovery])).unwrap_or_default());

@@ -13,6 +13,8 @@ pub struct BuiltIn {
     pub has_revisions: bool,
     /// Whether the harness reads the protocol messages of the nodes.
     pub has_protocol_check: bool,
+    /// Whether a replica stops for good if it misses more of the WAL than the harness lets its primary keep.
+    pub has_limited_wal: bool,
     /// How the nodes are named in the system's own messages, if the names differ from those in the report.
     pub names: Option<&'static str>,
     /// Returns the number under which a member logs, if a replaced node gets a new one.
@@ -32,6 +34,7 @@ const PLAIN: BuiltIn = BuiltIn {
     name: "",
     has_revisions: false,
     has_protocol_check: false,
+    has_limited_wal: false,
     names: None,
     logged_id: None,
     primary: |_| None,
@@ -43,16 +46,26 @@ const ALL: &[BuiltIn] = &[
     BuiltIn { name: "etcd", has_revisions: true, known_bugs: etcd::known_bugs, ..PLAIN },
     BuiltIn {
         name: "postgres",
+        has_limited_wal: true,
         primary: |plan| postgres::primary(plan, Some(postgres::FIRST_PRIMARY)),
         ..PLAIN
     },
-    BuiltIn { name: "postgres-failover", primary: |plan| postgres::primary(plan, None), ..PLAIN },
+    BuiltIn {
+        name: "postgres-failover",
+        has_limited_wal: true,
+        primary: |plan| postgres::primary(plan, None),
+        ..PLAIN
+    },
     BuiltIn { name: "maelstrom", has_protocol_check: true, names: Some(MAELSTROM_NAMES), ..PLAIN },
 ];
 
 /// Returns the built-in system of this name.
 pub fn find(name: &str) -> Option<&'static BuiltIn> {
     ALL.iter().find(|system| system.name == name)
+}
+
+pub(crate) fn names<'a>() -> impl Iterator<Item = &'a str> {
+    ALL.iter().map(|system| system.name)
 }
 
 /// Encodes a member of the reference cluster as its ID in messages.

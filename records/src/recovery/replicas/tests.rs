@@ -1,3 +1,5 @@
+//! Tests when a node counts as having its role again, and as following the log.
+
 use super::*;
 
 const FAULT_SECOND: u64 = 5;

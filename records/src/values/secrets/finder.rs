@@ -4,13 +4,14 @@
 //! unreadable. So a value is a secret unless it is ordinary, and a name such as `PASSWORD` leaves little that is.
 
 use super::{Secret, Secrets};
+use crate::plan::built_in;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// Words that are in many logs, or that a check looks for.
+/// Words that are in many logs, or that a check looks for. The names of the built-in systems count too.
 const ORDINARY: &str = "true false null none enabled disabled always never localhost http https unix tcp udp \
     trace debug info warn warning error fatal panic panicked thread production development serializable \
-    test user root admin password default guest simple scram-sha-256 leader follower postgres redis mysql etcd";
+    test user root admin password default guest simple scram-sha-256 leader follower redis mysql";
 /// Parts of names whose values are confidential.
 const CONFIDENTIAL_PARTS: [&str; 5] = ["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL"];
 const CONFIDENTIAL_ENDS: [&str; 8] = ["KEY", "PASS", "PW", "PWD", "AUTH", "SALT", "PIN", "COOKIE"];
@@ -43,7 +44,8 @@ pub struct Finder {
 impl Finder {
     /// Creates a finder for which these names and their words are ordinary too.
     pub fn new(names: &[String]) -> Self {
-        let names = ORDINARY.split(' ').chain(names.iter().map(String::as_str));
+        let names =
+            ORDINARY.split(' ').chain(built_in::names()).chain(names.iter().map(String::as_str));
         let known = names.flat_map(|name| words(name).chain([name]));
         Self { known: known.map(str::to_lowercase).collect(), found: BTreeMap::new() }
     }

@@ -73,7 +73,7 @@ impl Condition {
         let Some((pointer, expected)) = &self.field else { return Some(true) };
         match &answer.json {
             Some(json) => Some(json.pointer(pointer) == expected.as_ref()),
-            // An error may well be plain text, but a success that is not JSON is not understood.
+            // An error may be plain text, but a success that is not JSON is not understood.
             None if answer.status >= 300 && answer.whole_text().is_some() => Some(false),
             None => None,
         }
