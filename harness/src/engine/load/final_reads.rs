@@ -26,6 +26,8 @@ const JOIN_AFTER: Duration = Duration::from_secs(2);
 const ATTEMPTS: u32 = 3;
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
+/// How long unanswered reads are repeated if the system has no limit to be held to.
+const SECOND_CHANCE: Duration = Duration::from_secs(2);
 /// The time that nodes get before each comparison of their values.
 const AGREEMENT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -48,7 +50,10 @@ pub(in crate::engine) async fn final_reads(
     limit: Duration,
     patience: Option<Duration>,
 ) -> Result<ReadCounts, RecordError> {
-    let ended = read_everywhere(context, nodes, keys, limit, patience).await;
+    let mut ended = read_everywhere(context, nodes, keys, limit, patience).await;
+    if let (Ok(reads), None) = (&ended, patience) {
+        ended = ask_again(context, nodes, reads).await.and(ended);
+    }
     context.clients.close_idle();
     let keys = ended?;
     let mut counts = ReadCounts::default();
@@ -59,6 +64,24 @@ pub(in crate::engine) async fn final_reads(
         counts.asked += if key.may_wait { ok } else { nodes.len() as u64 - excused };
     }
     Ok(counts)
+}
+
+/// Briefly repeats the reads that no node has answered. A short spell of refusals may have taken all their attempts.
+async fn ask_again(
+    context: &WorkerContext,
+    nodes: &[NodeId],
+    reads: &[FinalRead],
+) -> Result<(), RecordError> {
+    let end = Instant::now() + SECOND_CHANCE;
+    for read in reads.iter().filter(|read| !read.may_wait) {
+        for node in nodes {
+            if read.ok.load(Ordering::Relaxed) == 0 && Instant::now() < end {
+                let mut session = Session::open(context.clone(), Some(*node));
+                insist(&mut session, read, Instant::now() + PAUSE * ATTEMPTS * 2).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Reads `keys` again and again until all nodes show the same values, or until `limit` has passed.

@@ -202,3 +202,16 @@ fn the_second_signal_leaves_at_once() {
     let twice = system().at(SECOND * 2, Cluster::interrupt).run("--time 60s");
     assert_eq!(twice.expect(Exit::Interrupted).took, SECOND * 2);
 }
+
+#[test]
+fn a_short_spell_of_refusals_in_the_final_reads_does_not_spoil_a_pass() {
+    let flags = "--nodes 1 --faults none --time 3s";
+    let calls = |run: &SimulatedRun| run.lines("history.jsonl").len() / 2;
+    let last = calls(&Simulation::of_file("").run(flags).expect(Exit::Valid));
+    let count = std::sync::atomic::AtomicUsize::new(0);
+    let refusing = Simulation::of_file("").replying(move |_| {
+        let number = count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        if (last - 2..last + 4).contains(&number) { Reply::Refuse("busy") } else { Reply::Serve }
+    });
+    assert_eq!(calls(&refusing.run(flags).expect(Exit::Valid)), last + 6);
+}
