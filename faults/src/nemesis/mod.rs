@@ -398,20 +398,16 @@ impl<'a> Player<'a> {
         (receipt.nodes, receipt.event_seen) = (resolved.nodes, event_seen);
         receipt.note = limited.or(resolved.note);
         self.environment.record(&entry.fault, event(&receipt, "start"));
-        let (down, only_stops) = (fault.takes_down(), fault.only_stops());
-        let expected_end = Instant::now() + entry.duration + fault.heal_time();
-        active.insert(
-            entry.id,
-            ActiveFault {
-                receipt: receipt.clone(),
-                down,
-                only_stops,
-                is_lost,
-                is_outage,
-                load,
-                expected_end,
-            },
-        );
+        let begun = ActiveFault {
+            receipt: receipt.clone(),
+            down: fault.takes_down(),
+            only_stops: fault.only_stops(),
+            is_lost,
+            is_outage,
+            load,
+            expected_end: Instant::now() + entry.duration + fault.heal_time(),
+        };
+        active.insert(entry.id, begun);
         (receipt, is_skipped)
     }
 

@@ -145,7 +145,11 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
             seed: 0,
         }
     };
-    let mut entries = Vec::from_iter(receipts.iter().enumerate().map(entry));
+    as_written(receipts.iter().enumerate().map(entry).collect(), plan)
+}
+
+/// Adds what a written schedule must state, and an exploring run does by itself.
+fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
     if plan.pacing.tests_first_start {
         for loss in entries.iter_mut().filter(|entry| entry.fault == "power-loss") {
             loss.how["first_start"] = true.into();

@@ -213,11 +213,7 @@ impl Origin {
         self.promote_writer(&mut named, conflict.and_then(|row| row.node));
         promote_partition(&mut named, from);
         let suspects = named.iter().filter(|one| hits(one)).count();
-        // Either node of two contradicting revisions may be the wrong one, and a restart is what changes its count.
-        let crash = named.iter().copied().filter(|one| {
-            one.is_crash() && one.targets().iter().any(|node| self.nodes.contains(node))
-        });
-        let crash = crash.max_by_key(|one| one.start).filter(|_| check.is(CheckName::Revisions));
+        let crash = if check.is(CheckName::Revisions) { self.last_crash(&named) } else { None };
         named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
         if let Some(crash) = crash.filter(|crash| named.iter().all(|one| one.id != crash.id)) {
             named.insert(0, crash);
@@ -245,6 +241,14 @@ impl Origin {
         };
         (self.fault, self.starts) =
             (fault + ".", Some(named.iter().map(|one| one.start).collect()));
+    }
+
+    /// Either node of two contradicting revisions may be the wrong one, and a restart is what changes its count.
+    fn last_crash<'a>(&self, faults: &[&'a Injection]) -> Option<&'a Injection> {
+        let crashes = faults.iter().copied().filter(|fault| {
+            fault.is_crash() && fault.targets().iter().any(|node| self.nodes.contains(node))
+        });
+        crashes.max_by_key(|fault| fault.start)
     }
 
     /// Moves the first fault of the node that acknowledged a write forward. A write is lost early, by such a fault,

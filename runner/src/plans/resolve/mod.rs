@@ -68,6 +68,7 @@ impl Plan {
         Ok(plan)
     }
 
+    #[expect(clippy::too_many_lines, reason = "one line for each field of the plan")]
     fn resolve_on(
         system: &dyn System,
         request: &Request,
