@@ -1,5 +1,6 @@
 //! Turns a request into a plan, in which every default and every random choice is decided.
 
+mod entries;
 mod machines;
 mod moments;
 mod ranges;
@@ -18,6 +19,7 @@ use super::{
     scaling, schedule_file,
 };
 use crate::systems::{Installation, KindProfile, SeededBug, Setting, System, Timing};
+use entries::check_entries;
 use faults::{Budget, Fault, NodeKind, Schedule};
 use machines::{DEADLINE_ATTEMPTS, find_deadline, find_machines};
 use records::values::exit::Failure;
@@ -298,50 +300,6 @@ impl Plan {
         }
         self.check_shares()
     }
-}
-
-/// Checks the entries of a schedule, and their references to each other.
-fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
-    let mut starts = BTreeMap::new();
-    for entry in &schedule.entries {
-        if starts.insert(entry.id, entry.trigger.earliest()).is_some() {
-            return Err(Failure::usage(format!("two entries have the id {}", entry.id)));
-        }
-        check_entry(entry, work)
-            .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
-    }
-    for entry in &schedule.entries {
-        let is_earlier =
-            |id: &u64| starts.get(id).is_some_and(|start| *start < entry.trigger.latest());
-        if let Some(other) = entry.same_as.filter(|other| !is_earlier(other)) {
-            let (id, why) = (entry.id, "no entry with this id strikes earlier");
-            return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
-        }
-    }
-    moments::check(schedule).map_err(Failure::usage)
-}
-
-/// Validates an entry for a work phase of length `work`.
-fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
-    let fault = find_fault(&entry.fault, "--schedule").map_err(|unknown| unknown.message)?;
-    if entry.duration.is_zero() {
-        return Err("its duration is zero".to_owned());
-    }
-    if let faults::Trigger::OnLeaderChange { armed, after, latest } = entry.trigger
-        && latest < armed.saturating_add(after)
-    {
-        return Err("its latest start is before its earliest start".to_owned());
-    }
-    if entry.latest_end() > work {
-        return Err("it ends after the work does".to_owned());
-    }
-    if entry.shape.is_some() && !fault.has_shapes() {
-        return Err(format!("a {} has no `shape`; leave it out", entry.fault));
-    }
-    if entry.heal.is_some() && !fault.has_heals() {
-        return Err(format!("a {} has no `heal`; leave it out", entry.fault));
-    }
-    Ok(())
 }
 
 fn serving_nodes(system: &dyn System, nodes: u16) -> u16 {
