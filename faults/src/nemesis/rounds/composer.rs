@@ -3,7 +3,7 @@
 use super::Playback;
 use crate::classes::registry;
 use crate::disk::Torn;
-use crate::entry::{Entry, LoadMix, Trigger, whole_milliseconds};
+use crate::entry::{Entry, LoadChange, LoadLimits, LoadMix, Trigger, whole_milliseconds};
 use crate::environment::Environment;
 use crate::fault::Fault;
 use crate::moments::{Aim, Catalog, Moment};
@@ -22,6 +22,8 @@ pub(super) const POWER_LOSS: &str = "power-loss";
 pub(super) const LEAD_IN: Duration = Duration::from_millis(100);
 /// How long a crashed node stays down, unless it is to be replaced.
 pub(super) const BRIEF: Duration = Duration::from_millis(30);
+/// How many usual moments a crash waits for. They begin to count one after the other.
+const USUAL_MOMENTS: usize = 4;
 
 pub(super) struct Composer<'a> {
     /// One drawn entry for each class, kind of node and target. No other classes and kinds are used, so that the
@@ -120,15 +122,23 @@ impl<'a> Composer<'a> {
         true
     }
 
-    /// Lets a crash wait for the end of a disk operation that is a part of the usual work. Returns whether there is any.
+    /// Lets a crash wait for the end of a disk operation that is a part of the usual work. Moments that it awaits
+    /// already have the first half of the wait to themselves. Returns whether the crash waits for anything.
     pub(super) fn aim_at_usual(
         &mut self,
         crash: &mut Entry,
         catalog: &Catalog,
         within: Duration,
     ) -> bool {
-        let Some(moment) = self.pick(&catalog.usual()) else { return false };
-        crash.set_aim(Some(&Aim::new(vec![moment.clone()], whole_milliseconds(within))));
+        let mut aim =
+            crash.aim().unwrap_or_else(|| Aim::new(Vec::new(), whole_milliseconds(within)));
+        let mut usual = catalog.usual();
+        self.random.shuffle(&mut usual);
+        aim.any_of.extend(usual.into_iter().take(USUAL_MOMENTS).cloned());
+        if aim.any_of.is_empty() {
+            return false;
+        }
+        crash.set_aim(Some(&aim));
         true
     }
 
@@ -146,6 +156,20 @@ impl<'a> Composer<'a> {
     /// Lets the clients work hard during an entry, as far as the user's settings allow.
     pub(super) fn add_load(&self, entry: &mut Entry, mix: LoadMix) {
         entry.set_load_change(self.playback.heavy_load(mix));
+    }
+
+    /// Draws a load from all that the user's settings allow. `None` is the usual one.
+    pub(super) fn any_load(
+        &mut self,
+        needs_writes: bool,
+        longest_rest: Duration,
+    ) -> Option<LoadChange> {
+        let Playback { keeps_rate, keeps_keys, explores, .. } = self.playback;
+        let limits = LoadLimits { keeps_rate, keeps_keys, needs_writes, longest_rest };
+        let mix = self.pick(&[LoadMix::Usual, LoadMix::Contention, LoadMix::Growth])?;
+        let heavy = self.playback.heavy_load(mix).unwrap_or_default();
+        let load = heavy.widened(&mut self.random, limits);
+        (explores && load != LoadChange::default()).then_some(load)
     }
 
     /// Returns the settings of the kind of node that an entry hits.

@@ -7,7 +7,7 @@ use super::composer::at;
 use super::outcome::RoundOutcome;
 use super::source::{Proposal, RoundSource, RunState};
 use crate::classes::registry;
-use crate::entry::{Entry, LoadMix};
+use crate::entry::Entry;
 use crate::fault::{Capability, Fault};
 use crate::moments::{Moment, MomentLog};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,8 @@ impl RoundSource for Maintenance {
         let pattern = class[composer.random.below(class.len() as u64) as usize];
         let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
         let mut work = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
-        composer.add_load(&mut work, LoadMix::Growth);
+        let is_first = !self.known.contains_key(&work.fault);
+        work.set_load_change(composer.any_load(is_first, composer.failover));
         let mut round = composer.round(&work, &[work.target])?;
         if let Some((steps, took)) = self.known.get(&work.fault)
             && let Some(mut crash) = composer.crash(&round, MARGIN * 3 / 4)

@@ -76,7 +76,7 @@ impl Strikes {
             strike.how["torn"] = json!(Torn::Subset);
         }
         strike.set_aim(Some(&aim));
-        if !(crashes && (is_single || in_restart || random.chance(80))) {
+        if !(crashes && (is_single || in_restart || is_explored || random.chance(80))) {
             strike.duration = whole_milliseconds(composer.failover * 2);
         }
         // Other nodes repair what a single one loses.

@@ -6,7 +6,6 @@
 
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::source::{Proposal, RoundSource, RunState};
-use super::timeouts::LONGEST_PART;
 use crate::entry::{Entry, whole_milliseconds};
 use crate::moments::MomentLog;
 use crate::nemesis::scope::Scope;
@@ -16,6 +15,8 @@ use std::time::Duration;
 
 /// How long a majority serves, once it has a leader.
 const SERVICE: Duration = Duration::from_millis(400);
+/// No majority has more than one of so many parts of the run.
+const LONGEST_PART: u32 = 12;
 /// The delay of syncs before a power loss, which comes after at most three times as long.
 const SLOW_SYNC: Duration = Duration::from_millis(50);
 

@@ -14,6 +14,7 @@ use crate::entry::{Entry, whole_milliseconds};
 use crate::environment::Receipt;
 use crate::fault::{Capability, Fault, Load};
 use crate::moments::{Moment, MomentLog};
+use crate::nemesis::Playback;
 use crate::nemesis::scope::Scope;
 use crate::schedule::budget::Counting;
 use crate::schedule::rounds::{entry_of, is_within_budget};
@@ -35,15 +36,28 @@ pub(super) struct Experience {
     pub(super) previous: Vec<Receipt>,
     /// The steps that nodes have made during each class, in bursts without a restart.
     steps: BTreeMap<String, BTreeSet<String>>,
+    /// The shortest time that a fault of each class has taken, with its heal.
+    quickest: BTreeMap<String, Duration>,
 }
 
 impl Experience {
+    /// Returns the time that a class is known to need.
+    pub(super) fn cost(&self, class: &dyn Fault) -> Duration {
+        self.quickest.get(class.name()).copied().unwrap_or_default()
+    }
+
     pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut BTreeSet<String>) {
         let mut receipts = outcome.receipts.clone();
         receipts.retain(|receipt| !receipt.nodes.is_empty());
         receipts.sort_by_key(|receipt| receipt.healed);
         for first in self.previous.iter().chain(&receipts) {
             receipts.iter().for_each(|second| remember_pair(played, first, second));
+        }
+        for receipt in receipts.iter().filter(|receipt| receipt.effective) {
+            let Some(healed) = receipt.healed else { continue };
+            let took = Duration::from_nanos(healed.0.saturating_sub(receipt.injected.0));
+            let quickest = self.quickest.entry(receipt.fault.clone()).or_insert(took);
+            *quickest = took.min(*quickest);
         }
         self.previous = receipts;
         if outcome.restarted().is_empty() {
@@ -103,12 +117,10 @@ impl<'a, 'run> Burst<'a, 'run> {
         // A crash meets another state each time, so it is worth repeating when its pairs are no longer new.
         let crashes =
             Vec::from_iter(theme.actions.iter().copied().filter(|action| is_crash(*action)));
-        if burst.last_crash().is_none() && burst.composer.random.chance(60) {
+        if burst.last_crash().is_none() && burst.composer.random.chance(85) {
             burst.add_related(&crashes, outer, burst.nodes[0], Timing::Inside);
         }
-        if burst.composer.random.chance(90) {
-            burst.aim_a_crash();
-        }
+        burst.aim();
         Some(burst.entries)
     }
 
@@ -200,7 +212,11 @@ impl<'a, 'run> Burst<'a, 'run> {
             Some(outer) => outer.duration,
             None => self.theme.longest,
         };
-        let least = if action.tests_crashes() { BRIEF } else { LEAD_IN };
+        let mut least = if action.tests_crashes() { BRIEF } else { LEAD_IN };
+        // The theme's length has any magnitude already. A second such draw would seldom outlast a timeout.
+        if self.entries.is_empty() && self.composer.random.chance(40) {
+            least = least.max(whole_milliseconds(longest / 2));
+        }
         let has_stated_length = action.is_own() && !action.shortest_duration().is_zero();
         if !has_stated_length {
             entry.duration = self
@@ -247,39 +263,56 @@ impl<'a, 'run> Burst<'a, 'run> {
     }
 
     fn last_crash(&self) -> Option<usize> {
-        self.entries.iter().rposition(|entry| registry::by_name(&entry.fault).is_some_and(is_crash))
+        self.entries.iter().rposition(|entry| {
+            let is_sudden = SmallForm::of(&entry.fault, &entry.how).is_none();
+            is_sudden && registry::by_name(&entry.fault).is_some_and(is_crash)
+        })
     }
 
-    /// Lets one crash wait for a moment: a rare step of the first action, or else a step of the usual work. The crash
+    /// Lets one action wait for a moment, and prefers a crash. It waits for a rare step, or for one of the usual work. It
     /// becomes the last entry, so that it can be dropped from the record if its moment does not come.
-    fn aim_a_crash(&mut self) {
-        let Some(position) = self.last_crash() else { return };
+    fn aim(&mut self) {
+        let can_strike = |entry: &Entry| {
+            Playback::striking_classes().any(|class| class == entry.fault)
+                && SmallForm::of(&entry.fault, &entry.how).is_none()
+        };
+        let position = self.last_crash().or_else(|| self.entries.iter().rposition(can_strike));
+        let Some(position) = position else { return };
         let mut entries = self.entries.clone();
-        let mut crash = entries.remove(position);
-        if entries.iter().any(|entry| entry.same_as == Some(crash.id)) {
-            return;
+        let mut strike = entries.remove(position);
+        for entry in &mut entries {
+            entry.same_as.take_if(|id| *id == strike.id);
         }
-        if crash.fault == POWER_LOSS {
+        if strike.fault == POWER_LOSS {
             // Slow syncs and a moment both decide when the power goes, so a loss keeps one of the two.
-            if crash.how["slow_ms"].as_u64() > Some(0) && self.composer.random.chance(50) {
+            if strike.how["slow_ms"].as_u64() > Some(0) && self.composer.random.chance(25) {
                 return;
             }
-            crash.how["slow_ms"] = 0.into();
+            strike.how["slow_ms"] = 0.into();
         }
         let outer = &self.entries[0];
-        let steps = self.experience.steps.get(&outer.fault);
-        let fits = |moment: &Moment| steps.is_some_and(|steps| steps.contains(&moment.step()));
-        let wait = (2, whole_milliseconds(outer.duration + WAIT));
         let catalog = &self.log.catalog;
-        if position > 0
-            && self.composer.random.chance(60)
-            && self.composer.aim_at_rare(&mut crash, catalog, fits, wait)
-        {
-            crash.trigger = at(outer.trigger.latest() + Duration::from_millis(1));
-        } else if !self.composer.aim_at_usual(&mut crash, catalog, WAIT) {
+        if self.composer.random.chance(60) {
+            let is_inside = position > 0 && self.nodes[position] == self.nodes[0];
+            let wait = outer.duration + WAIT;
+            let is_aimed = match self.experience.steps.get(&outer.fault) {
+                Some(steps) if is_inside => {
+                    let fits = |moment: &Moment| steps.contains(&moment.step());
+                    self.composer.aim_at_rare(&mut strike, catalog, fits, (2, wait))
+                }
+                // Few of these come within one wait.
+                _ => {
+                    self.composer.aim_at_rare(&mut strike, catalog, Moment::is_on_disk, (30, wait))
+                }
+            };
+            if is_aimed {
+                strike.trigger = at(outer.trigger.latest() + Duration::from_millis(1));
+            }
+        }
+        if !self.composer.aim_at_usual(&mut strike, catalog, WAIT) {
             return;
         }
-        entries.push(crash);
+        entries.push(strike);
         if self.is_claimed(&entries) {
             self.entries = entries;
         }

@@ -3,12 +3,13 @@
 //! A series remembers the names of its themes and pairs. A new theme is the most novel of some random candidates, so the
 //! series works through all combinations without a fixed order, which parallel runs would have to agree on.
 
+use super::burst::Experience;
 use super::composer::Composer;
 use super::convalescence::loses_files;
 use super::pairs::{count_new, remember};
 use super::source::RunState;
 use crate::classes::registry;
-use crate::entry::{Entry, LoadChange, LoadLimits, LoadMix};
+use crate::entry::{Entry, LoadChange};
 use crate::fault::Fault;
 use crate::nemesis::scope::Scope;
 use history::NodeId;
@@ -43,18 +44,29 @@ pub(super) fn is_crash(fault: &dyn Fault) -> bool {
     ["kill", "power-loss"].contains(&fault.name())
 }
 
-pub(super) fn choose(run: &mut RunState<'_>, played: &mut BTreeSet<String>) -> Option<Theme> {
+pub(super) fn choose(
+    run: &mut RunState<'_>,
+    experience: &Experience,
+    played: &mut BTreeSet<String>,
+) -> Option<Theme> {
     let composer = &mut run.composer;
     let pattern = composer.pick(&composer.patterns.clone())?.clone();
     let of_kind = composer.patterns.iter().filter(|entry| entry.kind() == pattern.kind());
     let mut classes = Vec::from_iter(of_kind.filter_map(|entry| registry::by_name(&entry.fault)));
     classes.dedup_by_key(|class| class.name());
+    // An action that takes most of the time of a theme has one turn in a run.
+    let is_quick = |class: &&dyn Fault| {
+        is_crash(*class) || experience.cost(*class) < composer.settings.work / FAILOVERS / 2
+    };
+    if classes.iter().any(is_quick) {
+        classes.retain(is_quick);
+    }
     // Most themes give a turn to what is new. The others go deep with the core classes, such as a system's own.
     if composer.random.chance(15) && classes.iter().any(|class| class.is_core()) {
         classes.retain(|class| class.is_core());
     }
     let size = composer.random.weighted(&[(1, 1), (2, 2), (3, 3), (14, 4)])?;
-    let has_crash = composer.random.chance(75);
+    let has_crash = composer.random.chance(85);
     let candidates = (0..CANDIDATES).map(|_| draw_actions(composer, &classes, size, has_crash));
     let actions = candidates.max_by_key(|actions| {
         let untested = actions.iter().filter(|action| run.pacer.untested.contains(action.name()));
@@ -71,26 +83,9 @@ pub(super) fn choose(run: &mut RunState<'_>, played: &mut BTreeSet<String>) -> O
     let needs_writes = actions
         .iter()
         .any(|action| run.pacer.untested.contains(action.name()) || loses_files(action.name()));
-    let load = draw_load(composer, needs_writes, longest);
+    let load = composer.any_load(needs_writes, longest);
     let focus = composer.pick(&Scope::of(&pattern, composer.environment).nodes)?;
     Some(Theme { actions, pattern, focus, load, longest, end: run.elapsed + length })
-}
-
-fn draw_load(
-    composer: &mut Composer<'_>,
-    needs_writes: bool,
-    longest_rest: Duration,
-) -> Option<LoadChange> {
-    let playback = composer.playback;
-    let limits = LoadLimits {
-        keeps_rate: playback.keeps_rate,
-        keeps_keys: playback.keeps_keys,
-        needs_writes,
-        longest_rest,
-    };
-    let mix = composer.pick(&[LoadMix::Usual, LoadMix::Contention, LoadMix::Growth])?;
-    let load = playback.heavy_load(mix).unwrap_or_default().widened(&mut composer.random, limits);
-    (playback.explores && load != LoadChange::default()).then_some(load)
 }
 
 fn draw_actions(

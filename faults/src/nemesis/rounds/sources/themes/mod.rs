@@ -36,7 +36,7 @@ impl RoundSource for Themes {
             None => {
                 self.begun += 1;
                 self.experience.previous.clear();
-                choice::choose(run, &mut log.played)?
+                choice::choose(run, &self.experience, &mut log.played)?
             }
         };
         let entries = Burst::compose(&theme, &self.experience, run, log)?;
