@@ -120,6 +120,19 @@ test("anchors and keys lead to operations, labels and the violation", () => visi
   assert.match(await tab.innerText("#range"), /^2\.8\d+ s to 2\.9/);
 }));
 
+test("the failure is marked in every panel, and the details leave its proof in view", () => visit(report(INVALID), async (tab) => {
+  await tab.click("#in-run");
+  for (const selector of ["nav", "#proof-operations", "#nodes"]) await assertOnScreen(tab, selector);
+  assert.ok(await tab.evaluate(() => panels.every(({ surface: { ctx, axis, height } }) => {
+    const [red, green] = ctx.getImageData(Math.round(axis.x(failureTime ?? 0)), height - 1, 1, 1).data;
+    return height === 0 || red > green + 50;
+  })));
+  await tab.press("#proof-operations", "Enter");
+  assert.ok(await tab.evaluate(() => element("clients").getBoundingClientRect().right <= element("detail").getBoundingClientRect().left));
+  await tab.click("nav >> text=Checks");
+  await assertOnScreen(tab, "#checks h2");
+}));
+
 test("a dark page is printed light and at the width of paper", () => visit(report(INVALID), async (tab) => {
   await tab.emulateMedia({ colorScheme: "dark" });
   await tab.evaluate(() => addEventListener("beforeprint", () => {
@@ -226,7 +239,7 @@ test("the rate of a filtered sample is an estimate and says so", () => {
 });
 
 test("the page of a night leads from a cause to its proof", async () => {
-  fs.writeFileSync(path.join(folder, "plan.toml"), "[[runs]]\nbug = 'cas-at-leader'\nfaults = 'none'\nkeys = 1\nrate = 2000\nfail-fast = true");
+  fs.writeFileSync(path.join(folder, "plan.toml"), "[[runs]]\nbug = 'follower-read'\nfaults = 'none'\nkeys = 1\nrate = 2000\nfail-fast = true");
   for (let night = 0; night < 2; night++) assert.equal(spawnSync(HARNESS, ["nightly", "plan.toml"], { cwd: folder }).status, 1);
   await visit("file://" + path.join(folder, "results/nights/latest/index.html"), async (tab) => {
     await assertOnScreen(tab, "text=1 earlier night");
@@ -284,6 +297,7 @@ test("the messages follow a value, tell its fates, and unfold with the keyboard"
     await tab.emulateMedia({ colorScheme: "dark" });
     await tab.setViewportSize(PHONE);
     await assertReadable(tab);
+    assert.ok(await tab.$eval("#diagram", (box) => box.scrollWidth <= box.clientWidth));
   });
 });
 

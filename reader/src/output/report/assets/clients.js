@@ -1,6 +1,7 @@
-// One lane per client, with a bar for each operation from its invocation to its completion.
+// One lane per client, with a bar for each operation from its invocation to its completion. The proof has its own panel.
 
 const LANE_HEIGHT = page.operations.lanes.length <= 24 ? ROW_HEIGHT : 15;
+const PROOF_ROW_HEIGHT = 28;
 
 /** @type {Draw} */
 function drawClients(surface) {
@@ -20,4 +21,25 @@ function drawClients(surface) {
     surface.label(box, text, operation, outcome === "ok" ? "paper" : "text");
     if (isMarked(operation)) surface.frame(box, index === view.selected ? "text" : "invalid", 2.5);
   }
+}
+
+/** @type {Draw} */
+function drawProof(surface) {
+  const { axis, ctx } = surface;
+  surface.background();
+  firstProof.forEach((operation, row) => {
+    const { start, end, process, node, outcome, index } = operation;
+    const top = row * PROOF_ROW_HEIGHT;
+    const isWrong = operation === culprit;
+    surface.name(`c${process}${node === null ? "" : " → n" + node}`, top + PROOF_ROW_HEIGHT / 2);
+    surface.rule(top);
+    const box = surface.box([start, end ?? page.end], top + 17, 8, isWrong ? "invalid" : outcome);
+    if (!box) return;
+    surface.label(box, "", operation);
+    if (index === view.selected) surface.frame(box, "text", 2);
+    // The text stands above the bar, because most bars are too short to hold it.
+    const text = (isWrong ? "✗ " : "") + operation.text;
+    const left = Math.max(axis.left, box.to - ctx.measureText(text).width - 4);
+    surface.text(text, left, top + 9, isWrong ? "invalid" : "text");
+  });
 }

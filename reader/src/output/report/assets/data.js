@@ -14,6 +14,7 @@
  * @property {{ bucket: number, ok: number[], fail: number[], info: number[], p50: Quantile[], p99: Quantile[] }} rate
  * @property {{ lanes: Lane[], keys: string[], errors: string[], rows: Row[], weights: number[] }} operations
  * @property {Violation[]} violations
+ * @property {{ start: number, end: number }} [scene] The time that leads up to the failure.
  * @property {{ path: string }[]} files
  * @property {{ names: string[], total: number, lines: [time: number, log: number, text: string][] }} logs
  * @property {string} markdown
@@ -53,6 +54,12 @@ const operations = page.operations.rows.map((row, at) => ({
 /** @type {Map<number | null, Operation>} */
 const byIndex = new Map(operations.map((operation) => [operation.index, operation]));
 const proofs = new Set(page.violations.flatMap((violation) => violation.drawing.bars.map((bar) => bar.index)));
+const firstViolation = page.violations.at(0);
+/** The operations that prove the first violation. */
+const firstProof = firstViolation?.drawing.bars.flatMap((bar) => byIndex.get(bar.index) ?? []) ?? [];
+const culprit = byIndex.get(firstViolation?.explanation.culprit ?? null);
+/** When the failure showed, if that is known. */
+const failureTime = culprit?.end ?? page.scene?.end;
 
 /** @type {{ start: number, end: number, matches: Operation[], selected: number | null }} */
 const view = { start: 0, end: page.end, matches: operations, selected: null };

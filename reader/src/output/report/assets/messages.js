@@ -10,7 +10,8 @@
  */
 
 class MessageDiagram {
-  static LANE_WIDTH = 48;
+  /** The screens on which `messages.css` stacks the texts of a row. */
+  static NARROW = matchMedia("screen and (max-width: 800px)");
   /** A message that takes longer gets a row for its arrival. */
   static LATE = 100e3;
   /** Equal messages from or to one node share a row if they are sent within this time. */
@@ -34,9 +35,14 @@ class MessageDiagram {
     this.box = element("diagram");
     this.field.addEventListener("input", () => { this.opened.clear(); this.draw(); });
     this.box.addEventListener("click", ({ target }) => this.unfold(/** @type {Element} */ (target).closest("button")));
+    MessageDiagram.NARROW.addEventListener("change", () => this.draw());
     this.draw();
     const wrong = /** @type {HTMLElement | null} */ (this.box.querySelector(".wrong"));
     if (wrong) this.box.scrollTop = wrong.offsetTop - this.box.clientHeight + 80;
+  }
+
+  get laneWidth() {
+    return MessageDiagram.NARROW.matches ? 24 : 48;
   }
 
   /** @param {HTMLButtonElement | null} button */
@@ -55,7 +61,8 @@ class MessageDiagram {
     this.followed = this.field.value.split(/[\s,]+/).filter(Boolean);
     this.rows = this.arrange();
     const heads = this.lanes.map((node) => `<span>${node ? "n" + node : "svc"}</span>`).join("");
-    const width = this.lanes.length * MessageDiagram.LANE_WIDTH;
+    const width = this.lanes.length * this.laneWidth;
+    this.box.style.cssText = `--lane-width: ${this.laneWidth}px; --lanes-width: ${width}px`;
     this.box.innerHTML = `<table><thead><tr><th scope="col">time</th><th scope="col" class="lanes" style="width:${width}px;white-space:nowrap">${heads}</th>` +
       `<th scope="col">what</th><th scope="col">fate</th></tr></thead><tbody>${this.rows.map((row, at) => this.row(row, at)).join("")}</tbody></table>`;
     element("journeys").innerHTML = this.followed.map((value) => `<li>${escapeText(this.journey(value))}</li>`).join("");
@@ -82,7 +89,7 @@ class MessageDiagram {
       }
     }
     const violation = page.violations[0];
-    for (const { index, process, node, start, end, text, outcome } of violation?.drawing.bars.flatMap((bar) => byIndex.get(bar.index) ?? []) ?? []) {
+    for (const { index, process, node, start, end, text, outcome } of firstProof) {
       const isWrong = index === violation.explanation.culprit, who = node === null ? "the system" : "n" + node;
       add(start, "proof-step", `c${process} calls: ${text.replace(/^(read\b.*?) → .*/, "$1")}`, node);
       const ending = outcome === "ok" ? `${who} answers c${process}: ${text}` : `c${process}: ${text}, ${OUTCOME_WORDS[outcome]}`;
@@ -186,7 +193,7 @@ class MessageDiagram {
 
   /** Draws the lanes of a row, and its arrows or the dot of its node. @param {DiagramRow} row */
   picture({ time, type, messages, node }) {
-    const x = (/** @type {number} */ lane) => (this.lanes.indexOf(lane) + 0.5) * MessageDiagram.LANE_WIDTH;
+    const x = (/** @type {number} */ lane) => (this.lanes.indexOf(lane) + 0.5) * this.laneWidth;
     const shapes = this.lanes.map((lane) => {
       const role = page.nodes.find((one) => one.node === "n" + lane)?.stretches.filter(({ start }) => start <= time).at(-1)?.role;
       return `<line class="lane ${role === "leader" || role === "down" ? role : ""}" x1="${x(lane)}" x2="${x(lane)}" y2="100%"/>`;
@@ -194,7 +201,7 @@ class MessageDiagram {
     const middle = node ? [`<circle cx="${x(node)}" r="5"/>`] : [];
     for (const one of type === "folded" ? [] : messages) {
       const [from, to] = [x(one.from), x(one.to)], way = Math.sign(to - from), isLate = MessageDiagram.isLate(one);
-      const isLost = one.fate === "missing" || one.fate === "dropped", tip = to - way * (type === "sent" && (isLost || isLate) ? 16 : 3);
+      const isLost = one.fate === "missing" || one.fate === "dropped", tip = to - way * (type === "sent" && (isLost || isLate) ? this.laneWidth / 3 : 3);
       middle.push(`<line class="${isLate ? "late" : ""}" x1="${from}" x2="${tip}"/>`);
       if (type === "sent") middle.push(`<circle cx="${from}" r="3"/>`);
       if (isLost) middle.push(`<path class="cross" d="M${tip - 4} -4l8 8m0 -8l-8 8"/>`);

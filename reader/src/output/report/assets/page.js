@@ -1,26 +1,41 @@
 // Connects buttons, keys, anchors, theme and print, and draws the page.
 
-/** Zooms the axis to the first violation, and moves to an element. @param {string} id */
-function showViolation(id) {
-  const violation = page.violations[0];
-  if (!violation) return;
-  const keys = new Set(violation.drawing.bars.map((bar) => byIndex.get(bar.index)?.key ?? null));
+/** Short names for the sections with long headings. @type {Record<string, string | undefined>} */
+const SECTION_NAMES = { violation: "Failure", verdict: "Verdict", exchanges: "Requests", logs: "Logs", messages: "Messages", timeline: "Run", coverage: "Tested", reading: "Legend" };
+
+/** Adds a bar with a link to each section. */
+function addNavigation() {
+  const items = [...document.querySelectorAll("main > section[id]")].map((section) => {
+    const name = SECTION_NAMES[section.id] ?? section.querySelector("h2")?.textContent ?? section.id;
+    return tag("a", { href: "#" + section.id }, escapeText(name));
+  });
+  document.body.insertAdjacentHTML("afterbegin", tag("nav", { "aria-label": "Sections" }, items.join("")));
+}
+
+/** Zooms the axis to the failure, and moves to an element. @param {string} id */
+function showFailure(id) {
+  const period = firstProof.length ? firstViolation : page.scene ?? firstViolation;
+  if (!period) return;
+  const keys = new Set(firstProof.map((operation) => operation.key));
+  const margin = period === page.scene ? (period.end - period.start) / 2 : 0;
   if (view.selected !== null) select(null);
   resetFilter(keys.size === 1 ? [...keys][0] : null);
-  show(violation.start, violation.end);
+  show(period.start - margin, period.end + margin);
   element(id).scrollIntoView();
   element(id).focus({ preventScroll: true });
 }
 
 function followAnchor() {
   const id = location.hash.slice(1), target = document.getElementById(id || "data");
-  if (id === "violation") showViolation(id);
+  if (id === "violation") showFailure(id);
   if (target instanceof HTMLDetailsElement) target.open = true;
   if (!/^op-\d+$/.test(id)) return;
   const index = Number(id.slice(3)), operation = byIndex.get(index);
-  if (operation) show(operation.start - 4 * latency(operation), operation.start + 8 * latency(operation));
+  const isOfProof = operation && firstProof.includes(operation);
+  if (isOfProof) showFailure("timeline");
+  else if (operation) show(operation.start - 4 * latency(operation), operation.start + 8 * latency(operation));
   select(index);
-  element("clients").scrollIntoView();
+  element(isOfProof ? "proof-operations" : "clients").scrollIntoView();
   element("close").focus();
 }
 
@@ -36,7 +51,8 @@ function drawPage() {
 }
 
 const buttons = {
-  "in-run": () => showViolation("timeline"),
+  "in-run": () => showFailure("timeline"),
+  "to-failure": () => showFailure("timeline"),
   "copy-markdown": () => copy("summary.md", page.markdown),
   "copy-svg": () => copy("violation.svg", svgFile()),
   "save-svg": () => save("violation.svg", svgFile()),
@@ -50,7 +66,7 @@ for (const [id, action] of Object.entries(buttons)) document.getElementById(id)?
 
 /** @type {Record<string, () => void>} */
 const shortcuts = {
-  v: () => showViolation("violation"), j: () => step(1), k: () => step(-1), Escape: closeDetail, "/": () => searchField.focus(),
+  v: () => showFailure(firstViolation ? "violation" : "verdict"), j: () => step(1), k: () => step(-1), Escape: closeDetail, "/": () => searchField.focus(),
   "+": buttons["zoom-in"], "=": buttons["zoom-in"], "-": buttons["zoom-out"], 0: buttons.reset,
   ArrowLeft: () => zoom(1, -0.25), ArrowRight: () => zoom(1, 0.25),
 };
@@ -75,5 +91,8 @@ matchMedia("(prefers-color-scheme: dark)").addEventListener("change", drawPage);
 // Scripts do not run once the page is laid out for paper, so it takes the width and colours of paper before.
 window.addEventListener("beforeprint", () => { document.documentElement.classList.add("paper"); drawPage(); });
 window.addEventListener("afterprint", () => { document.documentElement.classList.remove("paper"); drawPage(); });
+element("to-failure").hidden = failureTime === undefined;
+element("to-failure").textContent = `┃ Failure at ${timeText(failureTime ?? 0, 1e3)}`;
+addNavigation();
 drawPage();
 followAnchor();

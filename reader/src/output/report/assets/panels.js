@@ -7,6 +7,7 @@
  */
 
 const ROW_HEIGHT = 20;
+const TICK_TOP = 18;
 
 /** A canvas with a time axis, and a gutter for names on its left. */
 class Surface {
@@ -73,6 +74,11 @@ class Surface {
     this.box([0, page.end], Math.round(y), 1, "line");
   }
 
+  /** Draws a line down the panel at the time of the failure. @param {number} top */
+  markFailure(top) {
+    if (failureTime !== undefined) this.box([failureTime, failureTime], top, this.height, "invalid");
+  }
+
   /** Shades the faults and hatches the gaps. */
   background() {
     for (const fault of page.faults) this.box([fault.start, fault.end ?? page.end], 0, this.height, faultInk(fault.fault), 0.09);
@@ -115,7 +121,7 @@ function drawAxis(surface) {
   for (const { x, text } of axis.ticks(page.unit)) {
     const width = ctx.measureText(text).width;
     surface.text(text, Math.min(x - width / 2, axis.right - width), 10, "dim");
-    ctx.fillRect(x, 18, 1, 6);
+    ctx.fillRect(x, TICK_TOP, 1, 6);
   }
   if (page.phases.length) surface.name("phase", 32);
 }

@@ -19,6 +19,7 @@ class Panel {
   paint() {
     this.surface = new Surface(this.canvas, this.surface.height, this.draw === drawOverview ? [0, page.end] : [view.start, view.end]);
     if (this.surface.height) this.draw(this.surface);
+    this.surface.markFailure(this.draw === drawAxis ? TICK_TOP : 0);
   }
 
   listen() {
@@ -99,6 +100,7 @@ const panels = [
   new Panel("rate", hasCharts ? 96 : 0, drawRate),
   new Panel("latency", hasCharts ? 150 : 0, drawLatency),
   new Panel("clients", page.operations.lanes.length * LANE_HEIGHT, drawClients),
+  new Panel("proof-operations", firstProof.length * PROOF_ROW_HEIGHT, drawProof),
 ];
 const keyField = /** @type {HTMLSelectElement} */ (element("key"));
 const searchField = /** @type {HTMLInputElement} */ (element("search"));
