@@ -22,8 +22,8 @@ fn refused(left: &Left, code: i32, says: &str, hint: &str) {
 fn arguments() {
     let place = Place::new();
     for (words, says, hint) in [
-        ("", "say what to do", "verbs: run, init, check"),
-        ("rnu", "unknown verb `rnu`", "did you mean `run`?"),
+        ("-v", "a command is missing", "`--help`"),
+        ("rnu", "unknown command `rnu`", "did you mean `run`?"),
         ("run --workload kw", "unknown workload `kw` in `--workload`", "did you mean `kv`?"),
         ("run --faults kill,partitoin", "unknown fault `partitoin`", "did you mean `partition`?"),
         (

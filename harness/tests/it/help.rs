@@ -15,6 +15,12 @@ fn short_help_is_one_screen_with_examples_first() {
 }
 
 #[test]
+fn without_arguments_the_short_help_is_the_error() {
+    let left = Place::new().harness("");
+    assert_eq!((left.code, left.stderr), (254, Place::new().harness("-h").stdout));
+}
+
+#[test]
 fn the_short_help_of_run_has_a_dozen_flags_in_groups() {
     let flags = |help: &str| {
         let help = Place::new().harness(help).stdout;

@@ -6,17 +6,18 @@ use clap::{Command, CommandFactory};
 
 const COMMANDS: [(&str, &str); 4] = [
     ("Test a system", "run init list check nightly merge clean"),
-    ("Debug a failure", "report logs shrink serve"),
+    ("Debug a failure", "report logs shrink retest serve"),
     ("Use the Raft store", "node client backup simulate hunt"),
     ("Get help", "help generate"),
 ];
 
 /// The flags of `run` by the names of their fields.
-const RUN_FLAGS: [(&str, &str); 6] = [
+const RUN_FLAGS: [(&str, &str); 7] = [
     ("System", "system nodes bin isolation hosts upgrade_to heartbeat election pre_vote arguments"),
     ("Clients", "workload consistency model check clients rate keys attempt"),
     ("Faults", "faults schedule faults_on slow_node moments"),
     ("Length and repetition", "time min_time fail_fast until_failure count jobs seed replay"),
+    ("Exact replay", "exact exact_files kernel stop_at new_timing"),
     ("Raft store", "bug shards relays snapshot_every lease_drift"),
     ("Output", "json quiet results capture prove"),
 ];
@@ -53,6 +54,18 @@ fn group_flags(run: Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::command;
+
+    #[test]
+    fn examples_and_the_list_of_commands_fit_80_columns() {
+        let mut all = command().term_width(80);
+        let mut texts = vec![all.render_help()];
+        for command in all.get_subcommands().chain([&all]) {
+            texts.extend(command.get_before_help().cloned());
+        }
+        for text in texts {
+            assert!(text.to_string().lines().all(|line| line.chars().count() <= 80), "{text}");
+        }
+    }
 
     #[test]
     fn every_command_and_every_flag_of_run_is_in_a_group() {

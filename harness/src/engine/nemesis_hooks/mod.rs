@@ -287,12 +287,13 @@ impl NemesisHooks {
         let list = |name: &str| value.get(name).cloned().unwrap_or_default();
         let nodes: Vec<NodeId> = serde_json::from_value(list("nodes")).unwrap_or_default();
         let cut: Vec<(NodeId, NodeId)> = serde_json::from_value(list("cut")).unwrap_or_default();
-        let manner = value["shape"].as_str().or(value["form"].as_str());
-        let detail = detail(&nodes, &cut, manner.unwrap_or_default());
-        self.state.lock().active.insert(id, (fault.to_owned(), detail.clone()));
+        // The check `coverage` also counts a small form under its own name.
+        let name = value["form"].as_str().unwrap_or(fault);
+        let detail = detail(&nodes, &cut, value["shape"].as_str().unwrap_or_default());
+        self.state.lock().active.insert(id, (name.to_owned(), detail.clone()));
         let injected = Input::Injected { id, is_handover: is_handover(fault) };
         self.recorder.recovery().step(self.recorder.now(), injected);
-        self.emit(id, Event::Injected { fault: fault.to_owned(), detail });
+        self.emit(id, Event::Injected { fault: name.to_owned(), detail });
         self.groups.note_fault(id);
     }
 

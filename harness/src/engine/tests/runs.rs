@@ -199,6 +199,7 @@ fn the_second_signal_leaves_at_once() {
     let once = system().run("--time 60s").expect(Exit::Interrupted);
     assert!(once.events.contains(&(SECOND, Event::Stopping)));
     assert_eq!((once.took.as_secs(), once.check("linearizable").verdict), (3, Verdict::Valid));
+    assert!(once.check("recovery").message.starts_with("the run was stopped early"));
     let twice = system().at(SECOND * 2, Cluster::interrupt).run("--time 60s");
     assert_eq!(twice.expect(Exit::Interrupted).took, SECOND * 2);
 }

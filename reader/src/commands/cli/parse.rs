@@ -8,7 +8,7 @@ use std::ffi::OsString;
 
 /// The hint for a word that belongs to no flag.
 const STRAY_WORD: &str = "separate the items of a list by commas, and quote a value that has \
-                          spaces; `harness --help` lists the verbs and options";
+                          spaces; `harness --help` lists the commands and options";
 
 /// Parses the command line. The inner `Err` is a text to print on stdout, such as help or version.
 ///
@@ -38,14 +38,14 @@ fn to_failure(error: &clap::Error, command: &Command) -> Failure {
         ErrorKind::InvalidSubcommand => {
             let verb = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
             let verbs = verbs(command);
-            let failure = Failure::unknown(&format!("verb `{verb}`"));
+            let failure = Failure::unknown(&format!("command `{verb}`"));
             return match nearest(&verb, &verbs.iter().map(String::as_str).collect::<Vec<_>>()) {
                 Some(near) => failure.hint(format!("did you mean `{near}`?")),
-                None => failure.hint(format!("verbs: {}", verbs.join(", "))),
+                None => failure.hint(format!("commands: {}", verbs.join(", "))),
             };
         }
         ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            Failure::usage("say what to do").hint(format!("verbs: {}", verbs(command).join(", ")))
+            Failure::usage("a command is missing").hint("add `--help` to list the commands")
         }
         ErrorKind::ValueValidation => {
             let why = error.source().map(ToString::to_string).unwrap_or_default();
@@ -80,7 +80,7 @@ fn with_suggestion(failure: Failure, error: &clap::Error) -> Failure {
     match kinds.iter().find_map(|kind| context(error, *kind)) {
         Some(near) => failure.hint(format!("did you mean `{near}`?")),
         None if failure.hints.is_empty() => {
-            failure.hint("`harness --help` lists the verbs and options")
+            failure.hint("`harness --help` lists the commands and options")
         }
         None => failure,
     }

@@ -14,11 +14,11 @@ pub const TEMPLATE: &str = "\
 /// Examples for `harness check --help`.
 pub(crate) const CHECK_EXAMPLES: &str = "\
 Examples:
-  harness check results/latest                          a run, by all its checks
-  harness check results/latest/counterexample.jsonl     only the proof
-  harness check history.edn                             a history of Jepsen, also as .gz
-  harness check store/*/history.edn                     several, with a line for each
-  zcat log.gz | harness check - --initial 0             from standard input";
+  harness check results/latest                        a run, by all its checks
+  harness check results/latest/counterexample.jsonl   only the proof
+  harness check history.edn                           from Jepsen, also as .gz
+  harness check store/*/history.edn                   several, a line for each
+  zcat log.gz | harness check - --initial 0           from standard input";
 
 /// The last line of a short help.
 pub const SEE_HELP: &str = "`--help` shows all flags, the exit codes and the files.";
@@ -30,7 +30,7 @@ pub fn exit_codes_and_files() -> String {
         text.push_str(&format!("  {:>3}  {}\n", exit.code(), exit.sentence()));
     }
     text.push_str(
-        "\nFiles, in results/<start>-<workload>-<seed>/ (`harness help run-folder` says more):
+        "\nFiles, in results/<start>-<workload>-<seed>/ (see `harness help run-folder`):
   plan.json              what was to be done; the same for the same seed
   deployment.json        ports, process ids, versions, the time of the start
   history.jsonl          what every client saw
@@ -41,7 +41,7 @@ pub fn exit_codes_and_files() -> String {
   report.html            all of it on one page
   nodes/n1/log           the log of node n1
 
-NO_COLOR turns colours off; RUST_BACKTRACE=1 shows where an internal error arose.",
+NO_COLOR turns colours off; RUST_BACKTRACE=1 locates an internal error.",
     );
     text
 }

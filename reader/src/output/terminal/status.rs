@@ -1,6 +1,7 @@
 //! Formats each event as one line: a status word, right-aligned in twelve columns, then the facts
 //! and the time since the start of the run.
 
+use crate::verdicts::coverage::fault_counts;
 use history::NodeId;
 use records::event::{Event, Phase, WorkProgress};
 use records::values::duration::short;
@@ -48,9 +49,11 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
         }
         Event::Elected { leader, term } => ("Electing", leading(*leader, *term), true),
         Event::Working { faults } if faults.is_empty() => {
-            ("Working", "no faults".to_owned(), false)
+            ("Working", "without faults".to_owned(), false)
         }
-        Event::Working { faults } => ("Working", faults.join(", "), false),
+        Event::Working { faults } => {
+            ("Working", format!("with faults: {}", faults.join(", ")), false)
+        }
         Event::Injected { fault, detail } => ("Fault", format!("{fault:<10} {detail}"), true),
         Event::Healed { fault, detail } => ("Healed", format!("{fault:<10} {detail}"), true),
         Event::Progress(progress) => ("Working", progress_text(progress), false),
@@ -74,7 +77,7 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
         ),
         Event::Stopping => (
             "Stopping",
-            "healing faults, then checking what was recorded (again to leave at once)".to_owned(),
+            "healing faults, then checking; Ctrl-C again leaves at once".to_owned(),
             false,
         ),
         Event::Checking { .. } => return None,
@@ -87,8 +90,7 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
 
 /// Like [`line`], but without a line for each phase and fault. `faults` counts those of each class so far.
 pub(super) fn brief(event: &Event, at: Duration, faults: &BTreeMap<String, u64>) -> Option<String> {
-    let classes =
-        Vec::from_iter(faults.iter().map(|(class, number)| format!("{number} {class}"))).join(", ");
+    let classes = fault_counts(faults);
     let (word, text) = match event {
         Event::Progress(progress) if faults.is_empty() => ("Working", pace(progress)),
         Event::Progress(progress) => {

@@ -140,7 +140,7 @@ impl Style {
     /// Returns a status line that is redrawn in place. It is truncated instead of wrapped.
     pub(super) fn live(&self, line: &str) -> String {
         let room = self.columns.unwrap_or(DEFAULT_COLUMNS).saturating_sub(1);
-        let fitted: String = escaped(&self.plain(line)).chars().take(room).collect();
+        let fitted = wrap::shortened(&escaped(&self.plain(line)), room);
         if line.contains(['━', '╸']) {
             fitted
         } else {

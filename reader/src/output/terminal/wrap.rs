@@ -4,6 +4,9 @@
 
 use unicode_width::UnicodeWidthChar;
 
+/// A fact of a live line is left out if no more than this many of its columns fit.
+const SHORT_FACT: usize = 22;
+
 /// Returns each character with its display width.
 fn cells(text: &str) -> impl Iterator<Item = (char, usize)> {
     let mut is_code = false;
@@ -23,6 +26,22 @@ pub(super) fn width(text: &str) -> usize {
 /// Pads a text with spaces to `columns`.
 pub(super) fn padded(text: &str, columns: usize) -> String {
     format!("{text}{}", " ".repeat(columns.saturating_sub(width(text))))
+}
+
+/// Shortens a line of facts, which are separated by several spaces. It ends after a whole fact, or after a word and `…`.
+pub(super) fn shortened(line: &str, columns: usize) -> String {
+    if width(line) <= columns {
+        return line.to_owned();
+    }
+    let start_before = |gap: &str, limit: usize| {
+        let mut starts = line.rmatch_indices(gap).map(|(at, _)| line[..at].trim_end());
+        starts.find(|start| width(start) <= limit).unwrap_or_default()
+    };
+    let facts = start_before("  ", columns);
+    if width(facts) + SHORT_FACT >= columns {
+        return facts.to_owned();
+    }
+    format!("{} …", start_before(" ", columns - 2))
 }
 
 /// Puts `text` after `prefix`, and indents further lines by the width of the prefix.
@@ -124,7 +143,15 @@ fn words(text: &str, columns: usize, keeps_commands: bool) -> impl Iterator<Item
 
 #[cfg(test)]
 mod tests {
-    use super::{command_lines, hanging, indented};
+    use super::{command_lines, hanging, indented, shortened};
+
+    #[test]
+    fn a_live_line_ends_after_a_fact_or_a_word() {
+        let line = "4 s   fault: partition n1 n3, kill n2   p99 31 ms";
+        assert_eq!(shortened(line, 44), "4 s   fault: partition n1 n3, kill n2");
+        assert_eq!(shortened(line, 33), "4 s   fault: partition n1 n3, …");
+        assert_eq!(shortened(line, 0), "");
+    }
 
     #[test]
     fn a_command_is_broken_only_between_words() {

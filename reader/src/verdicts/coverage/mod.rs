@@ -53,11 +53,11 @@ pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
     let facts = conditions.facts;
     let coverage = measure(facts, conditions.properties.reads);
     let mut missing = texts(facts, lacks(facts, &coverage, Some(conditions)));
-    if facts.last_heal().is_some() && coverage.ok_after_heal == 0 {
+    if facts.last_heal().is_some() && coverage.ok_after_heal == 0 && !has_ended_in_work(facts) {
         missing.push("no operation succeeded after the last heal".to_owned());
     }
     missing.extend(missing_part(facts).map(str::to_owned));
-    let work = format!("{} ok during faults", coverage.ok_during_faults);
+    let work = format!("{} ok operations during faults", coverage.ok_during_faults);
     let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
     if check.verdict == Verdict::Valid {
         conditions.untested_classes().into_iter().for_each(|lack| check.warn_of_time(lack.text));
@@ -154,6 +154,12 @@ fn conclude(
         check
     };
     (with_warnings(check, facts), coverage)
+}
+
+/// Returns whether the run was stopped while clients worked, so that it never waited for a recovery.
+pub(super) fn has_ended_in_work(facts: &Facts<'_>) -> bool {
+    let later = facts.phase(Phase::Settle).or(facts.phase(Phase::FinalReads));
+    facts.phase(Phase::Work).is_some() && later.is_none()
 }
 
 /// Returns which part of the run is missing if the run ended early. Returns `None` for a history
@@ -254,7 +260,7 @@ fn never_killed(facts: &Facts<'_>) -> Option<String> {
     })
 }
 
-/// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 ok during faults`.
+/// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 ok operations during faults`.
 fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
     if facts.injections.is_empty() {
         return "no faults were asked for".to_owned();
@@ -272,11 +278,11 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
             *counts.entry(form.name()).or_default() += 1;
         }
     }
-    let classes = Vec::from_iter(counts.into_iter().map(|(class, count)| match count {
-        1 => format!("1 {class}"),
-        n if class.ends_with(['s', 'h', 'x']) => format!("{n} {class}es"),
-        n => format!("{n} {class}s"),
-    }));
+    let mut classes = fault_counts(&counts);
+    let ineffective = facts.injections.iter().filter(|fault| fault.ineffective.is_some()).count();
+    if ineffective > 0 {
+        classes += &format!(" ({ineffective} more had no effect)");
+    }
     let changes = match coverage.leader_changes {
         1 => "1 leader change".to_owned(),
         n => format!("{n} leader changes"),
@@ -295,9 +301,18 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
         1 => Some(format!("1 {one}")),
         n => Some(format!("{n} {many}")),
     });
-    let parts =
-        std::iter::once(classes.join(", ")).chain(changes).chain(counts).chain([work.to_owned()]);
+    let parts = std::iter::once(classes).chain(changes).chain(counts).chain([work.to_owned()]);
     parts.collect::<Vec<_>>().join(" · ")
+}
+
+/// Lists how many faults of each name there were: `1 crash, 4 partitions`.
+pub(crate) fn fault_counts(counts: &BTreeMap<impl AsRef<str>, u64>) -> String {
+    let texts = counts.iter().map(|(name, count)| match name.as_ref() {
+        name if *count == 1 => format!("1 {name}"),
+        name if name.ends_with(['s', 'h', 'x']) => format!("{count} {name}es"),
+        name => format!("{count} {name}s"),
+    });
+    Vec::from_iter(texts).join(", ")
 }
 
 /// Returns the figures of the verdict document. A history from a file has none.

@@ -54,7 +54,13 @@ pub(super) fn struck(log: &MomentLog) -> Check {
     let Growth { seen, struck, .. } = log.catalog.size(0);
     let never = log.catalog.iter().filter(|(_, record)| record.struck.is_empty());
     let never_struck = never.map(|(moment, _)| moment.clone()).take(NAMED_LIMIT).collect();
-    let text = if seen > 0 { format!("{struck} of {seen} moments struck") } else { String::new() };
+    let text = if seen > 0 {
+        format!(
+            "faults timed to {struck} of {seen} kinds of disk operation, log line or connection"
+        )
+    } else {
+        String::new()
+    };
     let coverage = MomentCoverage { seen, struck, never_struck, growth: log.growth.clone() };
     summary(text).fact(FACT, serde_json::json!(coverage))
 }

@@ -271,6 +271,17 @@ fn a_state_is_named_in_one_line_until_it_is_reached() {
 }
 
 #[test]
+fn a_pass_says_how_close_it_came_to_its_seeded_bug() {
+    let plan = PlanRecord { bug: Some("fig8".to_owned()), ..plan(&[]) };
+    for (reached, triggered, why) in [(0, 0, "not seen"), (5, 0, "never changed"), (5, 1, "harm")] {
+        let mut pass = crate::verdicts::VerdictDocument::of("run", vec![super::parts::summary("")]);
+        pass.coverage.marks.insert("fig8".to_owned(), super::Mark { reached, triggered });
+        unreached::note(&mut pass, &plan, None);
+        assert!(pass.checks[0].warnings[0].contains(why), "{pass:?}");
+    }
+}
+
+#[test]
 fn vain_attempts_after_the_planned_time_leave_a_pass_valid() {
     let vain = |start| Receipt { effective: false, ..fault("slow", 1, start) };
     let receipts = [fault("pause", 1, 20), vain(40), vain(60)];

@@ -2,7 +2,7 @@
 //!
 //! Most bugs of mature systems hide in such states, so a pass without them says less than it seems to.
 
-use crate::verdicts::{Check, CheckName, Coverage, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, Coverage, Mark, Verdict, VerdictDocument};
 use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round, Snapshot, registry};
 use records::plan::PlanRecord;
 use serde_json::json;
@@ -24,22 +24,37 @@ impl Check {
 }
 
 /// Adds the states to a valid verdict, the most valuable first. A written schedule aims at states of its own.
+/// Also warns if the run has missed its seeded bug.
 pub(in crate::verdicts) fn note(
     document: &mut VerdictDocument,
     plan: &PlanRecord,
     moments: Option<&MomentLog>,
 ) {
-    if document.verdict != Verdict::Valid
-        || plan.rounds.iter().all(|round| round.name == Round::WRITTEN)
-    {
+    if document.verdict != Verdict::Valid {
         return;
     }
     let log = moments.cloned().unwrap_or_default();
     for check in document.checks.iter_mut().filter(|check| check.is(CheckName::Coverage)) {
+        if let Some(bug) = &plan.bug {
+            check.warnings.push(missed_bug(bug, document.coverage.marks.get(bug)));
+        }
+        if plan.rounds.iter().all(|round| round.name == Round::WRITTEN) {
+            continue;
+        }
         for (code, text) in find(plan, &document.coverage, &log) {
             check.push_fact(FACT, json!({ "code": code, "text": text }));
         }
     }
+}
+
+/// Says how close a pass came to its seeded bug. `mark` is `None` if the nodes reported no counts.
+fn missed_bug(bug: &str, mark: Option<&Mark>) -> String {
+    let why = match mark {
+        None | Some(Mark { reached: 0, triggered: 0 }) => "its code was not seen to run",
+        Some(Mark { triggered: 0, .. }) => "its code ran, but never changed what a node did",
+        Some(_) => "it changed what a node did, but no check saw harm",
+    };
+    format!("the bug {bug} was not caught: {why}; try `--faults all --until-failure`")
 }
 
 pub(super) fn find(
@@ -101,12 +116,12 @@ fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
             return is_unstruck.then_some(("a crash during maintenance", more_time(log)));
         }
         _ if has_run => return None,
-        _ if plan.faults.iter().any(|class| is_maintenance(class)) => "a longer `--time`",
-        _ if plan.has_client_program() => "an own fault for it, named in `--faults`",
-        _ if plan.pacing.fits_classes && !plan.pacing.may_omit => "`--faults all`",
+        _ if plan.faults.iter().any(|class| is_maintenance(class)) => "try a longer `--time`",
+        _ if plan.has_client_program() => "see `harness help own-faults`",
+        _ if plan.pacing.fits_classes && !plan.pacing.may_omit => "try `--faults all`",
         _ => return None,
     };
-    Some(("maintenance under load", remedy))
+    Some(("an admin task, such as a snapshot", remedy))
 }
 
 fn rotation(log: &MomentLog) -> Gap {
@@ -124,7 +139,7 @@ fn membership(plan: &PlanRecord, coverage: &Coverage) -> Gap {
     let has_run = |class: &str| coverage.faults.get(class).is_some_and(|one| one.effective > 0);
     let is_possible = plan.nodes > 2 && plan.has_client_program() && plan.containers.is_none();
     (is_possible && !has_run(Membership.name()) && !has_run(OwnClass::WIPE))
-        .then_some(("a replaced node", "the own fault `membership` or `wipe`"))
+        .then_some(("a replaced node", "see `wipe` in `harness help own-faults`"))
 }
 
 fn disk_moments(log: &MomentLog) -> Gap {
@@ -135,8 +150,8 @@ fn disk_moments(log: &MomentLog) -> Gap {
 
 fn more_time(log: &MomentLog) -> &'static str {
     if log.exploration.is_some() {
-        "`--faults all`, a longer `--time`"
+        "try `--faults all`, a longer `--time`"
     } else {
-        "`--faults all --time 3m`"
+        "try `--faults all --time 3m`"
     }
 }

@@ -26,7 +26,7 @@ impl ShownChecks {
         });
         // The warnings of `power` only explain its verdict.
         let warning = skipped.iter().filter(|check| !check.is(CheckName::Power));
-        let names: Vec<&str> = skipped.iter().map(|check| check.name.as_str()).collect();
+        let names: Vec<&str> = skipped.iter().map(|check| check.plain_name()).collect();
         Self {
             rows: rows.into_iter().map(row).collect(),
             warnings: warning.flat_map(|check| check.other_warnings()).cloned().collect(),
@@ -38,6 +38,28 @@ impl ShownChecks {
     /// Returns the warnings of all checks.
     pub(crate) fn all_warnings(&self) -> impl Iterator<Item = &String> {
         self.rows.iter().flat_map(|check| &check.warnings).chain(&self.warnings)
+    }
+}
+
+impl Check {
+    /// Returns the message, or a shorter text if exhibits show the details.
+    pub(crate) fn headline(&self) -> &str {
+        self.facts.get("headline").and_then(Value::as_str).unwrap_or(&self.message)
+    }
+
+    pub(crate) fn set_headline(&mut self, headline: String) {
+        self.facts.insert("headline".to_owned(), headline.into());
+    }
+
+    /// Returns a name that can be understood in a list, without the check's message.
+    pub(crate) fn plain_name(&self) -> &str {
+        match self.known_name() {
+            Some(CheckName::Crashes) => "no unexpected exit",
+            Some(CheckName::Coverage) => "fault coverage",
+            Some(CheckName::Power) => "enough answers",
+            Some(CheckName::Replicas) => "equal replicas",
+            _ => &self.name,
+        }
     }
 }
 
@@ -66,7 +88,7 @@ fn row(check: &Check) -> Check {
         hints: check.hints.clone(),
         unknown: check.unknown.clone(),
         facts: check.facts.clone(),
-        ..Check::new(check.title(), check.verdict, check.message.clone() + &staleness)
+        ..Check::new(check.title(), check.verdict, check.headline().to_owned() + &staleness)
     }
 }
 
@@ -100,7 +122,7 @@ mod tests {
             ]
         );
         assert_eq!(shown.warnings, ["n1 was killed"]);
-        assert!(shown.skipped.unwrap().ends_with("early: recovery, coverage"));
+        assert!(shown.skipped.unwrap().ends_with("early: recovery, fault coverage"));
     }
 
     #[test]

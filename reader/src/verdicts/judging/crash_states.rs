@@ -98,10 +98,12 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
     if started == 0 && failed.is_empty() {
         let why = given_up.unwrap_or("no trial had a result before the run ended");
-        return Err([format!("no crash states were judged: {why}")]
-            .into_iter()
-            .chain(doubts)
-            .collect());
+        return Err([format!(
+            "no crash states (copies of a disk as a power loss would leave it) were judged: {why}"
+        )]
+        .into_iter()
+        .chain(doubts)
+        .collect());
     }
     let data = match read {
         0 => "their data was not judged, which takes one node and final reads that do not depend on the time".to_owned(),

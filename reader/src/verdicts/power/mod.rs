@@ -47,10 +47,15 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     let power = workloads::workload_coverage(facts.history, facts.functions);
     let has_keys = facts.history.operations.iter().any(|operation| operation.key.is_some());
     let scope = if has_keys { "on one key" } else { "at once" };
-    let mut message =
-        format!("up to {} open {scope}, mean {:.1}", power.concurrency.max, power.concurrency.mean);
+    let mut message = format!(
+        "up to {} operations in progress {scope}, mean {:.1}",
+        power.concurrency.max, power.concurrency.mean
+    );
     if let Some(cas) = &power.cas {
-        message.push_str(&format!(" · cas won {:.0} %", cas.success_rate * 100.0));
+        message.push_str(&format!(
+            " · {:.0} % of compare-and-sets succeeded",
+            cas.success_rate * 100.0
+        ));
     }
     if !facts.requested.is_empty() && facts.has_leaders() {
         let reads = if reads_across_leader_change == 1 { "read" } else { "reads" };

@@ -115,7 +115,10 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     let untried = Vec::from_iter(untried);
     let down = Vec::from_iter(machine.left_down().map(|node| node.to_string()));
     let limit = short(limit);
-    let message = if !open.is_empty() {
+    let is_unproven = !open.is_empty() || !untried.is_empty();
+    let message = if is_unproven && super::coverage::has_ended_in_work(facts) {
+        "the run was stopped early, before a recovery could be seen".to_owned()
+    } else if !open.is_empty() {
         let (watched, open) = (short(time_between(healed, facts.end())), proof::list("no", &open));
         format!("too soon to tell, the run ended {watched} after the last heal ({open})")
     } else if !untried.is_empty() {
