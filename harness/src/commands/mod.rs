@@ -2,7 +2,7 @@
 //!
 //! `cli` declares the commands and their flags, and [`main`] calls the one that was typed. Those that only read are in the
 //! crate `reader`. `batch` starts many runs
-//! for `nightly`, `hunt` and `shrink`. The hidden commands are helper processes of a run, so their code is beside the
+//! for `nightly`, `hunt`, `shrink` and `retest`. The hidden commands are helper processes of a run, so their code is beside the
 //! code that starts them.
 
 mod batch;
@@ -20,6 +20,7 @@ pub(crate) mod merge;
 pub(crate) mod nightly;
 #[cfg(feature = "reference")]
 pub mod node;
+mod retest;
 pub(crate) mod run;
 pub mod serve;
 pub mod shrink;
@@ -34,22 +35,39 @@ use records::values::exit::{Exit, Failure};
 use runner::deployment::{disk_server, hosts, supervisor, traffic};
 use runner::plans::load_model;
 use runner::systems::maelstrom;
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 
 /// Executes the command line of this process, and prints the failure if there is one.
 #[must_use]
 pub fn main() -> Exit {
-    let outcome = guarded(|| match cli::parse(std::env::args_os())? {
-        Ok(cli) => execute(cli),
+    main_with_code().0
+}
+
+/// Like [`main`], but also returns the exit code. That of `retest` may be one that [`Exit`] lacks.
+#[doc(hidden)]
+#[must_use]
+pub fn main_with_code() -> (Exit, u8) {
+    if std::env::args_os().len() == 1 {
+        terminal::to_stderr(&cli::command().render_help().to_string());
+        return (Exit::Usage, Exit::Usage.code());
+    }
+    let mut is_retest = false;
+    let outcome = guarded(AssertUnwindSafe(|| match cli::parse(std::env::args_os())? {
+        Ok(cli) => {
+            is_retest = matches!(cli.command, Command::Retest(_));
+            execute(cli)
+        }
         Err(text) => terminal::to_stdout(&text).map(|()| Exit::Valid),
-    });
-    outcome.unwrap_or_else(|failure| {
+    }));
+    let exit = outcome.unwrap_or_else(|failure| {
         #[cfg(feature = "reference")]
         if let Some(line) = client::failure_line(std::env::args_os(), &failure) {
             return terminal::print(&line, failure.exit);
         }
         failure.exit
-    })
+    });
+    (exit, if is_retest && exit == Exit::Unknown { retest::SKIP_COMMIT } else { exit.code() })
 }
 
 fn execute(cli: Cli) -> Result<Exit, Failure> {
@@ -64,6 +82,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
         Command::List(args) => list::execute(&args),
         Command::Shrink(args) => shrink::execute(&args),
+        Command::Retest(args) => retest::execute(&args),
         Command::Nightly(args) => nightly::execute(&args),
         Command::Merge(args) => merge::execute(&args),
         Command::Hunt(args) => hunt::execute(&args),

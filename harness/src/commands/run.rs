@@ -4,17 +4,20 @@
 //! run. An interruption ends the series, even if it arrives between two runs. With `--until-failure`, the first run
 //! that is invalid or could not be judged ends the series too.
 
-use crate::commands::batch::{RunCommand, RunEnd, RunPool, Throttle};
+use crate::commands::batch::{FailureRate, RunCommand, RunEnd, RunPool, Throttle};
 use crate::commands::cli::RunArgs;
-use crate::commands::exact;
+use crate::commands::{exact, retest};
 use crate::engine::{self, RunResult, Signals};
 use reader::output::terminal::progress::{Progress, busy};
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, Terminal, status, summary};
 use reader::verdicts::judging::{self, read_plan};
 use reader::verdicts::{Verdict, VerdictDocument};
+use records::deployment::DeploymentRecord;
 use records::event::{Event, Sink};
+use records::record::read_json;
 use records::values::exit::{Exit, Failure};
+use records::values::secrets::masked;
 use records::values::seed::Seed;
 use records::{RunFolder, moments, point_latest};
 use runner::plans::{Plan, Subject};
@@ -88,34 +91,7 @@ fn moments_file(args: &RunArgs) -> Option<std::path::PathBuf> {
 
 fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     if let Some(path) = &args.replay {
-        let folder = RunFolder::open(path).map_err(|e| {
-            Failure::usage(e.to_string()).hint("`harness list runs` lists the existing runs")
-        })?;
-        tracing::debug!("reading the plan of {}", folder.root().display());
-        let mut plan = Plan::from(read_plan(&folder)?);
-        plan.subject.is_emulated = args.exact.is_on;
-        if args.exact.is_on {
-            exact::check_system(&plan.system, !plan.hosts.is_empty())?;
-        }
-        if plan.pacing.strikes_moments && !args.exact.is_repetition() {
-            let log = moments::read(&folder)?.unwrap_or_default();
-            plan.strikes = log.strikes;
-            plan.strike_sources = log.sources;
-        }
-        let time = plan.time;
-        plan.strikes
-            .iter_mut()
-            .flat_map(|round| &mut round.entries)
-            .for_each(|entry| entry.limit_wait(time));
-        plan.base_directory = judging::original_directory(&folder);
-        args.request.hosts.iter().try_for_each(|hosts| plan.move_to(hosts))?;
-        if plan.containers.is_some() {
-            terminal::announce(args.output.quiet, "Reading", &plan.system);
-        }
-        let _connecting = (!plan.hosts.is_empty()).then(|| connecting(args, &plan.hosts.join(",")));
-        plan.check()
-            .map_err(|failure| failure.within(&format!("cannot play {} again", path.display())))?;
-        return Ok(plan);
+        return replay_plan(args, path, false);
     }
     if starts_containers(&args.request.system) {
         terminal::announce(args.output.quiet, "Reading", &args.request.system);
@@ -129,6 +105,67 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     let _connecting = args.request.hosts.as_ref().map(|hosts| connecting(args, hosts));
     let subject = Subject { is_emulated: args.exact.is_on, ..Subject::default() };
     Plan::resolve_for(&args.request, seed, subject)
+}
+
+/// Reads the plan of the run at `path`, and says which files it runs. If the current checkout has none of them, they
+/// are those of the original run, unless the caller `needs_checkout`.
+pub(super) fn replay_plan(
+    args: &RunArgs,
+    path: &Path,
+    needs_checkout: bool,
+) -> Result<Plan, Failure> {
+    let folder = RunFolder::open(path).map_err(|e| {
+        Failure::usage(e.to_string()).hint("`harness list runs` lists the existing runs")
+    })?;
+    tracing::debug!("reading the plan of {}", folder.root().display());
+    let mut plan = Plan::from(read_plan(&folder)?);
+    plan.subject.is_emulated = args.exact.is_on;
+    if args.exact.is_on {
+        exact::check_system(&plan.system, !plan.hosts.is_empty())?;
+    }
+    if plan.pacing.strikes_moments && !args.exact.is_repetition() {
+        let log = moments::read(&folder)?.unwrap_or_default();
+        plan.strikes = log.strikes;
+        plan.strike_sources = log.sources;
+    }
+    let time = plan.time;
+    plan.strikes
+        .iter_mut()
+        .flat_map(|round| &mut round.entries)
+        .for_each(|entry| entry.limit_wait(time));
+    let deployment = read_json::<DeploymentRecord>(&folder.deployment_json(), "deployment", 1);
+    if let Some(original) = deployment.present().and_then(|record| record.directory) {
+        let here = std::env::current_dir().unwrap_or_default();
+        match plan.in_checkout(&original, &here) {
+            // Other paths would change an exact run.
+            Some(moved) if !args.exact.is_repetition() => plan = moved,
+            None if needs_checkout => {
+                let text = format!("{} lacks the files of `{}`", here.display(), plan.system);
+                let hint = format!("change to your checkout of {}", original.display());
+                return Err(Failure::usage(text).hint(hint));
+            }
+            _ => plan.base_directory = judging::original_directory(&folder),
+        }
+    }
+    args.request.hosts.iter().try_for_each(|hosts| plan.move_to(hosts))?;
+    if plan.containers.is_some() {
+        terminal::announce(args.output.quiet, "Reading", &plan.system);
+    }
+    let progress = (!plan.hosts.is_empty()).then(|| connecting(args, &plan.hosts.join(",")));
+    plan.check()
+        .map_err(|failure| failure.within(&format!("cannot play {} again", path.display())))?;
+    drop(progress);
+    terminal::announce(args.output.quiet, "Testing", &masked(&tested_files(&plan)));
+    Ok(plan)
+}
+
+fn tested_files(plan: &Plan) -> String {
+    let files = Vec::from_iter(plan.tested_files().iter().map(|file| file.display().to_string()));
+    if files.is_empty() {
+        let harness = std::env::current_exe().unwrap_or_default();
+        return format!("the system `{}` of {}", plan.system, harness.display());
+    }
+    format!("in {}: {}", plan.directory().unwrap_or_default().display(), files.join(", "))
 }
 
 fn connecting(args: &RunArgs, hosts: &str) -> Progress {
@@ -164,14 +201,24 @@ fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
 
 /// Runs until `--count` is reached or, with `--until-failure`, until a run fails.
 fn several(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Failure> {
-    let mut series =
-        Series { args, first, signals, worst: Exit::Valid, verdicts: Vec::new(), conclusion: None };
+    // The first run changes where the link `latest` leads.
+    let original = args.replay.as_deref().map(RunFolder::open).transpose()?;
+    let mut series = Series {
+        args,
+        first,
+        signals,
+        worst: Exit::Valid,
+        verdicts: Vec::new(),
+        failed: Vec::new(),
+        conclusion: None,
+    };
     if args.jobs > 1 {
         series.run_in_parallel()?
     } else {
         series.run_in_turn()?
     }
-    let Series { worst, verdicts, conclusion, .. } = series;
+    let Series { worst, verdicts, failed, conclusion, .. } = series;
+    record_rate(original.as_ref(), failed, verdicts.len());
     let worst = if signals.any() { worst.worse(Exit::Interrupted) } else { worst };
     if args.output.json {
         return Ok(worst);
@@ -184,6 +231,14 @@ fn several(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Fail
     Ok(terminal::print(&text, worst))
 }
 
+/// Records for `retest` how many runs failed like the `original`, or else like the first one that `failed`.
+fn record_rate(original: Option<&RunFolder>, mut failed: Vec<RunFolder>, runs: usize) {
+    let Some(wanted) = original.or(failed.first()).and_then(retest::failure_of) else { return };
+    failed.retain(|folder| retest::failure_of(folder).is_some_and(|seen| seen.is_same(&wanted)));
+    let rate = FailureRate { failures: failed.len(), runs };
+    failed.iter().chain(original).for_each(|folder| rate.record(folder));
+}
+
 /// A series in progress. Its runs are numbered from 0.
 struct Series<'a> {
     args: &'a RunArgs,
@@ -191,6 +246,7 @@ struct Series<'a> {
     signals: &'a Signals,
     worst: Exit,
     verdicts: Vec<Verdict>,
+    failed: Vec<RunFolder>,
     /// What is printed at the end about the first invalid run.
     conclusion: Option<String>,
 }
@@ -225,6 +281,9 @@ impl Series<'_> {
         // A violation counts even if its line cannot be printed.
         if let Err(failure) = line.and_then(|line| terminal::to_stdout(&line)) {
             terminal::failure(&failure);
+        }
+        if document.verdict == Verdict::Invalid {
+            self.failed.push(folder.clone());
         }
         if document.verdict == Verdict::Invalid && self.conclusion.is_none() && !is_json {
             let context = summary::Context { seed: Some(seed), ..context(plan, folder) };

@@ -98,6 +98,7 @@ macro_rules! verb {
                     cli::Command::Init(_) => Self::Help(HelpArgs { topic: Some("init".to_owned()) }),
                     cli::Command::Clean(_) => Self::Help(HelpArgs { topic: Some("clean".to_owned()) }),
                     cli::Command::Logs(_) => Self::Help(HelpArgs { topic: Some("logs".to_owned()) }),
+                    cli::Command::Retest(_) => Self::Help(HelpArgs { topic: Some("retest".to_owned()) }),
                     #[cfg(feature = "reference")]
                     cli::Command::Backup(_) => Self::Help(HelpArgs { topic: Some("backup".to_owned()) }),
                     cli::Command::Guest

@@ -181,12 +181,10 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
     assert_eq!(left_behind(&place), Vec::<String>::new());
     let plan: Value = serde_json::from_str(&place.read("results/latest/plan.json")).unwrap();
     assert_eq!(plan["system"], "tiny.toml");
-    // A replay from another directory uses the original file, not one of the same name there.
+    // A replay uses the original file only if the current directory has none.
     let run = fs::canonicalize(place.directory.path().join("results/latest")).unwrap();
-    let tiny = place.read("tiny.toml");
     place.file("tiny.toml", "nonsense");
     let elsewhere = Place::new();
-    elsewhere.file("tiny.toml", tiny);
     let again = elsewhere.harness(&format!("run --replay {}", run.display()));
     let file = place.directory.path().canonicalize().unwrap().join("tiny.toml");
     assert_eq!(again.code, 254);
@@ -195,6 +193,9 @@ fn a_system_of_a_file_is_run_broken_and_judged() {
         "{}",
         again.stderr
     );
+    elsewhere.file("tiny.toml", "\nnonsense");
+    let again = elsewhere.harness(&format!("run --replay {}", run.display()));
+    assert!(again.stderr.contains("the system tiny.toml: line 2"), "{}", again.stderr);
     // Judging the run does not need the file.
     fs::remove_file(place.directory.path().join("tiny.toml")).unwrap();
     let again = place.harness("check results/latest --json");

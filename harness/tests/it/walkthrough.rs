@@ -66,7 +66,7 @@ impl Step {
         let planning = "Planning kv on chain · 3 nodes";
         self.assert_shows(
             left,
-            &[planning, "Passed linearizable, crashes, recovery, coverage", " VALID kv"],
+            &[planning, "Passed linearizable, no unexpected exit, recovery", " VALID kv"],
         );
     }
 }
@@ -91,7 +91,7 @@ fn the_bug_is_found_and_shrunk() {
     let left = place.harness(&failing.words.replace("--time 6s", "--time 60s"));
     assert_eq!(left.code, 1, "{left:?}");
     let parts = [
-        "Working partition",
+        "Working with faults: partition",
         "linearizable  INVALID",
         "Counterexample: ",
         "Fault: ",
@@ -108,6 +108,10 @@ fn the_bug_is_found_and_shrunk() {
         assert_eq!(left.code, 2, "{left:?}");
         shrink.assert_shows(&left, &["Shrinking "]);
     }
+    place.file("store.py", "import absent");
+    let left = place.harness("retest results/latest");
+    assert_eq!(left.code, 125, "a store that does not start is neither good nor bad: {left:?}");
+    assert!(left.stderr.contains("client.py, python3, store.py, store.toml"), "{left:?}");
 }
 
 #[test]

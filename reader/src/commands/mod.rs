@@ -18,7 +18,7 @@ use std::path::PathBuf;
 
 /// The commands of the whole program that this one lacks.
 const ABSENT: &str =
-    "run init list shrink nightly merge hunt simulate serve clean generate node client backup";
+    "run init list shrink retest nightly merge hunt simulate serve clean generate node client backup";
 
 #[derive(Debug, Parser)]
 #[command(
@@ -42,7 +42,7 @@ enum Command {
     Check(WithModel<CheckArgs>),
     /// Write the page of a run or history, or export it
     Report(WithModel<ReportArgs>),
-    /// Print the logs of a run, merged with its faults, roles and operations
+    /// Print a run's logs, merged with its faults, roles and operations
     Logs(logs::Args),
     /// Show a page of the manual, or the help of a command
     Help(HelpArgs),

@@ -310,6 +310,18 @@ impl RunFolder {
         self.root.join("shrink")
     }
 
+    /// Returns the path of the folder for the runs of `harness retest`.
+    #[doc(hidden)]
+    pub fn retests(&self) -> PathBuf {
+        self.root.join("retest")
+    }
+
+    /// Returns the path of the file that says how often the run's failure occurs.
+    #[doc(hidden)]
+    pub fn rate_json(&self) -> PathBuf {
+        self.root.join("rate.json")
+    }
+
     /// Returns the path of the folder of one node.
     #[must_use]
     pub fn node(&self, node: NodeId) -> PathBuf {

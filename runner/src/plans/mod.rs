@@ -3,6 +3,7 @@
 //! Read `request` first, which is what the user asks for, and then `resolve`, which calls the other modules.
 
 mod budget;
+mod checkout;
 mod choice;
 mod containers;
 mod hosts;

@@ -5,10 +5,12 @@
 
 mod command;
 mod pool;
+mod rate;
 mod symptom;
 mod throttle;
 
 pub(crate) use command::RunCommand;
 pub(crate) use pool::{RunEnd, RunPool};
-pub(crate) use symptom::{Symptom, failure_time, symptoms};
+pub(crate) use rate::FailureRate;
+pub(crate) use symptom::{Symptom, failure_time, failures, symptoms};
 pub(crate) use throttle::Throttle;

@@ -1,4 +1,4 @@
-//! The flags of the commands that start many runs: `nightly`, `merge`, `hunt` and `shrink`.
+//! The flags of the commands that start many runs: `nightly`, `merge`, `hunt`, `shrink` and `retest`.
 
 use super::text;
 use clap::{Args, value_parser};
@@ -11,9 +11,9 @@ use std::time::Duration;
 
 const NIGHTLY_EXAMPLES: &str = "\
 Examples:
-  harness nightly plan.toml                     all runs; the same command resumes them
-  harness nightly plan.toml --shard 3/8         the third of eight parts
-  harness merge downloads/                      join the parts on one page";
+  harness nightly plan.toml              all runs; the same command resumes them
+  harness nightly plan.toml --shard 3/8  the third of eight parts
+  harness merge downloads/               join the parts on one page";
 
 const NIGHT_CODES: &str = "\
 Exit codes: 0 valid, 1 invalid, 2 unknown or incomplete, 130 interrupted, 254 unusable input, 255 nothing was judged.
@@ -143,6 +143,25 @@ pub struct ShrinkArgs {
     /// The flags that control the output.
     #[command(flatten)]
     pub output: OutputArgs,
+}
+
+/// `harness retest`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = "Examples:\n  harness retest results/latest\n  git bisect run harness retest results/latest",
+    after_help = "Exit codes: 0 fixed, 1 not fixed, 125 unknown, 130 interrupted, 254 RUN is not an invalid run.",
+    help_template = text::TEMPLATE,
+)]
+pub(crate) struct RetestArgs {
+    /// The folder of an invalid run
+    #[arg(value_name = "RUN")]
+    pub(crate) run: PathBuf,
+    /// Look for the failure in this many runs [default: what its rate demands]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=100_000))]
+    pub(crate) count: Option<u32>,
+    /// Runs at a time; each needs half a core to one core
+    #[arg(long, short, value_name = "N", default_value = "1", value_parser = value_parser!(u16).range(1..=256))]
+    pub(crate) jobs: u16,
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod manual;
 mod reference;
 mod text;
 
+pub(crate) use batch::RetestArgs;
 pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
 pub(crate) use groups::command;
 pub(crate) use reader::commands::cli::WithModel;
@@ -57,7 +58,7 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Start a cluster, inject faults and check what its clients saw
     Run(Box<RunArgs>),
-    /// Write a system file and a client to start from, or those of a real server
+    /// Write a system file and a client, to adapt or for a real server
     Init(super::init::Args),
     /// Check recorded histories, or a run again
     Check(WithModel<CheckArgs>),
@@ -65,34 +66,36 @@ pub(crate) enum Command {
     List(ListArgs),
     /// Reduce a failed run to a few faults that fail again and again
     Shrink(ShrinkArgs),
+    /// Repeat a failed run until it is clear whether it is fixed
+    Retest(RetestArgs),
     /// Execute a plan of many runs, and group their failures on one page
     Nightly(NightlyArgs),
-    /// Join the shards of a night
+    /// Join the parts of a nightly plan that ran on several machines
     Merge(MergeArgs),
     /// Measure how often and how fast the seeded bugs are found
     Hunt(HuntArgs),
-    /// Simulate the reference cluster with faults, reproducibly from a seed
+    /// Simulate the Raft store with faults, reproducibly from a seed
     #[cfg(feature = "reference")]
     Simulate(LayeredSimulateArgs),
     /// Write the page of a run or history, or export it
     Report(WithModel<ReportArgs>),
-    /// Print the logs of a run, merged with its faults, roles and operations
+    /// Print a run's logs, merged with its faults, roles and operations
     Logs(reader::commands::logs::Args),
     /// List the runs of a folder in a browser
     Serve(ServeArgs),
-    /// Remove the containers, networks and volumes of dead runs, and cached images
+    /// Remove cached images and dead runs' containers, networks and volumes
     Clean(super::clean::Args),
     /// Show a page of the manual, or the help of a command
     Help(HelpArgs),
     /// Print shell completions or the man page
     Generate(GenerateArgs),
-    /// Run one node of the reference cluster
+    /// Run one node of the Raft store
     #[cfg(feature = "reference")]
     Node(crate::commands::node::Args),
     /// Read, write, watch, lock and measure a running cluster
     #[cfg(feature = "reference")]
     Client(crate::commands::client::ClientArgs),
-    /// Verify, restore or salvage a backup of the reference cluster
+    /// Verify, restore or salvage a backup of the Raft store
     #[cfg(feature = "reference")]
     Backup(crate::commands::client::backup::files::Args),
     /// Run one Maelstrom node, and carry its messages; started by a deployment

@@ -135,6 +135,15 @@ impl Lifecycle {
         paths.filter_map(|path| Some(Path::new(path).file_name()?.to_str()?.to_owned())).collect()
     }
 
+    /// Returns the programs that the commands start, and the existing files among their arguments.
+    pub(crate) fn named_files(&self) -> Vec<PathBuf> {
+        let values = self.file_values();
+        let programs = self.description.commands().filter_map(|command| command.program(&values));
+        let words = self.description.commands().flat_map(Command::words);
+        let files = words.map(|word| values.fill(word)).filter(|word| Path::new(word).is_file());
+        programs.chain(files).map(|word| anchored(word.into())).collect()
+    }
+
     /// Returns how long each step of the start may take.
     pub fn start_limit(&self) -> Duration {
         self.description.lifecycle.start_limit
