@@ -3,7 +3,7 @@
 //! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
 //! linear, except for long gaps in which no operation is in flight.
 
-use crate::verdicts::explanation::{Origin, fault_captions, needed_rows};
+use crate::verdicts::explanation::{fault_bars, needed_rows};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
 use records::values::text::{duration, label};
 use serde::Serialize;
@@ -75,7 +75,6 @@ pub(crate) struct Band {
 impl Drawing {
     /// Lays out the violation of a check that has this number.
     pub(crate) fn new(check: &Check, number: usize, explanation: &Explanation) -> Self {
-        let violation = &check.violations[number];
         let rows = drawn_rows(check, number, explanation);
         let origin = rows.iter().map(|row| span(row).0).min().unwrap_or_default();
         let bars: Vec<Bar> = rows.iter().map(|row| bar(row, origin, explanation)).collect();
@@ -88,20 +87,16 @@ impl Drawing {
             0 => Unit::None,
             _ => Unit::Time,
         };
-        let captions = fault_captions(check, number);
-        let earlier = violation.faults.len().saturating_sub(captions.len());
-        let faults = violation.faults[earlier..].iter().zip(captions);
-        let is_named = Origin::fault_filter(check);
-        let faults = faults.filter(|(fault, _)| number > 0 || is_named(fault.start));
+        let faults = if unit == Unit::Time { fault_bars(check, number) } else { Vec::new() };
         let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
         let since = |start| match start < origin.min(LONGEST_RUN_NANOS) {
             true => format!(", since {}", duration(start)),
             false => String::new(),
         };
-        let bands = faults.filter(|_| unit == Unit::Time).map(|(fault, caption)| Band {
-            text: caption + &since(fault.start.0),
-            start: position(fault.start),
-            end: fault.end.map_or(length, position),
+        let bands = faults.into_iter().map(|(caption, start, end)| Band {
+            text: caption + &since(start.0),
+            start: position(start),
+            end: end.map_or(length, position),
         });
         Self {
             unit,

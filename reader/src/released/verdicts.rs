@@ -111,7 +111,9 @@ impl Overlap {
                 cut.extend(side.iter().map(|from| Link::new(*from, *to)));
             }
         }
-        Injection { fault, nodes, cut, shape, detail, start, end, ..Injection::default() }
+        let form =
+            detail.split(' ').next().and_then(|name| serde_json::from_value(name.into()).ok());
+        Injection { fault, nodes, cut, shape, form, detail, start, end, ..Injection::default() }
     }
 }
 

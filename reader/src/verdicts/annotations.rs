@@ -5,7 +5,7 @@
 use super::causes::advice;
 use super::coverage::{self, unreached};
 use super::evidence::Evidence;
-use super::explanation::{Origin, add_shards, scene, strike_sentence};
+use super::explanation::{Origin, add_fault_bars, add_shards, effects, scene};
 use super::{Check, CheckName, Verdict, VerdictDocument};
 use records::plan::built_in::{self, KnownBug};
 
@@ -21,6 +21,7 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
     prefer_live_failure(&mut document.checks);
     name_known_bugs(&mut document.checks, evidence);
     complete_origin(document, evidence);
+    add_fault_bars(&mut document.checks, &evidence.facts);
 }
 
 /// Gives the headline to a failure of the live run rather than a crash state, because the report can show more of it.
@@ -68,11 +69,13 @@ fn complete_origin(
     origin.name_faults(check, scene.to, facts, receipts);
     origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|one| &one.kind));
     origin.store(check);
-    let last =
-        receipts.iter().filter(|one| one.injected <= scene.to).max_by_key(|one| one.injected);
-    check.facts.insert("last_strike".to_owned(), serde_json::json!(last?.strike()?));
+    let effects = effects(facts.injections, facts.observations);
+    let last = effects.iter().rfind(|fault| fault.start <= scene.to)?;
+    let receipt = receipts.iter().find(|receipt| receipt.id == last.id)?;
+    let sentence = last.strike_sentence(receipt, scene.to, facts.observations)?;
+    check.facts.insert("last_strike".to_owned(), serde_json::json!(receipt.strike()));
     if check.violations.is_empty() {
-        check.warnings.insert(0, format!("before that, {}", strike_sentence(last?)?));
+        check.warnings.insert(0, format!("before that, {sentence}"));
     }
     Some(())
 }
@@ -95,7 +98,9 @@ mod tests {
         let receipts = &[from_value(receipt).unwrap()];
         let exit =
             json!({"time": 9, "type": "exit", "node": "n2", "status": "", "cause": "unexplained"});
-        let facts = Facts { observations: &[from_value(exit).unwrap()], ..Facts::of(&history) };
+        let injections = &crate::verdicts::injection::injections(receipts, &[]);
+        let observations = &[from_value(exit).unwrap()];
+        let facts = Facts { injections, observations, ..Facts::of(&history) };
         let crashes = Check::new("crashes", Verdict::Invalid, "n2 ended").at_nodes(&[NodeId(2)]);
         let mut document = VerdictDocument::of("run", vec![crashes]);
         complete_origin(&mut document, &Evidence { receipts, ..Evidence::of(facts) });

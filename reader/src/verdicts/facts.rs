@@ -70,6 +70,23 @@ pub struct Injection {
     pub(crate) command_failure: Option<String>,
     /// The nodes with timers that could not follow the drift of this fault.
     pub(crate) fixed_timers: Vec<NodeId>,
+    /// Only explanations use this.
+    pub(crate) course: Course,
+}
+
+/// How a fault went between its injection and its heal.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) enum Course {
+    #[default]
+    Steady,
+    /// The fault was skipped, or its injection failed.
+    NotInjected,
+    /// The fault has no receipt.
+    Unrecorded,
+    /// Each node was back before the next one was killed.
+    Rolling,
+    SlowSyncsFirst,
+    PausedUntil(Nanos),
 }
 
 impl Injection {
@@ -83,6 +100,13 @@ impl Injection {
     pub(super) fn is_crash(&self) -> bool {
         self.fault == OwnClass::WIPE
             || registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
+    }
+
+    /// Like [`Self::is_crash`], but includes the faults that restart their nodes on other files or programs.
+    pub(super) fn ends_processes(&self) -> bool {
+        self.is_crash()
+            || self.fault == faults::Upgrade.name()
+            || registry::by_name(&self.fault).is_some_and(Fault::damages_files)
     }
 
     /// Returns whether the fault ends the processes of its nodes without a warning.

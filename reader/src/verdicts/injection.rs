@@ -1,9 +1,9 @@
 //! Determines which faults took effect. The facts come from the receipts or, if the harness ended before it wrote
 //! one, from the history.
 
-use super::facts::Injection;
+use super::facts::{Course, Injection};
 use faults::{Cause, Link, PartitionShape, Receipt, SmallForm};
-use history::{Event, NodeId};
+use history::{Event, Nanos, NodeId};
 use records::values::text::label;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +38,13 @@ pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
     all
 }
 
+/// Returns the last fault that had ended the process of `node` by `time`, among the `effects` of a run.
+pub(crate) fn last_outage(effects: &[Injection], node: NodeId, time: Nanos) -> Option<&Injection> {
+    effects
+        .iter()
+        .rfind(|fault| fault.ends_processes() && fault.nodes.contains(&node) && fault.start <= time)
+}
+
 /// Returns whether `other` took down a node of `fault` while that lasted. A sound command fails then too.
 fn interrupts(other: &Receipt, fault: &Receipt) -> bool {
     let begins_in_time = |a: &Receipt, b: &Receipt| b.healed.is_none_or(|end| a.injected <= end);
@@ -64,6 +71,7 @@ fn from_event(id: u64, event: &Event) -> Injection {
         ineffective: Some(NO_RECEIPT.to_owned()),
         command_failure: None,
         fixed_timers: Vec::new(),
+        course: Course::Unrecorded,
     }
 }
 
@@ -91,11 +99,22 @@ fn from_receipt(receipt: &Receipt) -> Injection {
         ineffective: (!receipt.effective).then(|| receipt.reason.clone()),
         command_failure: receipt.command_failure().map(str::to_owned),
         fixed_timers: Vec::deserialize(&receipt.evidence["fixed_timers"]).unwrap_or_default(),
+        course: course(receipt),
+    }
+}
+
+fn course(receipt: &Receipt) -> Course {
+    match receipt.fault.as_str() {
+        _ if receipt.in_effect.is_none() => Course::NotInjected,
+        "crash" if receipt.how["kind"] == "rolling" => Course::Rolling,
+        "power-loss" if receipt.how["slow_ms"].as_u64() > Some(0) => Course::SlowSyncsFirst,
+        _ => Nanos::deserialize(&receipt.evidence["paused_until"])
+            .map_or(Course::Steady, Course::PausedUntil),
     }
 }
 
 impl Injection {
-    fn with_detail(self) -> Self {
+    pub(super) fn with_detail(self) -> Self {
         let shape = self.shape.map_or("", PartitionShape::name);
         let manner = self.form.map_or(shape, SmallForm::name);
         Self { detail: detail(&self.nodes, &self.shown_cut(), manner), ..self }
@@ -119,6 +138,16 @@ impl Injection {
         self.sides().into_iter().next().unwrap_or_else(|| self.nodes.clone())
     }
 
+    /// Names the fault in words that can follow "after".
+    pub(crate) fn noun(&self) -> String {
+        match self.fault.as_str() {
+            _ if self.form == Some(SmallForm::OrderlyStop) => "an orderly stop".to_owned(),
+            "power-loss" => "a power loss".to_owned(),
+            "kill" | "crash" => "a kill".to_owned(),
+            class => format!("the fault {class}"),
+        }
+    }
+
     /// Describes the fault and its target: `n2 killed`.
     pub(super) fn caption(&self) -> String {
         let (Self { fault, detail, shape, .. }, nodes) = (self, names(&self.nodes));
@@ -135,6 +164,7 @@ impl Injection {
                 _ => format!("network partition {detail}"),
             },
             ("power-loss", []) => format!("{nodes} lost power"),
+            ("disk-slow", []) => format!("syncs of {nodes} slowed"),
             ("wipe", []) => format!("data of {nodes} wiped"),
             ("move" | "split", []) => format!("{fault} of a shard"),
             ("kill" | "crash", []) => format!("{nodes} killed"),

@@ -152,10 +152,12 @@ impl Fault for Pause {
         })
     }
 
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, _seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let alone = context.options_or_default::<PauseOptions>()?.alone(context.entry);
             let on = context.sleep(context.entry.duration.saturating_sub(alone)).await;
+            // The time is taken first, because a node may answer before it is seen running.
+            seen["paused_until"] = json!(context.environment.now());
             if on && !alone.is_zero() {
                 resume_all(context).await?;
                 context.sleep(alone).await;
@@ -214,7 +216,8 @@ fn prove(seen: &Value, resumed: &[ObservedProcess], crossed: Option<Evidence>) -
     } else {
         (true, "each process was seen stopped, and running afterwards".to_owned())
     };
-    let mut evidence = json!({ "paused": paused, "resumed": resumed });
+    let mut evidence =
+        json!({ "paused": paused, "paused_until": seen["paused_until"], "resumed": resumed });
     let Some(crossed) = crossed else { return Evidence { effective, reason, evidence } };
     evidence["links"] = crossed.evidence["links"].clone();
     let reason = if effective { format!("{reason}; {}", crossed.reason) } else { reason };

@@ -2,6 +2,7 @@
 
 mod coverage;
 mod damage;
+mod explanations;
 mod recovery;
 mod replicas;
 mod runs;

@@ -52,7 +52,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
         violations,
         end,
         phases: timeline::phases(&inputs.observations, end),
-        faults: timeline::faults(&inputs.receipts, nemesis, clock),
+        faults: timeline::faults(&inputs.receipts, &inputs.observations, nemesis, clock),
         nodes: timeline::nodes(&inputs.observations),
         rate: measure::rate(all, clock, end),
         operations: history

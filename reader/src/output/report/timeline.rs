@@ -3,14 +3,16 @@
 use super::clock::{Clock, micros};
 use super::page::{FaultBand, NodeLane, PhaseBand, RoleInterval};
 use crate::verdicts::coverage::upgrades;
-use faults::{Link, Receipt, Trigger};
+use crate::verdicts::facts::Injection;
+use crate::verdicts::injection::injections;
+use faults::{Receipt, Trigger};
 use history::{Event, Nanos, NodeId};
 use records::plan::PlanRecord;
 use records::values::duration::short;
 use records::values::text::label;
 use records::{Observation, Observed, SURVIVED_PANIC};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The maximum number of nemesis events to draw for a foreign history.
 const FOREIGN_EVENTS_LIMIT: usize = 1_000;
@@ -31,7 +33,12 @@ pub(super) fn phases(observations: &[Observation], end: u64) -> Vec<PhaseBand> {
 
 /// Returns the faults, from their receipts. Faults without a receipt, as in a run that was killed, come from the
 /// history.
-pub(super) fn faults(receipts: &[Receipt], nemesis: &[Event], clock: Clock) -> Vec<FaultBand> {
+pub(super) fn faults(
+    receipts: &[Receipt],
+    observations: &[Observation],
+    nemesis: &[Event],
+    clock: Clock,
+) -> Vec<FaultBand> {
     let mut bands: BTreeMap<u64, FaultBand> = BTreeMap::new();
     for event in nemesis {
         let Some(id) = event.value.get("id").and_then(Value::as_u64) else { continue };
@@ -42,9 +49,10 @@ pub(super) fn faults(receipts: &[Receipt], nemesis: &[Event], clock: Clock) -> V
         }
     }
     for receipt in receipts {
-        bands.insert(receipt.id, from_receipt(receipt));
+        bands.remove(&receipt.id);
     }
     let mut bands: Vec<FaultBand> = bands.into_values().collect();
+    bands.extend(receipts.iter().flat_map(|receipt| from_receipt(receipt, observations)));
     let foreign = nemesis.iter().filter(|event| event.value.get("id").is_none());
     bands.extend(foreign.take(FOREIGN_EVENTS_LIMIT).map(|event| from_foreign_event(event, clock)));
     bands.sort_by_key(|band| (band.start, band.id));
@@ -87,45 +95,22 @@ fn planned(receipt: &Receipt, when: Trigger) -> String {
     }
 }
 
-fn from_receipt(receipt: &Receipt) -> FaultBand {
-    let nodes: Vec<String> = receipt.nodes.iter().map(NodeId::to_string).collect();
-    let nodes = nodes.join(" ");
-    let detail = match (sides(&receipt.cut), receipt.shape) {
-        (Some(sides), _) => sides,
-        (None, Some(shape)) => format!("{shape} {nodes}"),
-        (None, None) => nodes,
-    };
-    FaultBand {
+fn from_receipt(receipt: &Receipt, observations: &[Observation]) -> Vec<FaultBand> {
+    let fault = &injections(std::slice::from_ref(receipt), &[])[0];
+    let effective = fault.had_effect(observations);
+    let is_uncounted = effective == Some(true) && !receipt.effective;
+    let prefix = if is_uncounted { "not counted as a test: " } else { "" };
+    let band = |bar: Injection| FaultBand {
         id: receipt.id,
-        fault: receipt.fault.clone(),
-        detail,
+        fault: bar.fault,
+        detail: bar.detail,
         planned: receipt.planned.map_or_else(String::new, |when| planned(receipt, when)),
-        start: micros(receipt.in_effect.unwrap_or(receipt.injected)),
-        end: receipt.healed.map(micros),
-        effective: Some(receipt.effective),
-        reason: receipt.reason.clone(),
-    }
-}
-
-/// Returns the groups of nodes that are completely separated by the links in `cut`, such as `n1 n3 ┃ n2 n4 n5`.
-/// `None` if there are no such groups.
-fn sides(cut: &[Link]) -> Option<String> {
-    let cut: BTreeSet<(NodeId, NodeId)> = cut.iter().map(|link| (link.from, link.to)).collect();
-    let nodes: BTreeSet<NodeId> = cut.iter().flat_map(|&(from, to)| [from, to]).collect();
-    let mut groups: Vec<Vec<NodeId>> = Vec::new();
-    for node in nodes {
-        let parted = |other: NodeId| cut.contains(&(node, other)) && cut.contains(&(other, node));
-        let (mut own, others): (Vec<_>, Vec<_>) =
-            groups.into_iter().partition(|group| group.iter().any(|&other| !parted(other)));
-        groups = others;
-        let mut joined: Vec<NodeId> = own.drain(..).flatten().chain([node]).collect();
-        joined.sort_unstable();
-        groups.push(joined);
-    }
-    groups.sort();
-    let side =
-        |group: &Vec<NodeId>| group.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
-    (groups.len() > 1).then(|| groups.iter().map(side).collect::<Vec<_>>().join(" ┃ "))
+        start: micros(bar.start),
+        end: bar.end.map(micros),
+        effective,
+        reason: format!("{prefix}{}", receipt.reason),
+    };
+    fault.as_observed(observations).iter().flat_map(Injection::bars).map(band).collect()
 }
 
 /// Returns the observed states of each node.
@@ -203,18 +188,5 @@ mod tests {
             drawn,
             [(1, 2, "follower", 1), (3, 3, "leader", 2), (4, 5, "down", 0), (6, 6, "follower", 2)]
         );
-    }
-
-    fn links(pairs: &[(u16, u16)]) -> Vec<Link> {
-        pairs.iter().map(|&(from, to)| Link { from: NodeId(from), to: NodeId(to) }).collect()
-    }
-
-    #[test]
-    fn a_divided_network_shows_its_sides() {
-        let isolated = links(&[(1, 2), (2, 1), (1, 3), (3, 1)]);
-        assert_eq!(sides(&isolated).as_deref(), Some("n1 ┃ n2 n3"));
-        let one_way = links(&[(1, 2), (1, 3)]);
-        assert_eq!(sides(&one_way), None);
-        assert_eq!(sides(&[]), None);
     }
 }

@@ -3,12 +3,15 @@
 //! Roles are polled, so a change between two polls is reported as a change and not as either role. No role is
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
+use super::{EXPLAINED, Origin, effects, needed_rows};
 use crate::verdicts::document::{Check, NodeRole, OperationRow, Overlap, Violation};
-use crate::verdicts::facts::Injection;
+use crate::verdicts::facts::{Facts, Injection};
 use history::{Nanos, NodeId};
-use records::values::text::duration;
 use records::{Observation, Observed, Role, SURVIVED_PANIC};
+use serde::Deserialize;
 
+/// The fact of a check that has the [`FaultBar`]s of each explained violation.
+const FAULT_BARS: &str = "fault_bars";
 /// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;
 /// The maximum number of faults to name.
@@ -161,21 +164,17 @@ fn faults(violation: &Violation, injections: &[Injection]) -> Option<String> {
 pub(in crate::verdicts) fn fault_sentence(
     check: &Check,
     time: Nanos,
-    injections: &[Injection],
+    facts: &Facts<'_>,
 ) -> Option<String> {
     check.violations.first()?;
-    let active = injections.iter().filter(|one| one.overlaps(time, time)).take(FAULTS_LIMIT);
-    let named =
-        |one: &Injection| format!("{}, for {}", one.caption(), duration(time.0 - one.start.0));
-    let active = Vec::from_iter(active.map(named)).join("; ");
-    let healed = injections.iter().filter_map(|one| Some((one, time.0.checked_sub(one.end?.0)?)));
-    Some(match healed.min_by_key(|(_, ago)| *ago) {
+    let all = effects(facts.injections, facts.observations);
+    let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.as_of(time)));
+    let active = earlier.iter().filter(|fault| fault.overlaps(time, time)).take(FAULTS_LIMIT);
+    let active = Vec::from_iter(active.map(|fault| fault.sentence(None, time))).join("; ");
+    Some(match earlier.iter().max_by_key(|fault| fault.end) {
         _ if !active.is_empty() => format!("Faults at that moment: {active}."),
-        Some((last, ago)) => {
-            let (last, ago) = (last.caption(), duration(ago));
-            format!("No fault was active. The last one ({last}) had ended {ago} earlier.")
-        }
-        None => "No fault had been injected yet.".to_owned(),
+        Some(last) => format!("No fault was active. The last one: {}.", last.sentence(None, time)),
+        None => "No fault had taken effect yet.".to_owned(),
     })
 }
 
@@ -190,13 +189,48 @@ pub(in crate::verdicts) fn role_sentence(
 }
 
 /// Describes the last faults of a violation.
-pub(super) fn captions(violation: &Violation, injections: &[Injection]) -> Vec<String> {
+fn captions(violation: &Violation, injections: &[Injection]) -> Vec<String> {
     let caption = |overlap: &Overlap| {
         let is_same =
             |one: &&Injection| one.start == overlap.start && Overlap::from(*one) == *overlap;
         let found = injections.iter().find(is_same).cloned();
-        found.unwrap_or_else(|| overlap.released_injection()).caption()
+        found.unwrap_or_else(|| overlap.released_injection()).summary()
     };
     let earlier = violation.faults.len().saturating_sub(FAULTS_LIMIT);
     violation.faults[earlier..].iter().map(caption).collect()
+}
+
+/// The words, the start and the end of a fault in a drawing.
+type FaultBar = (String, Nanos, Option<Nanos>);
+
+/// Stores the faults to draw with each violation: those that its [`Origin`] names, or else the last ones.
+pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_>) {
+    let effects = effects(facts.injections, facts.observations);
+    for check in checks {
+        let is_named = Origin::fault_filter(check);
+        for number in 0..check.violations.len().min(EXPLAINED) {
+            let rows = needed_rows(check, number);
+            let from = rows.iter().map(|row| row.invoked).min();
+            let to = rows.iter().map(|row| row.completed.unwrap_or(row.invoked)).max();
+            let shown = effects.iter().filter(|fault| number > 0 || is_named(fault.start));
+            let mut bars = Vec::from_iter(shown.flat_map(Injection::bars));
+            bars.retain(|bar| from.zip(to).is_some_and(|(from, to)| bar.overlaps(from, to)));
+            let last = bars[bars.len().saturating_sub(FAULTS_LIMIT)..].iter();
+            let bars: Vec<FaultBar> = last.map(|bar| (bar.summary(), bar.start, bar.end)).collect();
+            if !facts.injections.is_empty() {
+                check.push_fact(FAULT_BARS, serde_json::json!(bars));
+            }
+        }
+    }
+}
+
+/// Returns the faults to draw with a violation. The verdict of an earlier release has only its overlaps.
+pub(crate) fn fault_bars(check: &Check, number: usize) -> Vec<FaultBar> {
+    if let Some(stored) = check.facts.get(FAULT_BARS) {
+        return Vec::deserialize(&stored[number]).unwrap_or_default();
+    }
+    let is_named = Origin::fault_filter(check);
+    let faults = check.violations[number].faults.iter();
+    let shown = faults.filter(|fault| number > 0 || is_named(fault.start)).take(FAULTS_LIMIT);
+    shown.map(|fault| (fault.released_injection().caption(), fault.start, fault.end)).collect()
 }

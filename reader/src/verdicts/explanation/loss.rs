@@ -4,11 +4,11 @@
 //! lost. But one that never shows again may just have been overwritten, while a lagging node answered the read. So a
 //! loss also needs evidence that no node had the change any more.
 
-use super::Recording;
 use super::circumstances::{leader_at, role_at};
 use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
 use super::register::{observed, written};
-use crate::verdicts::facts::{Injection, completed};
+use super::{Recording, effects};
+use crate::verdicts::facts::{Course, Injection, completed};
 use history::{Nanos, NodeId, Operation, Outcome};
 use records::{Observation, Observed};
 use serde_json::Value;
@@ -22,6 +22,8 @@ enum Loss {
     Certain(String),
     /// The leader had changed but too few reads followed, or the history is too long to examine.
     Possible(String),
+    /// The leader had changed, but only other nodes missed the change, and they may just lag.
+    Unknown,
 }
 
 impl Loss {
@@ -60,8 +62,9 @@ pub(super) fn tell(
     if matches!(loss, Loss::Certain(_)) {
         diagnosis.headline = format!("{subject} is lost: {did}");
     }
-    let (Loss::Certain(sentence) | Loss::Possible(sentence)) = loss;
-    diagnosis.reasons.push(sentence);
+    if let Loss::Certain(sentence) | Loss::Possible(sentence) = loss {
+        diagnosis.reasons.push(sentence);
+    }
     diagnosis.is_loss = true;
     Some(())
 }
@@ -121,14 +124,17 @@ fn evidence(
                 .is_some_and(|old| old.1 != new.1 && change.node != Some(new.1))
     });
     let old = old.filter(|old| !old.is_null()).map_or("no value".to_owned(), shown);
-    let all = &nodes | &started_nodes(observations);
-    let have_crashed = |nodes| has_outage(nodes, last, culprit.invoked, injections);
+    let all = started_nodes(observations);
+    let effects = effects(injections, observations);
+    let outage_of = |nodes| outage(nodes, last, culprit.invoked, &effects);
+    let total = outage_of(&all).map(|verb| format!("Every node had {verb} in between"));
+    let names = effects::listed(nodes.iter().flatten());
+    let partial =
+        |verb| format!("Clients were served only by {names}, which had {verb} in between");
+    if let Some(evidence) = total.or_else(|| outage_of(&nodes).map(partial)) {
+        return Some(Loss::new(&evidence, true, rest.next().is_some()));
+    }
     let (evidence, is_proof) = match successor {
-        _ if have_crashed(&all) => ("Every node had crashed in between".to_owned(), true),
-        _ if have_crashed(&nodes) => {
-            let names = Vec::from_iter(nodes.iter().flatten().map(ToString::to_string)).join(", ");
-            (format!("Clients were served only by {names}, which had crashed in between"), true)
-        }
         _ if is_retested && nodes.iter().all(|node| has_missed(*node)) => {
             let place = if nodes.len() > 1 && nodes == all { ", on every node" } else { "" };
             (format!("Further reads found {old} too{place}"), true)
@@ -136,7 +142,10 @@ fn evidence(
         Some((_, leader)) if is_retested && has_missed(Some(leader)) => {
             (format!("Further reads found {old} too, and so did the new leader {leader}"), true)
         }
-        Some(_) => ("The leader had changed".to_owned(), false),
+        Some((_, leader)) if has_missed(Some(leader)) => {
+            ("The leader had changed".to_owned(), false)
+        }
+        Some(_) => return Some(Loss::Unknown),
         None => return None,
     };
     Some(Loss::new(&evidence, is_proof, rest.next().is_some()))
@@ -156,21 +165,25 @@ fn refutes(operation: &Operation, value: Option<&Value>) -> bool {
         && value.is_some_and(|value| operation.input.get(0) == Some(value))
 }
 
-/// Returns whether all known `nodes` crashed after `last` and were down at one instant, no later than `until`.
-fn has_outage(
+/// Says how `nodes` ended, if they all did so after `last` and were down at one instant, no later than `until`.
+fn outage(
     nodes: &BTreeSet<Option<NodeId>>,
     last: &Operation,
     until: Nanos,
-    injections: &[Injection],
-) -> bool {
+    effects: &[Injection],
+) -> Option<&'static str> {
     // The answer to `last` may still be on its way when the nodes crash.
-    let crashes = injections.iter().filter(|one| {
-        one.is_crash() && one.ineffective.is_none() && (last.invoked..=until).contains(&one.start)
+    let crashes = effects.iter().filter(|fault| {
+        let is_proven = fault.ineffective.is_none() && fault.course != Course::Rolling;
+        fault.is_crash() && is_proven && (last.invoked..=until).contains(&fault.start)
     });
-    let is_down = |node: &NodeId, time| {
-        crashes.clone().any(|one| one.nodes.contains(node) && one.overlaps(time, time))
+    let is_down = |node: NodeId, time| {
+        crashes.clone().any(|fault| fault.nodes.contains(&node) && fault.overlaps(time, time))
     };
-    let mut instants = crashes.clone().filter_map(|one| Some(one.start.max(completed(last)?)));
-    nodes.iter().any(Option::is_some)
-        && instants.any(|time| nodes.iter().flatten().all(|node| is_down(node, time)))
+    let are_down = |time| nodes.iter().all(|node| node.is_some_and(|node| is_down(node, time)));
+    let answered = completed(last)?;
+    let has_outage = crashes.clone().any(|fault| are_down(fault.start.max(answered)));
+    let verb =
+        if crashes.clone().all(|fault| fault.form.is_none()) { "crashed" } else { "been down" };
+    (has_outage && !nodes.is_empty()).then_some(verb)
 }

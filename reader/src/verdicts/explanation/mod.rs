@@ -3,13 +3,14 @@
 //! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
 //! `other_key` recognise common violations by their operations, `loss` tells a lost write from a stale read, and
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
-//! `circumstances` adds the roles of the nodes and the faults, and
+//! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, `origin` puts that
 //! into words, and `checks` says which checks are worth a row. Nothing here changes a verdict or guesses a cause.
 
 mod checks;
 mod circumstances;
 mod collections;
+mod effects;
 mod levels;
 mod loss;
 mod origin;
@@ -25,10 +26,11 @@ mod transactions;
 mod tests;
 
 pub(crate) use checks::ShownChecks;
-pub(super) use circumstances::{fault_sentence, role_sentence};
+pub(crate) use circumstances::fault_bars;
+pub(super) use circumstances::{add_fault_bars, fault_sentence, role_sentence};
+pub(crate) use effects::effects;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::Origin;
-pub(super) use origin::strike_sentence;
 pub use promise::promise;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
@@ -57,8 +59,6 @@ const HEADLINE_LIMIT: usize = 200;
 const SHORTER_PROOFS: &str = "shorter_proofs";
 /// The fact of a check that lists the operations which an explanation does without, each after its violation's number.
 const UNNEEDED: &str = "unneeded_operations";
-/// The fact of a check that describes the last faults of each explained violation.
-const FAULT_CAPTIONS: &str = "fault_captions";
 
 /// The recorded data that explanations use. Any part may be empty.
 #[derive(Clone, Copy, Default)]
@@ -94,12 +94,8 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     if is_new && !shorter.is_empty() {
         check.facts.insert(SHORTER_PROOFS.to_owned(), serde_json::json!(shorter));
     }
-    if is_new && !recording.injections.is_empty() {
-        let explained = check.violations.iter().take(EXPLAINED);
-        let captions = explained.map(|one| circumstances::captions(one, recording.injections));
-        check.facts.insert(FAULT_CAPTIONS.to_owned(), captions.collect());
-    }
-    if is_new && !recording.observations.is_empty() {
+    // A stall is explained only for the report, when it has its origin already.
+    if is_new && !recording.observations.is_empty() && !check.facts.contains_key("origin") {
         let first = &check.violations[0];
         let is_register =
             recording.workload.is_some_and(|one| one.properties().object == Object::Register);
@@ -129,13 +125,6 @@ pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
     rows.filter(|row| !unneeded.contains(&(number, row.operation))).collect()
 }
 
-/// Describes the last faults of a violation, such as `n2 killed`.
-pub(crate) fn fault_captions(check: &Check, number: usize) -> Vec<String> {
-    let stored =
-        check.facts.get(FAULT_CAPTIONS).and_then(|all| Vec::deserialize(&all[number]).ok());
-    stored.unwrap_or_else(|| circumstances::captions(&check.violations[number], &[]))
-}
-
 /// Returns the first check that has violations, with the explanation of the first one.
 pub(crate) fn first(document: &VerdictDocument) -> Option<(&Check, Explanation)> {
     let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
@@ -149,7 +138,7 @@ pub fn headline(document: &VerdictDocument) -> String {
     }
     match document.checks.iter().find(|check| check.verdict == document.verdict) {
         Some(check) if check.verdict == Verdict::Valid => "No violation was found".to_owned(),
-        Some(check) => capitalized(&label(&check.message, HEADLINE_LIMIT)),
+        Some(check) => capitalized(&label(check.headline(), HEADLINE_LIMIT)),
         None => "The run has not been judged".to_owned(),
     }
 }
@@ -180,6 +169,8 @@ fn explanation(
                 other_key::diagnose(proof, recording.operations)
                     .or_else(|| collections::diagnose(proof, object))
             }
+            Object::Other => collections::diagnose(proof, Object::Other)
+                .or_else(|| proof.diagnose_pair(general(check, number, Some(proof)))),
             object => collections::diagnose(proof, object),
         }
     });

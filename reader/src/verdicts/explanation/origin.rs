@@ -4,12 +4,14 @@
 //! together with its leader, and neither is said to have served the request.
 
 use super::circumstances::{followed, leaders_between};
+use super::effects::{effects, listed};
+use super::proof::answer;
 use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::{Check, CheckName, OutcomeKind, Verdict, Violation};
-use faults::{Fault, NodeKind, Receipt, registry};
+use crate::verdicts::{Check, CheckName, OperationRow, OutcomeKind, Verdict, Violation};
+use faults::{NodeKind, Receipt};
 use history::{Nanos, NodeId};
 use records::Observation;
-use records::values::text::{and_more, duration, label};
+use records::values::text::{and_more, label};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +75,7 @@ impl Origin {
     }
 
     /// Returns whether the drawing of the first violation shows the fault that took effect at `start`.
-    pub(crate) fn fault_filter(check: &Check) -> impl Fn(Nanos) -> bool + use<> {
+    pub(super) fn fault_filter(check: &Check) -> impl Fn(Nanos) -> bool + use<> {
         let starts = Self::of(check).starts;
         move |start| starts.as_ref().is_none_or(|starts| starts.contains(&start))
     }
@@ -160,10 +162,10 @@ impl Origin {
         }
     }
 
-    /// Names the faults that touched both the nodes and the time of the failure of `check`, which showed at `to`.
+    /// Names the faults that are nearest to the failure of `check`, which showed at `to`.
     ///
-    /// The nodes are those of the proof and their leaders. A fault that had ended before the proof began is named only
-    /// if there is no other, and if it hit the very node at which the failure showed.
+    /// A fault that had ended before the proof began is named only if there is no other, and if it hit the very node at
+    /// which the failure showed.
     pub(in crate::verdicts) fn name_faults(
         &mut self,
         check: &Check,
@@ -171,84 +173,124 @@ impl Origin {
         facts: &Facts<'_>,
         receipts: &[Receipt],
     ) {
-        let first = check.violations.first();
-        let rows = first.map_or(&[][..], |one| &one.operations);
-        let contradicted = first.and_then(|one| one.explanation.as_ref()?.contradicted);
-        let conflict = rows.iter().find(|row| Some(row.operation) == contradicted);
+        let rows = check.violations.first().map_or(&[][..], |first| &first.operations);
         let recent = Nanos(to.0.saturating_sub(AFTERMATH_NANOS));
-        let from = conflict.or(rows.first()).map_or(recent, |row| row.invoked);
+        let from = contradicted(check).or(rows.first()).map_or(recent, |row| row.invoked);
         if self.groups.is_empty() && self.nodes.is_empty() && !self.is_forwarded {
             self.nodes.extend(
                 check.failed_nodes().into_iter().chain(rows.iter().filter_map(|row| row.node)),
             );
         }
-        let leaders = leaders_between(from, to, facts.observations);
-        let is_near = |node: &NodeId| self.nodes.contains(node) || leaders.contains(node);
-        let failing = self.failing_node(first);
-        // If only two replicas were compared, either may be the wrong one.
-        let is_tie = check.is(CheckName::Replicas) && self.nodes.len() == 2;
-        let suspected = if is_tie { self.nodes.clone() } else { Vec::from_iter(failing) };
-        let hits = |one: &Injection| suspected.iter().any(|node| one.targets().contains(node));
-        let receipt = |fault: &Injection| receipts.iter().find(|one| one.id == fault.id);
-        let moves_key = |one: &Injection| receipt(one).and_then(|one| self.moves_key(one));
-        let touches = |one: &&Injection| {
-            moves_key(one).unwrap_or_else(|| {
-                self.nodes.is_empty()
-                    || one.targets().iter().any(is_near)
-                    || one.cut.iter().any(|link| is_near(&link.from) && is_near(&link.to))
-            })
-        };
-        let earlier = facts.injections.iter().filter(|one| one.began <= to && may_matter(one));
-        let lasts_until = |one: &Injection, time: u64| one.end.is_none_or(|end| end.0 >= time);
+        let all = effects(facts.injections, facts.observations);
+        let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.as_of(to)));
+        let suspects = self.suspects(check);
+        let own = Vec::from_iter(earlier.iter().filter(|fault| hits(fault, &suspects)));
         // A replica keeps its damage, and a system that is stuck stays so.
         let is_lasting = check.is(CheckName::Replicas) || check.is(CheckName::Recovery);
-        let is_timely = |one: &&Injection| {
-            lasts_until(one, from.0) || is_lasting && (failing.is_none() || hits(one))
-        };
-        let mut named = Vec::from_iter(earlier.clone().filter(is_timely).filter(touches));
-        named.sort_by_key(|one| {
-            let is_between = conflict.is_some_and(|row| row.invoked <= one.start);
-            std::cmp::Reverse((moves_key(one), hits(one), one.is_crash() && is_between, one.start))
-        });
-        self.promote_writer(&mut named, conflict.and_then(|row| row.node));
+        let mut named = Vec::from_iter(earlier.iter().filter(|fault| {
+            fault.overlaps(from, to)
+                || is_lasting && (suspects.is_empty() || hits(fault, &suspects))
+        }));
+        self.rank(&mut named, check, &leaders_between(from, to, facts.observations), receipts);
         promote_partition(&mut named, from);
-        let suspects = named.iter().filter(|one| hits(one)).count();
-        let crash = if check.is(CheckName::Revisions) { self.last_crash(&named) } else { None };
+        let turning_point = self.turning_point(check, &named, to, facts);
         named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
-        if let Some(crash) = crash.filter(|crash| named.iter().all(|one| one.id != crash.id)) {
-            named.insert(0, crash);
+        if let Some(fault) = turning_point.filter(|fault| !named.contains(fault)) {
+            named.insert(if self.is_loss { named.len() } else { 0 }, fault);
         }
-        let describe = |one: &Injection| self.describe(one, receipt(one), to);
-        let before = earlier
-            .clone()
-            .rfind(|one| hits(one) && lasts_until(one, from.0.saturating_sub(AFTERMATH_NANOS)));
-        let fault = match before {
-            _ if check.is(CheckName::Replicas) && suspects > 1 => {
-                format!(
-                    "{}. It was the last of {suspects} on {}",
-                    describe(named[0]),
-                    listed(&suspected)
-                )
-            }
-            _ if !named.is_empty() => {
-                Vec::from_iter(named.iter().map(|one| describe(one))).join(". Also: ")
-            }
-            Some(before) => format!("None at that time. Shortly before: {}", describe(before)),
-            None if facts.injections.iter().all(|one| one.began > to) => {
-                "None had been injected".to_owned()
-            }
-            None => "None touched these nodes at that time".to_owned(),
-        };
-        (self.fault, self.starts) =
-            (fault + ".", Some(named.iter().map(|one| one.start).collect()));
+        let describe = |fault: &&Injection| self.describe(fault, receipts, to, facts);
+        let mut text = Vec::from_iter(named.iter().map(describe)).join(". Also: ");
+        let aftermath = Nanos(from.0.saturating_sub(AFTERMATH_NANOS));
+        if named.is_empty() {
+            text = match own.iter().rfind(|fault| fault.overlaps(aftermath, to)) {
+                Some(last) => format!("None at that time. Shortly before: {}", describe(last)),
+                None if facts.injections.iter().all(|fault| fault.began > to) => {
+                    "None had been injected".to_owned()
+                }
+                None => "None had an effect at that time".to_owned(),
+            };
+        } else if check.is(CheckName::Replicas) && own.len() > named.len() {
+            text += &format!(". In all, {} faults had hit {}", own.len(), listed(&suspects));
+        }
+        self.fault = text + ".";
+        self.starts = Some(named.iter().map(|fault| fault.start).collect());
     }
 
-    /// Either node of two contradicting revisions may be the wrong one, and a restart is what changes its count.
-    fn last_crash<'a>(&self, faults: &[&'a Injection]) -> Option<&'a Injection> {
-        let crashes = faults.iter().copied().filter(|fault| {
-            fault.is_crash() && fault.targets().iter().any(|node| self.nodes.contains(node))
+    /// Sorts the likeliest cause to the front. Faults that touched no node of the proof and no leader stay only if there
+    /// are no others, because a request may pass through any node.
+    fn rank(
+        &self,
+        faults: &mut Vec<&Injection>,
+        check: &Check,
+        leaders: &[NodeId],
+        receipts: &[Receipt],
+    ) {
+        let near = [self.nodes.as_slice(), leaders].concat();
+        let moves_key = |fault: &Injection| self.moves_key(receipt_of(fault, receipts)?);
+        let is_near = |fault: &&Injection| {
+            moves_key(fault).unwrap_or_else(|| {
+                self.nodes.is_empty()
+                    || hits(fault, &near)
+                    || fault
+                        .cut
+                        .iter()
+                        .any(|link| near.contains(&link.from) && near.contains(&link.to))
+            })
+        };
+        if faults.iter().any(is_near) {
+            faults.retain(is_near);
+        }
+        let suspects = self.suspects(check);
+        let conflict = contradicted(check);
+        faults.sort_by_key(|fault| {
+            let may_lose =
+                fault.is_crash() && conflict.is_some_and(|row| row.invoked <= fault.start);
+            let is_severe = !matches!(fault.fault.as_str(), "slow" | "disk-slow");
+            let nearness = (hits(fault, &suspects), may_lose, is_severe, fault.start);
+            std::cmp::Reverse((moves_key(fault), self.is_loss && may_lose, nearness))
         });
-        crashes.max_by_key(|fault| fault.start)
+        self.promote_writer(faults, conflict.and_then(|row| row.node));
+    }
+
+    /// Returns the nodes that may be the wrong ones. If only two replicas were compared, either may be.
+    fn suspects(&self, check: &Check) -> Vec<NodeId> {
+        if check.is(CheckName::Replicas) && self.nodes.len() == 2 {
+            return self.nodes.clone();
+        }
+        Vec::from_iter(self.failing_node(check.violations.first()))
+    }
+
+    /// Returns a fault that is named whatever its rank: the last restart of a node whose state is wrong, the fault since
+    /// which a node has not served, or the last crash before a write was missed.
+    fn turning_point<'a>(
+        &self,
+        check: &Check,
+        faults: &[&'a Injection],
+        to: Nanos,
+        facts: &Facts<'_>,
+    ) -> Option<&'a Injection> {
+        // Either node of two contradicting revisions may be the wrong one.
+        let nodes =
+            if check.is(CheckName::Revisions) { self.nodes.clone() } else { self.suspects(check) };
+        let own = faults.iter().copied().filter(|fault| hits(fault, &nodes));
+        match check.known_name()? {
+            CheckName::Revisions | CheckName::Replicas | CheckName::Crashes => {
+                own.filter(|fault| fault.ends_processes()).max_by_key(|fault| fault.start)
+            }
+            CheckName::Recovery => {
+                let served = facts.history.operations.iter().rfind(|operation| {
+                    operation.node == nodes.first().copied() && answer(operation).is_some()
+                })?;
+                let since = own.filter(|fault| (served.invoked..=to).contains(&fault.start));
+                since.min_by_key(|fault| fault.start)
+            }
+            _ if self.is_loss => faults
+                .iter()
+                .copied()
+                .filter(|fault| fault.is_crash())
+                .max_by_key(|fault| fault.start),
+            _ => None,
+        }
     }
 
     /// Moves the first fault of the node that acknowledged a write forward. A write is lost early, by such a fault,
@@ -271,33 +313,35 @@ impl Origin {
     }
 
     /// Says what a fault did, and how long before the failure at `to`.
-    fn describe(&self, fault: &Injection, receipt: Option<&Receipt>, to: Nanos) -> String {
-        let text = match (
-            receipt.and_then(strike_sentence),
-            receipt.and_then(|one| self.moves_key(one)),
-        ) {
-            (Some(sentence), _) => sentence,
-            (_, Some(true)) => format!("{} of the key's shard", fault.fault),
-            _ if fault.fault == "pause" && !fault.cut.is_empty() => {
-                fault.caption() + " and cut off"
-            }
-            _ => fault.caption(),
+    fn describe(
+        &self,
+        fault: &Injection,
+        receipts: &[Receipt],
+        to: Nanos,
+        facts: &Facts<'_>,
+    ) -> String {
+        let Some(receipt) = receipt_of(fault, receipts) else { return fault.sentence(None, to) };
+        let subject = match self.moves_key(receipt) {
+            Some(true) => Some(format!("{} of the key's shard", fault.fault)),
+            _ => fault.strike_sentence(receipt, to, facts.observations),
         };
-        timed(&text, fault, to) + &receipt.and_then(|one| self.lost_files(one)).unwrap_or_default()
+        fault.sentence(subject, to) + &self.lost_files(receipt).unwrap_or_default()
     }
 
-    /// Names the files that lost data in a power loss, if possible those of the node at which the failure showed.
+    /// Names the nodes that lost data in a power loss, and the files of one: if possible, where the failure showed.
     fn lost_files(&self, receipt: &Receipt) -> Option<String> {
         let files =
             BTreeMap::<NodeId, Vec<String>>::deserialize(&receipt.evidence["files"]).ok()?;
         let own = self.nodes.iter().find_map(|node| files.get_key_value(node));
+        let losers = Vec::from_iter(files.keys());
         let (node, files) = own.or(files.first_key_value())?;
         let named = listed(files.iter().take(NAMED_LIMIT).map(|file| label(file, 60)));
         let named = match files.len().saturating_sub(NAMED_LIMIT) {
             more if files.len() >= RECORDED_FILES => format!("{named}, and at least {more} more"),
             more => and_more(&named, more),
         };
-        Some(format!("; {node} lost unsynced data in {named}"))
+        let example = if losers.len() > 1 { format!(", {node}") } else { String::new() };
+        Some(format!("; {} lost unsynced data{example} in {named}", listed(losers)))
     }
 
     /// Says of which kinds the nodes of the failure are.
@@ -333,37 +377,18 @@ fn promote_partition(named: &mut [&Injection], written: Nanos) {
     }
 }
 
-/// A fault that takes nodes down is without a proven effect also if they never come back.
-fn may_matter(fault: &Injection) -> bool {
-    fault.ineffective.is_none()
-        || !fault.nodes.is_empty() && registry::by_name(&fault.fault).is_some_and(Fault::takes_down)
+fn hits(fault: &Injection, nodes: &[NodeId]) -> bool {
+    fault.targets().iter().any(|node| nodes.contains(node))
 }
 
-fn timed(text: &str, fault: &Injection, failed: Nanos) -> String {
-    let ago = |time: Nanos| duration(failed.0.saturating_sub(time.0));
-    let start = ago(fault.start);
-    match fault.end.filter(|end| *end < failed) {
-        Some(end) => format!("{text}, from {start} to {} before the failure", ago(end)),
-        None => format!("{text}, starting {start} before the failure"),
-    }
+/// The slow syncs before a power loss have its id, but its receipt does not describe them.
+fn receipt_of<'a>(fault: &Injection, receipts: &'a [Receipt]) -> Option<&'a Receipt> {
+    receipts.iter().find(|receipt| receipt.id == fault.id && receipt.fault == fault.fault)
 }
 
-fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
-    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
-}
-
-/// Describes a fault that struck at a moment.
-pub(in crate::verdicts) fn strike_sentence(receipt: &Receipt) -> Option<String> {
-    let strike = receipt.strike()?;
-    let what = match receipt.fault.as_str() {
-        "power-loss" => "lost power".to_owned(),
-        "kill" if receipt.how["orderly"] == true => "was told to stop".to_owned(),
-        "kill" => "was killed".to_owned(),
-        "pause" => "was paused".to_owned(),
-        "partition" => "was cut off".to_owned(),
-        class => format!("got the fault {class}"),
-    };
-    let others = listed(receipt.nodes.iter().filter(|node| **node != strike.node));
-    let with = if others.is_empty() { "" } else { ", together with " };
-    Some(format!("{} {what} {}{with}{others}", strike.node, strike.describe()))
+/// Returns the operation that the first wrong answer contradicts.
+fn contradicted(check: &Check) -> Option<&OperationRow> {
+    let first = check.violations.first()?;
+    let index = first.explanation.as_ref()?.contradicted?;
+    first.operations.iter().find(|row| row.operation == index)
 }

@@ -87,6 +87,29 @@ impl<'a> Proof<'a> {
         let Operation { process, f, .. } = self.culprit;
         format!("{} had finished{gap} before {process}'s {f} began.", self.name(earlier))
     }
+
+    /// Tells a conflict of two answered operations without repeating their arguments, which the drawing shows.
+    pub(super) fn diagnose_pair(&self, general: Diagnosis) -> Option<Diagnosis> {
+        let Violation { steps, blocked, .. } = self.violation;
+        let ([other], [step], [blocked]) = (&self.others[..], &steps[..], &blocked[..]) else {
+            return None;
+        };
+        answer(other)?;
+        let call = &blocked.text[..blocked.text.rfind("→ ")?];
+        let why = blocked.why.replace(&format!("{call}→ "), "");
+        let [first, second] = [*other, self.culprit]
+            .map(|operation| format!("{}'s {}", operation.process, operation.f));
+        let order = match precedes(other, self.culprit) {
+            true => format!("{first} had finished before {second} began."),
+            false => {
+                format!("{first} and {second} overlap, but neither order allows both answers.")
+            }
+        };
+        let state =
+            format!("{first} leaves {}, and then {second} cannot give its answer.", step.after);
+        let objection = Some(format!("counting only these operations, it {why}"));
+        Some(Diagnosis { objection, reasons: vec![order, state], ..general })
+    }
 }
 
 pub(super) fn precedes(first: &Operation, second: &Operation) -> bool {

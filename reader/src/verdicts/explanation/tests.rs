@@ -171,7 +171,11 @@ fn a_scene_lasts_from_the_last_fault_to_the_wrong_answer() {
     let document = judged("kv", "read null; write 41; read null", &[]);
     let found = scene(&document, &[partition(1), partition(2), partition(26)], &[]);
     let (nodes, key) = ([2, 1, 5].map(NodeId).to_vec(), Some("k7".to_owned()));
-    assert_eq!(found, Some(Scene { from: Nanos(2_000_000), to: Nanos(25_000_000), nodes, key }));
+    let to = Nanos(25_000_000);
+    assert_eq!(
+        found,
+        Some(Scene { from: Nanos(2_000_000), to, until: to, agreement: None, nodes, key })
+    );
 }
 
 #[test]
@@ -262,6 +266,8 @@ fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
     assert_eq!(explain("kv", "write 1; write 2; read null 1; read null 1", &polls).headline, lost);
     let untested = explain("kv", "write 1; write 2; read null 1", &polls);
     assert!(untested.headline == stale && untested.reasons.concat().contains("may be lost"));
+    let at_follower = explain("kv", "write 1; write 2; n3:read null 1", &polls);
+    assert!(!at_follower.reasons.concat().contains("lost"));
 }
 
 #[test]
@@ -321,7 +327,7 @@ fn the_fault_that_is_named_touched_the_nodes_and_the_time_of_the_proof() {
         (vec![never_back], "n1 killed, starting 9.0 ms before the failure."),
         (
             vec![kill(1, 1, 2), partition(12), kill(3, 16, 17)],
-            "None touched these nodes at that time.",
+            "n3 killed, from 9.0 ms to 8.0 ms before the failure. Also: n5 cut off from n1 n2 n4, starting 13.0 ms before the failure.",
         ),
         (
             vec![kill(2, 1, 2)],
@@ -379,7 +385,9 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
     let origin = json!(origin);
     assert_eq!(origin["kind"], "filer (n2)");
     assert!(
-        origin["fault"].to_string().contains("; n2 lost unsynced data in db, wal/1, and 1 more"),
+        origin["fault"]
+            .to_string()
+            .contains("; n1, n2 lost unsynced data, n2 in db, wal/1, and 1 more"),
         "{origin}"
     );
 }
@@ -391,6 +399,26 @@ fn receipt(fault: &str, node: &str, start: u64, end: u64) -> faults::Receipt {
     serde_json::from_value(receipt).unwrap()
 }
 
+#[test]
+fn a_fault_is_told_as_far_as_it_had_come() {
+    let mut late = receipt("power-loss", "n2", 16, 40);
+    late.in_effect = Some(Nanos(30_000_000));
+    let slow = faults::Receipt { how: json!({"slow_ms": 5}), ..late.clone() };
+    let mut pause = receipt("pause", "n2", 16, 40);
+    pause.cut = vec![faults::Link::new(NodeId(1), NodeId(2))];
+    let resumed =
+        faults::Receipt { evidence: json!({"paused_until": 19_000_000}), ..pause.clone() };
+    for (receipt, text) in [
+        (late, "None had an effect at that time."),
+        (slow, "syncs of n2 slowed, starting 9.0 ms before the failure."),
+        (pause, "n2 cut off and at first paused, starting 9.0 ms before the failure."),
+        (resumed, "n2 paused, from 9.0 ms to 6.0 ms before the failure, and still cut off."),
+    ] {
+        let injections = crate::verdicts::injection::injections(&[receipt], &[]);
+        assert_eq!(json!(origin(&injections, &[]))["fault"], text);
+    }
+}
+
 fn is_lost(input: &CheckInput) -> bool {
     super::headline(&judge(input, &CheckOptions::default()).unwrap().0).contains(" is lost: ")
 }
@@ -400,12 +428,15 @@ fn crashes_prove_a_loss_only_if_all_nodes_were_down_at_once_after_the_value_was_
     let kill = |node, start, end| receipt("kill", node, start, end);
     let mut idle = kill("n2", 17, 19);
     idle.effective = false;
+    let mut rolling = receipt("crash", "n2", 17, 19);
+    rolling.how = json!({"kind": "rolling"});
     let (unseen, seen) = ("write@other 7", "n1:read null 2");
     for (case, between, second, expected) in [
         ("an outage", unseen, kill("n2", 17, 19), true),
         ("seen afterwards", seen, kill("n2", 17, 19), false),
         ("one after the other", unseen, kill("n2", 19, 20), false),
         ("without effect", unseen, idle, false),
+        ("rolling", unseen, rolling, false),
         ("down already", unseen, kill("n2", 6, 19), false),
     ] {
         let mut input = input("kv", &format!("write 1; write 2; {between}; read null 1"), &[]);
@@ -427,7 +458,7 @@ fn reads_prove_no_loss_if_their_nodes_are_unknown_or_the_history_is_cut() {
 fn an_old_fault_is_named_only_if_it_hit_the_failing_node() {
     let input = input("kv", "read null", &[(0, "n1", "leader", 1), (9_000, "n2", "leader", 2)]);
     let check = Check::new("recovery", Verdict::Invalid, "n3 is behind").at_nodes(&[NodeId(3)]);
-    for (node, text) in [(1, "None touched"), (2, "None touched"), (3, "n3 killed")] {
+    for (node, text) in [(1, "None had"), (2, "None had"), (3, "n3 killed")] {
         let (injections, observations) = (&[kill(node, 4_000, 5_000)], &input.observations);
         let facts = Facts { injections, observations, ..Facts::of(&input.history) };
         let mut origin = Origin::default();

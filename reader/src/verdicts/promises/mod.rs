@@ -98,10 +98,7 @@ fn invalid(
             headline: label(&headline, 200),
             promise: promise(&check, None),
             reasons: reasons.iter().map(|reason| printable(reason)).collect(),
-            circumstances: fault_sentence(&check, time, facts.injections)
-                .into_iter()
-                .chain(role)
-                .collect(),
+            circumstances: fault_sentence(&check, time, facts).into_iter().chain(role).collect(),
             ..Explanation::default()
         };
         let violation = Violation {

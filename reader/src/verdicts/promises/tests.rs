@@ -78,7 +78,7 @@ fn the_earliest_violation_is_explained_with_its_moment_and_details() {
     let explanation = check.violations[0].explanation.as_ref().unwrap();
     assert_eq!(explanation.reasons, ["n2 reported this at 8.00 s.", "Details: {\"x\":1}"]);
     let second = check.violations[1].explanation.as_ref().unwrap().circumstances.concat();
-    assert!(second.contains("(n2 killed) had ended 2.000 s earlier"), "{second}");
+    assert!(second.contains("n2 killed, from 4.000 s to 2.000 s before"), "{second}");
     assert_eq!(explanation.circumstances, [""; 0]);
     assert_eq!(
         check.failed_nodes(),

@@ -1,5 +1,6 @@
 //! The model of a cluster: one map, which a node serves while it reaches a leader that reaches a majority.
 
+use super::trace::{Bug, Condition, Trace};
 use faults::{AppliedPlan, Link, NetworkPlan, Random};
 use history::NodeId;
 use parking_lot::{Mutex, MutexGuard};
@@ -97,6 +98,8 @@ pub(super) struct ClusterState {
     pub(super) leader: NodeId,
     pub(super) term: u64,
     pub(super) exit_hook: Option<Arc<ExitHook>>,
+    pub(super) trace: Trace,
+    pub(super) started: Instant,
     missed_heartbeats: u32,
     is_whole: bool,
     heals: u32,
@@ -120,6 +123,8 @@ impl Cluster {
             leader: NodeId(1),
             term: 1,
             exit_hook: None,
+            trace: Trace::default(),
+            started: Instant::now(),
             missed_heartbeats: 0,
             is_whole: true,
             heals: 0,
@@ -152,6 +157,10 @@ impl Cluster {
     /// Sends the harness a signal, as Ctrl-C does.
     pub(crate) fn interrupt(&self) {
         self.lock().signals.send_modify(|count| *count += 1);
+    }
+
+    pub(crate) fn plant(&self, bug: Bug) {
+        self.lock().trace.bug = Some(bug);
     }
 
     /// Stops or resumes the updates of a node's own copy. The node goes on serving through the leader.
@@ -197,7 +206,7 @@ impl ClusterState {
         sends(a, b) && sends(b, a)
     }
 
-    fn has_quorum(&self, node: NodeId) -> bool {
+    pub(super) fn has_quorum(&self, node: NodeId) -> bool {
         let reached = self.nodes.keys().filter(|peer| self.are_connected(node, **peer));
         reached.count() > self.nodes.len() / 2
     }
@@ -227,8 +236,9 @@ impl ClusterState {
         }
     }
 
-    /// Counts a heal if the cluster has become whole since the last call.
+    /// Extends the trace, and counts a heal if the cluster has become whole since the last call.
     pub(super) fn note_heal(&mut self) {
+        self.extend_trace();
         let is_whole =
             self.network == NetworkPlan::default() && self.nodes.values().all(Node::is_running);
         if !std::mem::replace(&mut self.is_whole, is_whole) && is_whole {
@@ -238,6 +248,16 @@ impl ClusterState {
 
     pub(super) fn reply(&mut self, node: NodeId, operation: &KvOperation) -> Reply {
         self.note_heal();
+        if self.trace.has(Bug::StaleWhileCutOff, Condition::CutOff(node)) {
+            if let KvOperation::Read { key } = operation {
+                let own = self.nodes[&node].copy.values.get(key);
+                self.trace.has_stale_read |= own != self.data.values.get(key);
+            }
+            return Reply::Stale;
+        }
+        if self.trace.has(Bug::StuckAfterPause, Condition::Paused(node)) {
+            return Reply::Refuse("stuck");
+        }
         let (heals, since_heal) = (self.heals, self.healed_at.elapsed());
         let call = Call { node, operation: operation.clone(), heals, since_heal };
         self.behaviour.reply.as_ref().map_or(Reply::Serve, |reply| reply(&call))

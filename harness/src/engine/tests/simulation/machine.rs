@@ -1,6 +1,7 @@
 //! The launcher and the network of a simulated cluster. No socket is opened: the port of an address names its node.
 
 use super::cluster::{Cluster, HEARTBEAT};
+use super::trace::{Bug, Condition};
 use faults::netns::Namespaces;
 use faults::{AppliedPlan, BoxFuture, CpuShare, EnvironmentError, Network, NetworkPlan};
 use faults::{ProcessState, ProcessUsage};
@@ -30,7 +31,9 @@ impl Launcher for Cluster {
         if state.behaviour.loses_writes {
             Arc::make_mut(&mut state.data).values.clear();
         }
-        let ready_at = Instant::now().checked_add(state.behaviour.restart_time);
+        let is_broken = state.trace.has(Bug::NeverRestarts, Condition::Down(spec.node));
+        let time = if is_broken { Duration::MAX } else { state.behaviour.restart_time };
+        let ready_at = Instant::now().checked_add(time);
         let node = state.node(spec.node);
         (node.pid, node.ready_at, node.exit, node.is_paused) =
             (node.pid + 1, ready_at, None, false);

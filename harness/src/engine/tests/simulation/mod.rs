@@ -14,14 +14,17 @@
 mod cluster;
 mod machine;
 mod system;
+mod trace;
 
 pub(super) use cluster::{Call, Cluster, Reply};
+pub(super) use trace::{Bug, Condition, Trace};
 
 use crate::engine::start::{Launch, RunSetup};
 use crate::engine::{self, Host, Options, RunResult, Signals};
 use clap::{Args, FromArgMatches};
 use cluster::Behaviour;
 use parking_lot::Mutex;
+use reader::output::exhibits::{self, Sources};
 use reader::verdicts::judging::{self, CheckOptions};
 use reader::verdicts::{Check, VerdictDocument};
 use records::RunFolder;
@@ -147,14 +150,15 @@ impl Simulation {
             options: &self.options,
             sink: events.clone(),
             signals: Signals { count: cluster.signals() },
-            launch: launch(cluster),
+            launch: launch(cluster.clone()),
             clock: clock.clone(),
             secrets: Secrets::default(),
         };
         let ended = tokio::time::timeout(HANG_LIMIT, Box::pin(engine::run(setup))).await;
         let result = ended.unwrap_or_else(|_| Err(Failure::environment("the run hangs")));
         let events = std::mem::take(&mut *events.0.lock());
-        SimulatedRun { result, plan, folder, events, took: clock.elapsed(), directory }
+        let trace = std::mem::take(&mut cluster.lock().trace);
+        SimulatedRun { result, plan, folder, events, trace, took: clock.elapsed(), directory }
     }
 
     fn request(&self, flags: &str, directory: &TempDir) -> Request {
@@ -201,6 +205,7 @@ pub(super) struct SimulatedRun {
     pub(super) folder: RunFolder,
     /// What the terminal would have been told, and when.
     pub(super) events: Vec<(Duration, Event)>,
+    pub(super) trace: Trace,
     /// The simulated length of the run.
     pub(super) took: Duration,
     directory: TempDir,
@@ -225,7 +230,9 @@ impl SimulatedRun {
 
     /// Judges the folder as `harness check` does.
     pub(super) fn judge_again(&self) -> VerdictDocument {
-        judging::judge_folder(&self.folder, &CheckOptions::default()).unwrap().document
+        let mut judged = judging::judge_folder(&self.folder, &CheckOptions::default()).unwrap();
+        exhibits::attach(&mut judged.document, &Sources::new(&self.folder, &judged.recorded));
+        judged.document
     }
 
     /// Returns the lines of a file such as `history.jsonl`, without its header.

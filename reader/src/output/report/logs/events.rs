@@ -121,7 +121,7 @@ fn of_observation(time: Nanos, what: &Observed) -> Option<RunEvent> {
                 ExitCause::Stop => "at the end of the run",
                 ExitCause::NotReady => "because it did not become ready",
                 ExitCause::Permitted => "which a fault permits",
-                ExitCause::Unexplained => "which no fault explains",
+                ExitCause::Unexplained => "unexpectedly",
             };
             (Some(*node), EventKind::Exit, format!("{status}, {cause}"))
         }

@@ -171,7 +171,7 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
         headline: capitalized(&headline(interval, found)),
         promise: promise(check, None),
         reasons: sentences.clone(),
-        circumstances: Vec::from_iter(fault_sentence(check, until, facts.injections)),
+        circumstances: Vec::from_iter(fault_sentence(check, until, facts)),
         ..Explanation::default()
     };
     let faults = facts.injections.iter().filter(|one| one.overlaps(from, until));

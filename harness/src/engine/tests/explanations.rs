@@ -1,0 +1,134 @@
+//! Plants one cause of failure among the faults of a run, and compares the explanation with what happened to the nodes.
+//!
+//! The oracle reads the text that a user sees, and the trace of the simulated cluster. It reads no receipt.
+//! `EXPLAINED_SEEDS=0..500` makes more runs.
+
+use super::simulation::{Bug, Condition, SimulatedRun, Simulation};
+use history::NodeId;
+use reader::output::report::{self, Inputs};
+use records::values::exit::Exit;
+use regex::Regex;
+use serde_json::json;
+use std::time::Duration;
+
+const FLAGS: &str = "--nodes 5 --clients 10 --keys 3 --faults all --time 60s";
+/// Sentences round their times by less than this, in seconds.
+const ROUNDING: f64 = 0.000_6;
+/// The harness sees that a node is ready within this time, in seconds.
+const READY_POLL: f64 = 0.3;
+
+fn nodes(text: &str) -> Vec<NodeId> {
+    text.split([' ', ',']).flat_map(str::parse).collect()
+}
+
+/// Asserts that words such as `n1 paused` are true between two times. Returns what they say.
+fn verify(run: &SimulatedRun, words: &str, from: f64, to: f64) -> Vec<Condition> {
+    let words = words.split(" bridged by ").next().unwrap();
+    let (subject, peers) = words.split_once(" cut off from ").unwrap_or((words, ""));
+    let at_start = run.trace.during(from - ROUNDING, from + ROUNDING).concat();
+    let each = |condition: fn(NodeId) -> Condition| nodes(subject).into_iter().map(condition);
+    if words.contains("killed") || words.contains("told to stop") {
+        // A node may run in between, as in a crash loop.
+        let at_end = run.trace.during(to - READY_POLL, to).concat();
+        assert!(each(Condition::Down).all(|down| at_start.contains(&down)), "{words}: {from}");
+        assert!(each(Condition::Down).any(|down| at_end.contains(&down)), "{words}: {to}");
+        return each(Condition::Down).collect();
+    }
+    let mut said = Vec::from_iter(match words {
+        _ if words.contains("paused") => each(Condition::Paused),
+        _ if words.starts_with("slow") => each(Condition::Slow),
+        _ => each(Condition::CutOff),
+    });
+    for peer in nodes(peers) {
+        said.extend(nodes(subject).into_iter().map(|node| Condition::Held(node, peer)));
+        said.push(Condition::CutOff(peer));
+    }
+    let periods = run.trace.during(from + ROUNDING, to - ROUNDING);
+    for actual in periods.iter().chain([&at_start]) {
+        assert!(said.iter().all(|claim| actual.contains(claim)), "{words}: {from}–{to} {actual:?}");
+    }
+    said
+}
+
+/// Verifies the line `Fault`, and returns whether it names the planted cause.
+fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
+    let failed = Inputs::load(&run.folder).scene().unwrap().to.as_seconds();
+    let (planted, cause) = run.trace.cause.unwrap();
+    let clause = Regex::new(
+        r"([^:]+), (?:starting|from) ([0-9.]+ [mn]?s)(?: to ([0-9.]+ [mn]?s))? before the failure(, and (?:still cut off|cut off until ([0-9.]+ [mn]?s)))?",
+    );
+    let clause = clause.unwrap();
+    assert_eq!(clause.find_iter(line).count(), line.matches("the failure").count(), "{line}");
+    let mut is_named = false;
+    for parts in clause.captures_iter(line) {
+        let time = |group| match parts.get(group).and_then(|ago| ago.as_str().split_once(' ')) {
+            Some((number, "s")) => failed - number.parse::<f64>().unwrap(),
+            Some((number, "ms")) => failed - number.parse::<f64>().unwrap() / 1e3,
+            _ => failed,
+        };
+        let mut claims = vec![(parts[1].trim().to_owned(), time(3))];
+        if parts.get(4).is_some() {
+            claims.push((parts[1].replace("paused", "cut off"), time(5)));
+        }
+        for (words, end) in claims {
+            let is_timely = (time(2) - ROUNDING..end + ROUNDING).contains(&planted);
+            is_named |= verify(run, &words, time(2), end).contains(&cause) && is_timely;
+        }
+    }
+    if line.starts_with("None") {
+        assert_eq!(run.trace.during(failed - ROUNDING, failed)[0], [], "{line}");
+    }
+    is_named
+}
+
+fn verify_report(run: &SimulatedRun) {
+    let page = report::page(&run.folder);
+    for violation in &page.violations {
+        let drawing = json!(violation.drawing);
+        for band in drawing["bands"].as_array().unwrap() {
+            let time = |end: &str| {
+                (drawing["origin"].as_f64().unwrap() + band[end].as_f64().unwrap()) / 1e9
+            };
+            verify(run, band["text"].as_str().unwrap(), time("start"), time("end"));
+        }
+        if violation.explanation.reasons.concat().contains("Every node had crashed") {
+            let period = [violation.start, violation.end].map(|micros| micros as f64 / 1e6);
+            let actual = run.trace.during(period[0], period[1]).concat();
+            assert!((1..=5).all(|node| actual.contains(&Condition::Down(NodeId(node)))));
+        }
+    }
+    for band in page.faults.iter().filter(|band| band.effective == Some(false)) {
+        let stops_nodes = ["kill", "crash", "pause"].contains(&band.fault.as_str());
+        assert!(!stops_nodes || nodes(&band.detail).is_empty(), "{band:?}");
+    }
+}
+
+#[test]
+#[allow(clippy::print_stderr, reason = "the lines are the measurement")]
+fn explanations_are_true_and_name_the_planted_cause() {
+    let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| "0..5".to_owned());
+    let (first, end) = seeds.split_once("..").unwrap();
+    let mut named = Vec::new();
+    for seed in first.parse::<usize>().unwrap()..end.parse().unwrap() {
+        let bug = Bug::ALL[seed % Bug::ALL.len()];
+        let armed = Duration::from_secs(3 + seed as u64 % 7);
+        let system = Simulation::default().at(armed, move |cluster| cluster.plant(bug));
+        // Only the plan of a whole minute has themes.
+        let system = system.editing(|plan| plan.time = Duration::from_secs(14)).fail_fast();
+        let run = system.run(&format!("{FLAGS} --seed {seed}"));
+        if run.result.as_ref().unwrap().exit != Exit::Invalid {
+            continue;
+        }
+        let origins = run.verdict().checks.iter().filter_map(|check| check.facts.get("origin"));
+        let line: String = origins.filter_map(|origin| origin["fault"].as_str()).collect();
+        verify_report(&run);
+        let is_named = verify_sentences(&run, &line);
+        eprintln!("{bug:?}, named: {is_named}, seed {seed}: {line} {:?}", run.trace.cause);
+        // No record says which of a node's restarts made it diverge.
+        if bug != Bug::DivergesInRestart {
+            named.push(is_named);
+        }
+    }
+    let count = named.iter().filter(|is_named| **is_named).count();
+    assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());
+}
