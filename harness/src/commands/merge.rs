@@ -37,7 +37,11 @@ pub(super) fn merge(
         ));
     };
     let count = first.shard.count;
-    let header = NightHeader { shard: Shard::SINGLE, ..first.clone() };
+    let mut header = NightHeader { shard: Shard::SINGLE, ..first.clone() };
+    if shards.values().any(|shard| shard.header.commit != first.commit) {
+        announce(false, "Warning", "the shards tested different commits, so the night names none");
+        header.commit = None;
+    }
     let total: usize = shards.values().map(|shard| shard.runs.len()).sum();
     if let Some(fuller) = NightJournal::similar(results, &header)
         .find(|one| one.header == header && one.runs.len() > total)

@@ -88,6 +88,7 @@ fn ci_services_get_the_headline_and_no_pass_for_an_unknown_verdict() {
             && junit.contains(&format!("<failure message=\"{HEADLINE}")),
         "{junit}"
     );
+    assert!(junit.contains("classname=\"harness.kv.reference nodes="), "{junit}");
     place.file("empty", "{\"history\":1,\"workload\":\"kv\"}\n");
     assert!(written(&place, "empty --as junit").contains("<error "));
     let mut command = place.command("report results/old ./results/old empty --as github");

@@ -63,6 +63,7 @@ const FOLDERS: &[Folder] = folders! {
         "crash-points": "a power loss at each disk operation of one server";
         "crash-states": "second servers on what a power loss could have left";
         "ci": "GitHub, GitLab and cron; nights of many runs";
+        "known-failures": "nights that pass with a known bug; new, back and gone";
         "cargo-test" or "testing": "start a run from `cargo test`";
         "hosts": "nodes on several hosts, through ssh";
         "etcd": "test a release of etcd";

@@ -174,8 +174,8 @@ fn render(
     let page = || report::build(inputs);
     Ok(match args.kind {
         ReportKind::Html => report::html(inputs, &page()),
-        ReportKind::Markdown => report::markdown(&page()),
-        ReportKind::Junit => ci::junit(&page()),
+        ReportKind::Markdown => report::markdown(inputs, &page()),
+        ReportKind::Junit => ci::junit(&page(), inputs.plan.as_ref()),
         ReportKind::Trace => trace::trace(&page(), history()?, inputs.clock),
         ReportKind::Edn => {
             let export = edn::edn(history()?, args.key.as_deref())?;
@@ -187,7 +187,7 @@ fn render(
         }
         ReportKind::Github => {
             let page = page();
-            append_job_summary(&report::markdown(&page))?;
+            append_job_summary(&report::markdown(inputs, &page))?;
             ci::annotations(&page)
         }
     })

@@ -16,17 +16,28 @@ pub struct TestCase {
     pub message: String,
     /// The details of a test that did not pass.
     pub lines: Vec<String>,
+    /// Whether the user has accepted this failure, which makes it a skipped test.
+    pub is_known: bool,
+}
+
+impl TestCase {
+    pub fn new(name: &str, verdict: Verdict, message: &str) -> Self {
+        let name = name.to_owned();
+        Self { name, verdict, message: message.to_owned(), lines: Vec::new(), is_known: false }
+    }
 }
 
 /// Renders a test suite. `kind` is the workload, or `nightly`.
 pub fn suite(kind: &str, name: &str, cases: &[TestCase]) -> String {
     let count = |verdict| cases.iter().filter(|case| case.verdict == verdict).count();
-    let (tests, failures) = (cases.len(), count(Verdict::Invalid));
+    let tests = cases.len();
+    let skipped = cases.iter().filter(|case| case.is_known).count();
+    let failures = count(Verdict::Invalid) - skipped;
     let errors = count(Verdict::Error) + count(Verdict::Unknown);
     let (kind, name) = (escape(kind), escape_whole(name));
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"{name}\" tests=\"{tests}\" \
-         failures=\"{failures}\" errors=\"{errors}\">\n"
+         failures=\"{failures}\" errors=\"{errors}\" skipped=\"{skipped}\">\n"
     );
     let mut taken = BTreeSet::new();
     for case in cases {
@@ -48,6 +59,7 @@ fn result(case: &TestCase) -> String {
     let message = escape(&case.message);
     let tag = match case.verdict {
         Verdict::Valid => return format!("<system-out>{message}</system-out>"),
+        Verdict::Invalid if case.is_known => "skipped",
         Verdict::Invalid => "failure",
         Verdict::Error | Verdict::Unknown => "error",
     };
@@ -62,10 +74,8 @@ mod tests {
     #[test]
     fn every_test_has_its_own_name_and_its_message_in_the_body() {
         let case = |name: &str, verdict| TestCase {
-            name: name.to_owned(),
-            verdict,
-            message: "a < b".to_owned(),
             lines: vec!["::why".to_owned()],
+            ..TestCase::new(name, verdict, "a < b")
         };
         let cases = [
             case("x", Verdict::Valid),

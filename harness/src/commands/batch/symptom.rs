@@ -6,6 +6,8 @@ use reader::verdicts::{Check, CheckName, OutcomeKind, Reason, Verdict, VerdictDo
 use records::values::text::{label, without_more};
 use records::{ExitCause, Observation, Observed};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeSet;
 use workloads::Rule;
 
 /// One way in which a check did not pass.
@@ -26,28 +28,75 @@ pub(crate) struct Symptom {
 }
 
 impl Symptom {
+    fn new(check: &Check, workload: &str) -> Self {
+        let (promise, (kind, released_kind)) = match check.verdict {
+            Verdict::Invalid => (promise(check, workloads::by_name(workload)), kinds(check)),
+            _ => (String::new(), (without_details(&check.message), None)),
+        };
+        let reason = if check.verdict == Verdict::Invalid { check.code() } else { None };
+        let reason = reason.map(str::to_owned);
+        Self { check: check.name.clone(), promise, kind, reason, released_kind }
+    }
+
+    /// Returns what tells this symptom from others of its check. The ids of causes hash it, so it must never change.
+    pub(crate) fn identity(&self) -> &str {
+        match self.reason.as_deref() {
+            Some(code) if code == Rule::ReleasedTwice.code() => Rule::TokenRevived.code(),
+            code => code.unwrap_or(&self.kind),
+        }
+    }
+
     /// Returns whether both are the same failure. With equal reasons they are, however their messages are worded.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let has_same_reason = self.reason.is_some() && self.reason == other.reason;
         let was = |new: &Self, old: &Self| new.released_kind.as_ref() == Some(&old.kind);
-        (&self.check, &self.promise) == (&other.check, &other.promise)
+        // Earlier releases gave the report of a sanitizer the promise of any other crash.
+        let has_same_promise = self.promise == other.promise || self.check == "crashes";
+        self.check == other.check
+            && has_same_promise
             && (has_same_reason || self.kind == other.kind || was(self, other) || was(other, self))
     }
 }
 
 /// Returns the symptoms of the checks that decided the verdict. A valid run has none.
 pub(crate) fn symptoms(document: &VerdictDocument, workload: &str) -> Vec<Symptom> {
-    let decides =
-        |check: &&Check| check.verdict == document.verdict && check.verdict != Verdict::Valid;
-    let symptom = |check: &Check| {
-        let (promise, (kind, released_kind)) = match check.verdict {
-            Verdict::Invalid => (promise(check, workloads::by_name(workload)), kinds(check)),
-            _ => (String::new(), (without_details(&check.message), None)),
-        };
-        let reason = check.code().filter(|_| check.verdict == Verdict::Invalid).map(str::to_owned);
-        Symptom { check: check.name.clone(), promise, kind, reason, released_kind }
-    };
-    document.checks.iter().filter(decides).map(symptom).collect()
+    deciding_checks(document).map(|check| Symptom::new(check, workload)).collect()
+}
+
+fn deciding_checks(document: &VerdictDocument) -> impl Iterator<Item = &Check> {
+    let failed = document.checks.iter().filter(|check| check.verdict != Verdict::Valid);
+    failed.filter(|check| check.verdict == document.verdict)
+}
+
+/// Like [`symptoms`], but includes the later failures of each check. Each symptom comes with a check that describes it.
+pub(crate) fn failures(document: &VerdictDocument, workload: &str) -> Vec<(Symptom, Check)> {
+    let mut failures = Vec::new();
+    for first in deciding_checks(document) {
+        let mut seen = BTreeSet::new();
+        for check in std::iter::once(first.clone()).chain(later_failures(first)) {
+            let symptom = Symptom::new(&check, workload);
+            if seen.insert(symptom.identity().to_owned()) {
+                failures.push((symptom, check));
+            }
+        }
+    }
+    failures
+}
+
+fn later_failures(first: &Check) -> impl Iterator<Item = Check> {
+    let fact = if first.is(CheckName::Crashes) { "unexplained" } else { "other_failures" };
+    let items = first.facts.get(fact).and_then(Value::as_array).into_iter().flatten();
+    items.filter_map(Value::as_str).map(|item| {
+        let mut check = Check::new(&first.name, first.verdict, item);
+        if let Some(promise) = first.facts.get("promise") {
+            check = check.fact("promise", promise.clone());
+        }
+        if first.code().is_some() {
+            check = check.fact("reason", item);
+            check.message = kinds(&check).0;
+        }
+        check
+    })
 }
 
 /// Returns the `kind` and the `released_kind` of an invalid check.

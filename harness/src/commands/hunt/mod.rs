@@ -104,6 +104,7 @@ fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
     Ok(NightPlan {
         name: "hunt".to_owned(),
         budget: None,
+        known: [].into(),
         combinations: combinations.collect::<Result<_, _>>()?,
     })
 }

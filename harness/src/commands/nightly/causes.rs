@@ -1,134 +1,152 @@
 //! Groups the runs that did not pass by their cause: one symptom of one system, after one class of faults.
 //!
-//! A run usually has several faults before its failure, and may have several symptoms, so grouping is a greedy set
-//! cover: the cause that matches the most remaining runs gets the next row. Ties go to the fault that came closest to
-//! the failures. If a symptom has appeared without any fault, that cause matches all runs with the symptom.
+//! Each symptom of an invalid run gets a cause, so that a known symptom cannot hide another one. A run usually has
+//! several faults before its failure, so the runs of a symptom are grouped by a greedy set cover. A cause that the plan
+//! lists or that an earlier night had is preferred to a new one, which keeps the ids stable.
 //!
 //! The fault of a cause is only a suspect. `harness shrink` finds out which faults are needed.
 
 use super::journal::NightJournal;
 use super::record::RunRecord;
-use crate::commands::batch::Symptom;
+use crate::commands::batch::{RunCommand, Symptom};
 use reader::verdicts::Verdict;
 use serde::Serialize;
+use sha2::{Digest, Sha256};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// What the runs of one row have in common.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+/// What several runs of a night have in common.
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct Cause<'a> {
+    /// The hash of the symptom, and the fault: `3fa2c1-partition`.
+    pub(super) id: String,
     pub(super) verdict: Verdict,
     pub(super) system: &'a str,
     #[serde(flatten)]
     pub(super) symptom: &'a Symptom,
     /// `None` if the symptom needs no fault, or if the runs are not invalid.
     pub(super) fault: Option<&'a str>,
-}
-
-impl<'a> Cause<'a> {
-    /// Returns the candidate causes of a run.
-    fn candidates(run: &'a RunRecord) -> impl Iterator<Item = Self> {
-        run.symptoms.iter().flat_map(move |symptom| {
-            let faults = run.suspects.iter().map(|class| Some(class.as_str()));
-            let faults = faults.chain(run.suspects.is_empty().then_some(None));
-            faults.map(move |fault| Self {
-                verdict: run.verdict,
-                system: &run.system,
-                symptom,
-                fault,
-            })
-        })
-    }
-
-    fn shares_symptom(&self, run: &RunRecord) -> bool {
-        run.verdict == self.verdict
-            && run.system == self.system
-            && run.symptoms.iter().any(|one| one.is_same(self.symptom))
-    }
-
-    /// Returns how many other fault classes came between this cause's fault and the failure, or `None` if the run does
-    /// not match.
-    fn distance(&self, run: &RunRecord) -> Option<usize> {
-        let position = |fault| run.suspects.iter().position(|class| class == fault);
-        self.shares_symptom(run).then(|| self.fault.map_or(Some(0), position))?
-    }
-
-    /// Returns the label for the fault under which the symptom appeared.
-    pub(super) fn fault_text(&self) -> &str {
-        self.fault.unwrap_or(if self.verdict == Verdict::Invalid { "none needed" } else { "–" })
-    }
-}
-
-/// A cause with its runs.
-#[derive(Debug, Serialize)]
-pub(super) struct CauseRow<'a> {
-    #[serde(flatten)]
-    pub(super) cause: Cause<'a>,
-    /// The start time of the earliest night with this cause; `None` if the cause is new.
-    pub(super) first_seen: Option<&'a str>,
-    /// How many earlier nights had this cause.
-    pub(super) earlier_nights: usize,
     /// The kinds of the other symptoms of these runs.
     pub(super) also: BTreeSet<&'a str>,
-    /// The runs, never empty. The shortest comes first, because it is the easiest to read.
+    /// The runs, never empty. The first is the best example.
     pub(super) runs: Vec<&'a RunRecord>,
 }
 
-impl<'a> CauseRow<'a> {
-    fn new(cause: Cause<'a>, mut runs: Vec<&'a RunRecord>, earlier: &'a [NightJournal]) -> Self {
+/// The causes of a night, by their ids.
+pub(super) type Causes<'a> = BTreeMap<String, Cause<'a>>;
+
+impl<'a> Cause<'a> {
+    fn new(
+        id: String,
+        symptom: &'a Symptom,
+        fault: Option<&'a str>,
+        mut runs: Vec<&'a RunRecord>,
+    ) -> Self {
+        // A short run that failed directly after the fault is the easiest to read.
         runs.sort_by(|a, b| a.seconds.total_cmp(&b.seconds).then(a.id.cmp(&b.id)));
-        let others =
-            runs.iter().flat_map(|run| &run.symptoms).filter(|one| !one.is_same(cause.symptom));
-        let also = others.map(|symptom| symptom.kind.as_str()).collect();
-        let mut row = Self { cause, first_seen: None, earlier_nights: 0, also, runs };
-        let known: Vec<_> = earlier.iter().filter(|night| row.appears_in(&night.runs)).collect();
-        row.first_seen = known.iter().map(|night| night.header.started.as_str()).min();
-        row.earlier_nights = known.len();
-        row
+        runs.sort_by_key(|run| distance(run, fault));
+        let symptoms = runs.iter().flat_map(|run| &run.symptoms);
+        let others = symptoms.filter(|other| !other.is_same(symptom));
+        let also = others.map(|other| other.kind.as_str()).collect();
+        Self { id, verdict: runs[0].verdict, system: &runs[0].system, symptom, fault, also, runs }
     }
 
-    /// Returns whether any of `others`, the runs of another night, could be grouped into this row.
-    pub(super) fn appears_in(&self, others: &[RunRecord]) -> bool {
-        let is_common = |class| self.runs.iter().all(|run| run.suspects.contains(class));
-        others.iter().filter(|other| self.cause.shares_symptom(other)).any(|other| {
-            self.cause.fault.is_none()
-                || other.suspects.is_empty()
-                || other.suspects.iter().any(is_common)
-        })
+    /// Returns a line such as `etcd: a node did not catch up · fault: kill`.
+    pub(super) fn title(&self) -> String {
+        let title = format!("{}: {}", self.system, self.symptom.kind);
+        match self.verdict {
+            Verdict::Invalid => format!("{title} · fault: {}", self.fault.unwrap_or("none needed")),
+            _ => title,
+        }
     }
 
-    /// Returns `new`, or `since` and the day on which the cause was first seen.
-    pub(super) fn age(&self) -> String {
-        let day = self.first_seen.and_then(|started| started.split('T').next());
-        day.map_or("new".to_owned(), |day| format!("since {day}"))
+    /// Counts the runs in which another fault came closer to the failure.
+    pub(super) fn doubtful_runs(&self) -> usize {
+        self.runs.iter().filter(|run| distance(run, self.fault) != Some(0)).count()
     }
 }
 
-/// Returns one row per cause, sorted by verdict (worst first), then with new causes first.
-pub(super) fn group<'a>(runs: &'a [RunRecord], earlier: &'a [NightJournal]) -> Vec<CauseRow<'a>> {
-    let mut left: Vec<&RunRecord> =
-        runs.iter().filter(|run| run.verdict != Verdict::Valid).collect();
-    let mut rows = Vec::new();
-    while let Some(cause) = commonest(&left) {
-        let runs = left.extract_if(.., |run| cause.distance(run).is_some()).collect();
-        rows.push(CauseRow::new(cause, runs, earlier));
+/// Returns how many other classes came between a fault and the failure, or `None` if the run did not have the fault.
+fn distance(run: &RunRecord, fault: Option<&str>) -> Option<usize> {
+    match fault {
+        Some(fault) => run.suspects.iter().position(|class| class == fault),
+        None => Some(run.suspects.len()),
     }
-    rows.sort_by_key(|row| (Reverse(row.cause.verdict), row.first_seen.is_some(), row.cause));
-    rows
 }
 
-fn commonest<'a>(runs: &[&'a RunRecord]) -> Option<Cause<'a>> {
-    let key = |one: &'a Symptom| (&one.check, one.reason.as_ref().unwrap_or(&one.kind));
-    let mut by_symptom: std::collections::BTreeMap<_, Vec<&RunRecord>> = [].into();
+/// Returns the first part of an id. Plans list these ids, so what is hashed must never change.
+fn hash(run: &RunRecord, symptom: &Symptom, command: &RunCommand) -> String {
+    let verdict = run.verdict.to_string();
+    let mut parts: Vec<&str> = vec![&verdict, &run.system, &symptom.check, symptom.identity()];
+    // A crash is the same under every workload, but a wrong answer is not.
+    let workload = command.value("workload").unwrap_or("kv");
+    if workloads::all().iter().any(|workload| workload.check() == symptom.check) {
+        parts.push(workload);
+        parts.extend(["model", "consistency"].iter().filter_map(|flag| command.value(flag)));
+    }
+    let digest = Sha256::digest(parts.join("\n"));
+    format!("{:02x}{:02x}{:02x}", digest[0], digest[1], digest[2])
+}
+
+/// Groups the runs of a night. `earlier` has the causes of the nights before it. A symptom without a reason, as old
+/// journals have them, is replaced by the same symptom in `current`.
+pub(super) fn group<'a>(
+    night: &'a NightJournal,
+    earlier: &[Causes<'a>],
+    current: &BTreeSet<&'a Symptom>,
+) -> Causes<'a> {
+    let mut by_hash: BTreeMap<String, (&Symptom, Vec<&RunRecord>)> = BTreeMap::new();
+    for run in &night.runs {
+        let limit = if run.verdict == Verdict::Invalid { usize::MAX } else { 1 };
+        for mut symptom in run.symptoms.iter().take(limit) {
+            if symptom.reason.is_none() && !current.contains(symptom) {
+                symptom =
+                    current.iter().copied().find(|new| new.is_same(symptom)).unwrap_or(symptom);
+            }
+            let hash = hash(run, symptom, night.command(run));
+            by_hash.entry(hash).or_insert((symptom, Vec::new())).1.push(run);
+        }
+    }
+    let mut causes = Causes::new();
+    for (hash, (symptom, mut left)) in by_hash {
+        let id = |fault: Option<&str>| format!("{hash}-{}", fault.unwrap_or("none"));
+        let familiarity = |fault: &str| match id(Some(fault)) {
+            id if night.header.plan.known.contains_key(&id) => Familiarity::Listed,
+            id if earlier.iter().any(|causes| causes.contains_key(&id)) => Familiarity::Earlier,
+            _ => Familiarity::New,
+        };
+        while !left.is_empty() {
+            let fault = next_fault(&left, familiarity);
+            let runs = left.extract_if(.., |run| distance(run, fault).is_some()).collect();
+            causes.insert(id(fault), Cause::new(id(fault), symptom, fault, runs));
+        }
+    }
+    causes
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Familiarity {
+    New,
+    Earlier,
+    Listed,
+}
+
+/// Chooses the fault of the next cause, or `None` if a run failed without any fault.
+///
+/// Each run proposes its most familiar faults. A new cause that is needed anyway goes first, so that it keeps the runs
+/// that had the fault of an old cause by chance. Ties go to the commonest fault, then to the closest.
+fn next_fault<'a>(
+    runs: &[&'a RunRecord],
+    familiarity: impl Fn(&str) -> Familiarity,
+) -> Option<&'a str> {
+    let mut proposed = BTreeSet::new();
     for run in runs {
-        run.symptoms
-            .iter()
-            .for_each(|symptom| by_symptom.entry(key(symptom)).or_default().push(run));
+        let faults = run.suspects.iter().map(String::as_str);
+        let best = faults.clone().map(&familiarity).max()?;
+        proposed.extend(faults.filter(|fault| familiarity(fault) == best));
     }
-    let causes: BTreeSet<Cause<'a>> = runs.iter().flat_map(|run| Cause::candidates(run)).collect();
-    causes.into_iter().min_by_key(|cause| {
-        let distances =
-            by_symptom[&key(cause.symptom)].iter().filter_map(|run| cause.distance(run));
-        (Reverse(distances.clone().count()), distances.sum::<usize>())
+    proposed.into_iter().min_by_key(|&fault| {
+        let distances = runs.iter().filter_map(|run| distance(run, Some(fault)));
+        (familiarity(fault), Reverse(distances.clone().count()), distances.sum::<usize>())
     })
 }

@@ -1,5 +1,6 @@
 //! Executes the runs of one shard within its time budget.
 
+use super::commit;
 use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal, RUNS};
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
@@ -42,6 +43,11 @@ pub(crate) fn run(
     );
     let impossible = impossible(&plan, args)?;
     impossible.values().for_each(|why| announce(false, "Warning", why));
+    let fails_fast =
+        |combination: &Combination| combination.command.flags.contains_key("fail-fast");
+    if !plan.known.is_empty() && plan.combinations.iter().any(fails_fast) {
+        announce(quiet, "Ignoring", "`fail-fast`, so that no known failure ends a run early");
+    }
     let started = format!("{:.3}", jiff::Timestamp::now());
     let mut writer = open(
         NightHeader {
@@ -50,6 +56,7 @@ pub(crate) fn run(
             seed: args.seed,
             shard,
             programs: programs(&plan),
+            commit: commit::current(),
             plan: plan.without_secrets(),
         },
         args,
@@ -109,7 +116,9 @@ fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure>
     let newest =
         NightJournal::similar(&args.results, &header).find(|one| one.header.has_same_runs(&header));
     let recent = newest.filter(|night| {
-        night.header.programs == header.programs && night.idle_time() < RESUME_LIMIT
+        night.header.programs == header.programs
+            && night.header.commit == header.commit
+            && night.idle_time() < RESUME_LIMIT
     });
     // Do not restart a finished shard, so that it is safe to rerun the commands of all shards after a reboot.
     let Some(night) = recent.filter(|night| !night.has_ended || header.shard != Shard::SINGLE)
@@ -155,10 +164,11 @@ fn execute(
     let total = writer.journal.runs.len() + waiting.len();
     let time = |run: RunId| plan.combinations[run.combination].time;
     let command = |run: RunId| {
-        plan.combinations[run.combination]
-            .command
-            .clone()
-            .with("seed", args.seed.nth(run.repetition))
+        let mut command = plan.combinations[run.combination].command.clone();
+        if !plan.known.is_empty() {
+            command = command.with_switch("fail-fast", false);
+        }
+        command.with("seed", args.seed.nth(run.repetition))
     };
     let fits = |run: &RunId| {
         plan.budget.is_none_or(|budget| spent_before + start.elapsed() + time(*run) <= budget)

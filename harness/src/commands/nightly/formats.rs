@@ -1,132 +1,128 @@
 //! The summary of a night for a terminal, for the page of a CI job (Markdown), and for test dashboards (JUnit XML).
 
-use super::causes::CauseRow;
 use super::journal::RUNS;
-use super::summary::{NightSummary, TREND_COLUMNS};
+use super::rows::{CauseRow, CauseStatus};
+use super::summary::{CombinationRuns, NightSummary, TREND_COLUMNS};
 use reader::output::junit::{self, TestCase};
 use reader::output::report::markdown::{escape as escape_markdown, table};
 use reader::output::terminal::status::count;
-use reader::output::terminal::style::Style;
+use reader::output::terminal::style::{Style, escaped};
 use reader::verdicts::Verdict;
 use records::values::text::printable;
-use std::path::Path;
 
 /// How many causes the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.
 const SHOWN: usize = 100;
 
 fn omitted(summary: &NightSummary<'_>) -> Option<String> {
-    (summary.causes.len() > SHOWN)
-        .then(|| format!("The page has {} more rows.", summary.causes.len() - SHOWN))
+    let rows = summary.rows().count();
+    (rows > SHOWN).then(|| format!("The page has {} more rows.", rows - SHOWN))
 }
 
-pub(super) fn terminal(
-    summary: &NightSummary<'_>,
-    folder: &Path,
-    page: &str,
-    style: &Style,
-) -> String {
+/// Returns the labelled lines under the title of a cause.
+fn details(row: &CauseRow<'_>) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    if row.status < CauseStatus::Known {
+        let (headline, proof) = row.cause.runs[0].proof(row.cause.symptom);
+        lines.push(("Example", headline.to_owned()));
+        lines.extend(proof.iter().map(|line| ("", line.clone())));
+    }
+    lines.extend(row.notes());
+    if row.nights.len() > 1 {
+        let nights = row.nights.iter().map(|night| format!("{}/{} ", night.failed, night.runs));
+        lines.push(("Nights", nights.collect::<String>() + "(this night)"));
+    }
+    lines
+}
+
+pub(super) fn terminal(summary: &NightSummary<'_>, page: &str, style: &Style) -> String {
     let mut lines = vec![style.plain("────────────")];
-    for row in summary.causes.iter().take(SHOWN) {
-        let (cause, example) = (row.cause, row.runs[0]);
-        let (runs, fault) = (count(row.runs.len() as u64, "run"), cause.fault_text());
-        let text = format!(
-            "{}: {} · fault: {fault} · {runs} · {}",
-            cause.system,
-            cause.symptom.kind,
-            row.age()
+    for row in summary.rows().take(SHOWN) {
+        let (word, colour) = row.badge();
+        let title = printable(&format!("{} · {}", row.cause.id, row.cause.title()));
+        lines.push(style.labelled(&style.ruling(colour, &format!("{word:>12}")), &title));
+        lines.extend(
+            details(row).iter().map(|(label, text)| style.labelled(label, &printable(text))),
         );
-        lines.push(style.labelled(&style.verdict(cause.verdict), &printable(&text)));
-        lines.push(style.labelled("Example", &printable(&example.headline)));
-        if !example.folder.is_empty() {
-            let path = folder.join(RUNS).join(&example.folder);
-            lines.push(style.labelled("", &style.path(&printable(&path.to_string_lossy()))));
+        for (label, command) in summary.commands(row) {
+            lines.push(style.command(label, &escaped(&command)));
         }
         lines.push(String::new());
     }
     lines.extend(omitted(summary));
-    lines.extend(summary.gaps.iter().map(|gap| style.labelled("Not tested", &printable(gap))));
-    lines
-        .extend(summary.missed_bugs.iter().map(|bug| style.labelled("Not found", &printable(bug))));
+    lines.extend(summary.notes().map(|(label, text)| style.labelled(label, &printable(&text))));
     lines.push(style.labelled(&style.verdict(summary.verdict), &summary.headline()));
-    lines.push(style.labelled("", &summary.counts()));
-    lines.push(style.labelled("Page", &style.path(&folder.join(page).to_string_lossy())));
+    lines.push(style.labelled("", &printable(&summary.counts())));
+    lines.push(style.labelled("Page", &style.path(&summary.folder.join(page).to_string_lossy())));
     lines.join("\n") + "\n"
 }
 
 pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
-    let causes = summary.causes.iter().take(SHOWN).map(|row| {
-        let (cause, example) = (row.cause, row.runs[0]);
-        [
-            row.age(),
-            cause.verdict.to_string(),
-            cause.system.to_owned(),
-            cause.symptom.kind.clone(),
-            cause.fault_text().to_owned(),
-            row.runs.len().to_string(),
-            format!("{} ({RUNS}/{})", example.headline, example.folder),
-        ]
-    });
-    let gone = summary.gone.iter().take(SHOWN).map(|row| format!("Not seen again: {}.", name(row)));
-    let missed = summary.missed_bugs.iter().map(|bug| format!("Not found: {bug}."));
-    let notes = summary
-        .gaps
-        .iter()
-        .take(SHOWN)
-        .map(|gap| format!("Not tested: {gap}."))
-        .chain(missed)
-        .chain(gone);
     let mut blocks = vec![
         format!("### {}: {}", summary.verdict.to_string().to_uppercase(), summary.headline()),
-        format!("{} · plan: {}", summary.counts(), escape_markdown(&summary.name)),
-        table(["seen", "verdict", "system", "what went wrong", "fault", "runs", "example"], causes),
+        escape_markdown(&format!("{} · plan: {}", summary.counts(), summary.name)),
     ];
+    for row in summary.rows().take(SHOWN) {
+        let title = format!("{} {} · {}", row.badge().0, row.cause.id, row.cause.title());
+        blocks.push(format!("#### {}", escape_markdown(&title)));
+        let items = details(row).into_iter().map(|(label, text)| match label {
+            "" => format!("  - {}", escape_markdown(&text)),
+            _ => format!("- {label}: {}", escape_markdown(&text)),
+        });
+        blocks.push(Vec::from_iter(items).join("\n"));
+        // A command has no line break after `escaped`, so it cannot close the fence.
+        let commands: String =
+            summary.commands(row).iter().map(|(_, command)| escaped(command) + "\n").collect();
+        if !commands.is_empty() {
+            blocks.push(format!("```sh\n{commands}```"));
+        }
+    }
+    let notes = summary.notes().take(SHOWN).map(|(label, text)| format!("{label}: {text}."));
     blocks.extend(omitted(summary).into_iter().chain(notes).map(|note| escape_markdown(&note)));
     blocks.push(table(
         TREND_COLUMNS,
         summary.trend().into_iter().map(|row| row.map(|(text, _)| text)),
     ));
-    blocks.retain(|block| !block.is_empty());
     blocks.join("\n\n") + "\n"
 }
 
-/// Returns a name for a cause that is stable across nights.
-fn name(CauseRow { cause, .. }: &CauseRow<'_>) -> String {
-    let fault = cause.fault.map(|fault| format!(" after {fault}")).unwrap_or_default();
-    format!("{}: {}{fault}", cause.system, cause.symptom.kind)
+/// Renders a JUnit test suite whose names do not depend on the results: a test for each command, and the test `night`
+/// for what was not run.
+pub(super) fn junit(summary: &NightSummary<'_>) -> String {
+    let mut cases: Vec<_> = summary.combinations.iter().map(|runs| case(summary, runs)).collect();
+    let verdict = if summary.gaps.is_empty() && !cases.is_empty() {
+        Verdict::Valid
+    } else {
+        Verdict::Unknown
+    };
+    let lines = summary.gaps.iter().map(|gap| format!("not tested: {gap}")).collect();
+    cases.push(TestCase { lines, ..TestCase::new("night", verdict, &summary.counts()) });
+    junit::suite("nightly", &summary.name, &cases)
 }
 
-/// Renders a JUnit test suite. Each cause of invalid runs is a failure, and every other cause and each gap is an error.
-/// Each command whose runs were all valid is a passed test.
-pub(super) fn junit(summary: &NightSummary<'_>) -> String {
-    let case = |name: &str, verdict, message: &str| TestCase {
-        name: name.to_owned(),
-        verdict,
-        message: message.to_owned(),
-        lines: Vec::new(),
-    };
-    let mut cases = Vec::new();
+fn case(
+    summary: &NightSummary<'_>,
+    CombinationRuns { command, runs }: &CombinationRuns<'_>,
+) -> TestCase {
+    let mut case = TestCase::new(command, Verdict::Valid, &count(runs.len() as u64, "valid run"));
     for row in &summary.causes {
-        let promise = Some(&row.cause.symptom.promise).filter(|promise| !promise.is_empty());
-        let promise = promise.map(|promise| format!("Broken promise: {promise}"));
-        let runs = row.runs.iter().map(|run| format!("{RUNS}/{}", run.folder));
-        let lines = promise.into_iter().chain(runs).collect();
-        cases
-            .push(TestCase { lines, ..case(&name(row), row.cause.verdict, &row.runs[0].headline) });
-    }
-    cases.extend(
-        summary.gaps.iter().map(|gap| case(gap, Verdict::Unknown, &format!("not tested: {gap}"))),
-    );
-    if cases.is_empty() && summary.verdict != Verdict::Valid {
-        cases.push(case("night", summary.verdict, &summary.headline()));
-    }
-    for one in &summary.combinations {
-        if one.runs.iter().all(|run| run.verdict == Verdict::Valid) {
-            cases.push(case(
-                &one.command,
-                Verdict::Valid,
-                &count(one.runs.len() as u64, "valid run"),
-            ));
+        let cause = &row.cause;
+        let own = cause.runs.iter().filter(|run| run.id.combination == runs[0].id.combination);
+        let Some(example) = own.clone().next() else { continue };
+        let (headline, proof) = example.proof(cause.symptom);
+        let message = format!("{} {}: {headline}", row.badge().0, cause.id);
+        // The worst cause comes first, and decides unless it is known.
+        if case.verdict == Verdict::Valid || case.is_known {
+            case.verdict = cause.verdict;
+            case.is_known = row.status == CauseStatus::Known;
+            case.message = message;
         }
+        case.lines.push(format!("{} · {}", cause.id, cause.title()));
+        if !cause.symptom.promise.is_empty() {
+            case.lines.push(format!("Broken promise: {}", cause.symptom.promise));
+        }
+        case.lines.extend_from_slice(proof);
+        case.lines.extend(row.notes().iter().map(|(label, text)| format!("{label}: {text}")));
+        case.lines.extend(own.map(|run| format!("{RUNS}/{}", run.folder)));
     }
-    junit::suite("nightly", &summary.name, &cases)
+    case
 }

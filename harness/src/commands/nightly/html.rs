@@ -1,29 +1,30 @@
 //! The page of a night. It needs no script, and links only to the run folders beside it.
 
-use super::causes::CauseRow;
 use super::journal::RUNS;
 use super::record::RunRecord;
+use super::rows::{CauseRow, NightCounts};
 use super::summary::{NightSummary, TREND_COLUMNS};
-use maud::{Markup, Render, html};
+use maud::{Markup, PreEscaped, Render, html};
 use reader::output::report::markup::{badge, document, paragraphs, sign, table};
 use reader::output::terminal::status::count;
 use reader::output::terminal::style::escaped;
 use reader::verdicts::Verdict;
-use records::values::text::{capitalized, printable};
+use records::values::text::printable;
 
 pub(super) fn page(summary: &NightSummary<'_>) -> String {
     let (violations, undecided) = summary.split_causes();
     let about_causes = html! {
-        "The fault of a row came before the failure in all its runs. "
-        code { "harness shrink RUN" } " finds the faults that are needed."
+        "The fault of a cause came before the failure in all its runs. To accept a cause, list its id in the plan: "
+        code { "harness help known-failures" }
     };
     let about_undecided = "These runs are neither failures nor passes.";
-    let about_gone = "The previous night had these causes. A rare bug can skip a night.";
+    let about_gone = "A rare bug can skip nights, so a cause is gone only when chance is unlikely.";
     let about_trend =
         "Recovery is the time from the last fault of a run until every node serves clients.";
     let about_runs = "Each seed links to its report: ✗ invalid, ? unknown, ! error.";
     let about_moments = "The counts include earlier nights. Once they stop growing, more runs reach no new moments.";
     let body = html! {
+        style { (PreEscaped(include_str!("night.css"))) }
         main class="night" {
             section class={ "top " (summary.verdict.to_string()) } {
                 p class="run" {
@@ -31,13 +32,12 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
                     " · " (printable(&summary.totals.minute())) " UTC"
                 }
                 h1 { (summary.headline()) }
-                p { (summary.counts()) }
-                (paragraphs("gap", summary.gaps.iter().map(|gap| format!("Not tested: {gap}."))))
-                (paragraphs("gap", summary.missed_bugs.iter().map(|bug| format!("Not found: {bug}."))))
+                p { (printable(&summary.counts())) }
+                (paragraphs("gap", summary.notes().map(|(label, text)| format!("{label}: {text}."))))
             }
-            (section("Causes", &about_causes, causes(violations)))
-            (section("Runs without a decision", &about_undecided, causes(undecided)))
-            (section("Not seen again", &about_gone, gone(summary)))
+            (section("Causes", &about_causes, causes(summary, violations.iter())))
+            (section("Runs without a decision", &about_undecided, causes(summary, undecided.iter())))
+            (section("Not in this night", &about_gone, causes(summary, summary.rows().filter(|row| !row.occurs()))))
             (section("Night by night", &about_trend, trend(summary)))
             (section("Moments", &about_moments, moments(summary)))
             (section("All runs", &about_runs, all_runs(summary)))
@@ -55,50 +55,45 @@ fn section(title: &str, note: &dyn Render, table: Markup) -> Markup {
     }
 }
 
-fn causes(rows: &[CauseRow<'_>]) -> Markup {
-    let heads = ["seen", "system", "what went wrong", "fault", "runs"];
-    table(&heads, html! { @for row in rows { (cause(row)) } })
+fn causes<'a>(summary: &NightSummary<'_>, rows: impl Iterator<Item = &'a CauseRow<'a>>) -> Markup {
+    html! { @for row in rows { article { (cause(summary, row)) } } }
 }
 
-fn cause(row: &CauseRow<'_>) -> Markup {
-    let (symptom, example) = (row.cause.symptom, row.runs[0]);
-    let promise =
-        (!symptom.promise.is_empty()).then(|| format!("Broken promise: {}", symptom.promise));
-    let notes = promise.into_iter().chain(row.also.iter().map(|kind| format!("Also: {kind}")));
+fn cause(summary: &NightSummary<'_>, row: &CauseRow<'_>) -> Markup {
+    let cause = &row.cause;
+    let (word, colour) = row.badge();
+    let (headline, proof) = cause.runs[0].proof(cause.symptom);
     html! {
-        tr {
-            td {
-                @if row.earlier_nights == 0 {
-                    b class={ "badge " (row.cause.verdict.to_string()) } { "NEW" }
-                } @else {
-                    (printable(&row.age()))
-                    p class="note" { (count(row.earlier_nights as u64, "earlier night")) }
-                }
-            }
-            td { (printable(row.cause.system)) }
-            td {
-                b { (printable(&capitalized(&symptom.kind))) }
-                br;
-                "For example: " (link(example, &example.headline))
-                (paragraphs("note", notes))
-            }
-            td { (printable(row.cause.fault_text())) }
-            td { (seeds(&row.runs)) }
+        h3 {
+            b class={ "badge " (colour.to_string()) } { (word) }
+            " " code { (printable(&cause.id)) } " · " (printable(&cause.title()))
         }
+        dl {
+            @if row.occurs() {
+                dt { "Example" } dd { (link(cause.runs[0], headline)) (paragraphs("note", proof)) }
+                @if !cause.symptom.promise.is_empty() { dt { "Promise" } dd { (printable(&cause.symptom.promise)) } }
+                @for kind in &cause.also { dt { "Also" } dd { (printable(kind)) } }
+            }
+            @for (label, text) in row.notes() { dt { (label) } dd { (paragraphs("origin", [text])) } }
+            dt { "Nights" } dd class="strip" { @for night in &row.nights { (strip_cell(night)) } }
+            @for (label, command) in summary.commands(row) { dt { (label) } dd { code { (escaped(&command)) } } }
+        }
+        @if row.occurs() { (seeds(&cause.runs)) }
     }
 }
 
-fn gone(summary: &NightSummary<'_>) -> Markup {
-    let rows = html! {
-        @for CauseRow { cause, .. } in &summary.gone {
-            tr {
-                td { (printable(cause.system)) }
-                td { (printable(&cause.symptom.kind)) }
-                td { (printable(cause.fault_text())) }
-            }
-        }
+fn strip_cell(night: &NightCounts<'_>) -> Markup {
+    let colour = match night {
+        NightCounts { failed: 1.., .. } => "invalid",
+        NightCounts { passed: 1.., .. } => "valid",
+        _ => "unknown",
     };
-    table(&["system", "what went wrong", "fault"], rows)
+    let month_and_day = night.day().get(5..).unwrap_or_default();
+    html! {
+        span class=(colour) title=(printable(&night.label())) {
+            (night.failed) "/" (night.runs) small { (printable(month_and_day)) }
+        }
+    }
 }
 
 fn trend(summary: &NightSummary<'_>) -> Markup {

@@ -5,6 +5,7 @@
 
 use super::plan::NightPlan;
 use super::record::RunRecord;
+use crate::commands::batch::RunCommand;
 use crate::commands::cli::Shard;
 use records::point_latest;
 use records::values::exit::Failure;
@@ -36,6 +37,9 @@ pub(crate) struct NightHeader {
     pub(crate) shard: Shard,
     /// The size and modification time of `harness` and of each file that the plan names.
     pub(crate) programs: Vec<(u64, i64)>,
+    /// The commit of the working directory, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit: Option<String>,
     pub(crate) plan: NightPlan,
 }
 
@@ -90,6 +94,11 @@ impl NightJournal {
             gaps: BTreeSet::new(),
             has_ended: false,
         }
+    }
+
+    /// Returns the command of a run as the plan has it, without the seed.
+    pub(super) fn command(&self, run: &RunRecord) -> &RunCommand {
+        &self.header.plan.combinations[run.id.combination].command
     }
 
     pub(crate) fn is_in(folder: &Path) -> bool {

@@ -2,12 +2,13 @@
 //!
 //! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes the runs of one shard
 //! and appends a `record` of each to a `journal`, from which a killed night resumes. `harness merge` joins the journals of
-//! several shards. `summary` is computed from journals alone, with the failures grouped by `causes`, and `html` and
-//! `formats` render it.
+//! several shards. `summary` is computed from journals alone, with the failures grouped by `causes` and followed
+//! through the nights by `rows`. `html` and `formats` render it.
 //!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
 mod causes;
+mod commit;
 pub(crate) mod execution;
 mod formats;
 mod html;
@@ -15,6 +16,7 @@ pub(crate) mod journal;
 pub(crate) mod plan;
 mod plan_file;
 pub(crate) mod record;
+mod rows;
 mod summary;
 
 #[cfg(test)]
@@ -25,13 +27,16 @@ use crate::engine::Signals;
 use journal::NightJournal;
 use reader::output::terminal::{self, style::Style};
 use reader::verdicts::Verdict;
+use records::record::read_json;
 use records::values::exit::{Exit, Failure};
 use records::write_text;
+use serde_json::Value;
 use std::path::Path;
 use summary::NightSummary;
 
 /// The file name of a night's summary page.
 pub(super) const PAGE: &str = "index.html";
+const JSON: &str = "night.json";
 
 /// Executes a plan or resumes it, and writes the page of the night.
 ///
@@ -53,12 +58,18 @@ pub(super) fn page(journal: &NightJournal) -> String {
 
 /// Returns the verdict of a night, its findings in one line, and the counts of its runs.
 pub(super) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
-    let summary = NightSummary::new(journal, &[]);
+    let mut summary = NightSummary::new(journal, &[]);
+    // A listed cause may be back. The published verdict says so without reading 30 journals for each night of a list.
+    let published = read_json::<Value>(&journal.folder.join(JSON), "format", journal::FORMAT);
+    if published.present().is_some_and(|night| night["verdict"] == "invalid") {
+        summary.verdict = Verdict::Invalid;
+    }
     let finding = match summary.split_causes() {
+        _ if summary.verdict != Verdict::Invalid => summary.headline(),
         ([], _) => summary.headline(),
-        ([only], _) => only.runs[0].headline.clone(),
+        ([only], _) => only.cause.runs[0].headline.clone(),
         (all @ [first, ..], _) => {
-            format!("{} causes of failure, such as: {}", all.len(), first.runs[0].headline)
+            format!("{} causes of failure, such as: {}", all.len(), first.cause.runs[0].headline)
         }
     };
     let missed = summary.missed_bugs.iter().map(|bug| format!(". Not found: {bug}"));
@@ -79,7 +90,7 @@ pub(super) fn publish(
         (PAGE, &html::page(&summary)),
         ("summary.md", &formats::markdown(&summary)),
         ("junit.xml", &formats::junit(&summary)),
-        ("night.json", &json),
+        (JSON, &json),
     ] {
         // A file that cannot be written must not hide a violation.
         if let Err(error) = write_text(&journal.folder.join(name), text) {
@@ -89,7 +100,7 @@ pub(super) fn publish(
     }
     let text = match output.json {
         true => json,
-        false => formats::terminal(&summary, &journal.folder, PAGE, &Style::stdout()),
+        false => formats::terminal(&summary, PAGE, &Style::stdout()),
     };
     Ok(terminal::print(&text, exit))
 }

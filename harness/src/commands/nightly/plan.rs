@@ -5,6 +5,7 @@ use crate::commands::cli::Shard;
 use records::values::duration::as_text;
 use records::values::exit::Failure;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The runs of a night. The same file gives the same plan on every machine.
@@ -15,6 +16,9 @@ pub(crate) struct NightPlan {
     /// The time budget of each shard. All its planned work must end within this time.
     pub(crate) budget: Option<Duration>,
     pub(crate) combinations: Vec<Combination>,
+    /// The causes that do not fail the night: the reason for each id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) known: BTreeMap<String, String>,
 }
 
 /// One command, which is run with consecutive seeds.

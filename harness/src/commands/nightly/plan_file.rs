@@ -10,6 +10,7 @@ use clap::{Args, Command};
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::settings_file::{line_of, read_settings, toml_error};
+use std::collections::BTreeMap;
 use std::path::Path;
 use toml::{Table, Value};
 
@@ -48,6 +49,7 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
         duration::parse(&scalar("budget", &value)?)
             .map_err(|e| Failure::usage(format!("`budget`: {e}")))
     });
+    let known = defaults.remove("known").map(known_causes).transpose()?.unwrap_or_default();
     let tables = defaults.remove("runs").and_then(|runs| runs.try_into::<Vec<Table>>().ok());
     let tables = tables.filter(|tables| !tables.is_empty());
     let tables = tables.ok_or_else(|| {
@@ -72,7 +74,24 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
             return Err(too_large());
         }
     }
-    Ok(NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations })
+    Ok(NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known })
+}
+
+fn known_causes(tables: Value) -> Result<BTreeMap<String, String>, Failure> {
+    let malformed =
+        || Failure::usage("each `[[known]]` has exactly two keys with a text: `id` and `reason`");
+    let tables: Vec<BTreeMap<String, String>> = tables.try_into().map_err(|_| malformed())?;
+    let mut known = BTreeMap::new();
+    for table in tables {
+        let (Some(id), Some(reason), 2) = (table.get("id"), table.get("reason"), table.len())
+        else {
+            return Err(malformed());
+        };
+        if reason.trim().is_empty() || known.insert(id.clone(), reason.clone()).is_some() {
+            return Err(Failure::usage(format!("list the known cause `{id}` once, with a reason")));
+        }
+    }
+    Ok(known)
 }
 
 fn too_large() -> Failure {

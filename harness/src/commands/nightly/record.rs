@@ -1,13 +1,19 @@
 //! The record that a night keeps of each run. The summary page needs nothing else, so run folders may be deleted.
 
 use super::plan::RunId;
-use crate::commands::batch::{RunCommand, Symptom, failure_time, symptoms};
+use crate::commands::batch::{RunCommand, Symptom, failure_time, failures};
+use reader::output::exhibits::plain_lines;
 use reader::verdicts::judging::{read_cluster_events, read_plan};
-use reader::verdicts::{CheckName, Verdict, VerdictDocument, explanation};
+use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, explanation};
 use records::RunFolder;
+use records::values::text::label;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
+
+/// How many lines of a proof are kept, and how many characters of each.
+const PROOF_LINES: usize = 8;
+const LINE_LIMIT: usize = 300;
 
 /// The result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -22,6 +28,12 @@ pub(crate) struct RunRecord {
     pub(crate) verdict: Verdict,
     pub(crate) headline: String,
     pub(crate) symptoms: Vec<Symptom>,
+    /// For each symptom, a headline and the start of its proof. Old journals have no proofs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) proofs: Vec<Vec<String>>,
+    /// The message of the first check that came to no decision, which an invalid verdict would hide.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) undecided: Option<String>,
     /// The classes of the faults before the violation, the most recent first.
     pub(crate) suspects: Vec<String>,
     /// The time from the start of the nodes to the last event.
@@ -56,6 +68,11 @@ impl RunRecord {
         let plan = invalid.as_ref().and_then(|folder| read_plan(folder).ok());
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
+        let failures = failures(document, plan.as_ref().map_or("", |plan| &plan.workload));
+        let (symptoms, checks): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
+        let is_undecided =
+            |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
+        let undecided = document.checks.iter().find(is_undecided);
         Self {
             id,
             seed: command.value("seed").unwrap_or_default().to_owned(),
@@ -63,7 +80,9 @@ impl RunRecord {
             system: system(command),
             verdict: document.verdict,
             headline: explanation::headline(document),
-            symptoms: symptoms(document, plan.as_ref().map_or("", |plan| &plan.workload)),
+            symptoms,
+            proofs: checks.into_iter().map(short_proof).collect(),
+            undecided: undecided.map(|check| label(&check.message, LINE_LIMIT)),
             suspects: invalid.map(|folder| suspects(&folder, document)).unwrap_or_default(),
             seconds: document.seconds.run,
             recovery_seconds: recovery.and_then(|check| check.facts.get("seconds")?.as_f64()),
@@ -76,6 +95,34 @@ impl RunRecord {
             is_bug_triggered: document.coverage.marks.values().any(|mark| mark.triggered > 0),
         }
     }
+
+    /// Returns the headline of a symptom of this run, and the lines of its proof.
+    pub(super) fn proof(&self, symptom: &Symptom) -> (&str, &[String]) {
+        let position = self.symptoms.iter().position(|own| own.is_same(symptom));
+        match position.and_then(|position| self.proofs.get(position)?.split_first()) {
+            Some((headline, lines)) => (headline, lines),
+            None => (&self.headline, &[]),
+        }
+    }
+
+    /// Returns whether the run was tested completely, and passed this check.
+    pub(super) fn has_passed(&self, check: &str) -> bool {
+        // An old journal does not say whether a failure ended the run early.
+        let is_complete = self.undecided.is_none() && self.proofs.len() == self.symptoms.len();
+        is_complete && self.symptoms.iter().all(|symptom| symptom.check != check)
+    }
+}
+
+fn short_proof(check: Check) -> Vec<String> {
+    let explained = check.violations.first().and_then(|first| first.explanation.as_ref());
+    let mut lines = explained.map(|explanation| explanation.reasons.clone()).unwrap_or_default();
+    lines.extend(plain_lines(std::slice::from_ref(&check)));
+    if lines.len() > PROOF_LINES {
+        lines.truncate(PROOF_LINES - 1);
+        lines.push("The report has the rest of the proof.".to_owned());
+    }
+    lines.insert(0, explanation::headline(&VerdictDocument::of("", vec![check])));
+    lines.iter().map(|line| label(line, LINE_LIMIT)).collect()
 }
 
 fn system(command: &RunCommand) -> String {

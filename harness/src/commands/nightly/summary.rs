@@ -1,13 +1,16 @@
 //! The verdict of a night, and everything that its page shows. This is also the content of `night.json`.
 
-use super::causes::{CauseRow, group};
-use super::journal::{FORMAT, NightJournal};
+use super::commit;
+use super::journal::{FORMAT, NightJournal, RUNS};
 use super::record::RunRecord;
+use super::rows::{CauseRow, CauseStatus, rows};
 use crate::commands::cli::Shard;
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
+use records::values::text::shell_path;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 #[derive(Serialize)]
 pub(super) struct NightSummary<'a> {
@@ -22,8 +25,14 @@ pub(super) struct NightSummary<'a> {
     /// A sentence for each seeded bug whose runs found no violation.
     pub(super) missed_bugs: Vec<String>,
     pub(super) causes: Vec<CauseRow<'a>>,
-    /// The violations of the previous night that did not recur.
-    pub(super) gone: Vec<CauseRow<'a>>,
+    /// The violations that this night has shown to be gone.
+    gone: Vec<CauseRow<'a>>,
+    /// The other recent or listed violations that did not recur.
+    absent: Vec<CauseRow<'a>>,
+    /// The ids that the plan lists, but that neither this nor an earlier night had.
+    unseen_known: Vec<&'a String>,
+    #[serde(skip)]
+    pub(super) folder: &'a Path,
     /// The earlier nights, the newest first.
     pub(super) earlier: Vec<NightTotals<'a>>,
     pub(super) combinations: Vec<CombinationRuns<'a>>,
@@ -33,6 +42,7 @@ pub(super) struct NightSummary<'a> {
 #[derive(Serialize)]
 pub(super) struct NightTotals<'a> {
     pub(super) started: &'a str,
+    commit: Option<&'a str>,
     pub(super) valid: u64,
     pub(super) invalid: u64,
     pub(super) unknown: u64,
@@ -63,6 +73,7 @@ impl<'a> NightTotals<'a> {
         recoveries.sort_by(f64::total_cmp);
         Self {
             started: &journal.header.started,
+            commit: journal.header.commit.as_deref(),
             valid: with(Verdict::Valid),
             invalid: with(Verdict::Invalid),
             unknown: with(Verdict::Unknown),
@@ -110,15 +121,14 @@ impl<'a> NightSummary<'a> {
             gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
         }
         combinations.retain(|one| !one.runs.is_empty());
-        let mut gone = earlier.first().map(|night| group(&night.runs, &[])).unwrap_or_default();
-        gone.retain(|row| {
-            gaps.is_empty()
-                && journal
-                    .runs
-                    .iter()
-                    .any(|run| run.system == row.cause.system && run.verdict != Verdict::Error)
-        });
-        gone.retain(|row| row.cause.verdict == Verdict::Invalid && !row.appears_in(&journal.runs));
+        let rows = rows(journal, earlier);
+        let is_unseen =
+            |id: &&String| !rows.iter().any(|row| row.known.is_some() && row.cause.id == **id);
+        let unseen_known = plan.known.keys().filter(is_unseen).collect();
+        let (causes, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(CauseRow::occurs);
+        let (gone, absent) = others.into_iter().partition(CauseRow::has_just_gone);
+        // The worst cause comes first.
+        let are_all_known = causes.first().is_some_and(|row| row.status == CauseStatus::Known);
         Self {
             format: FORMAT,
             name: match shard {
@@ -126,8 +136,8 @@ impl<'a> NightSummary<'a> {
                 Shard { number, count } => format!("{}, shard {number}/{count}", plan.name),
             },
             verdict: match &totals {
-                NightTotals { invalid: 1.., .. } => Verdict::Invalid,
-                NightTotals { valid: 0, unknown: 0, .. } => Verdict::Error,
+                NightTotals { invalid: 1.., .. } if !are_all_known => Verdict::Invalid,
+                NightTotals { valid: 0, invalid: 0, unknown: 0, .. } => Verdict::Error,
                 NightTotals { unknown: 0, error: 0, .. } if gaps.is_empty() => Verdict::Valid,
                 _ => Verdict::Unknown,
             },
@@ -135,8 +145,11 @@ impl<'a> NightSummary<'a> {
             not_run: planned.len().saturating_sub(journal.runs.len()),
             gaps,
             missed_bugs: missed_bugs(journal),
-            causes: group(&journal.runs, earlier),
+            causes,
             gone,
+            absent,
+            unseen_known,
+            folder: &journal.folder,
             earlier: earlier.iter().map(NightTotals::new).collect(),
             combinations,
         }
@@ -148,20 +161,66 @@ impl<'a> NightSummary<'a> {
             .split_at(self.causes.partition_point(|row| row.cause.verdict == Verdict::Invalid))
     }
 
+    /// Returns the causes of this night, followed by those that it did not have.
+    pub(super) fn rows(&self) -> impl Iterator<Item = &CauseRow<'a>> {
+        self.causes.iter().chain(&self.gone).chain(&self.absent)
+    }
+
+    /// Returns the labelled sentences about the night as a whole.
+    pub(super) fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let gaps = self.gaps.iter().map(|gap| ("Not tested", gap.clone()));
+        let missed = self.missed_bugs.iter().map(|bug| ("Not found", bug.clone()));
+        let nights = count(self.earlier.len() as u64 + 1, "night");
+        let unseen = self.unseen_known.iter().map(move |id| {
+            ("Not seen", format!("the known failure {id}, in {nights}; check its id, or remove it"))
+        });
+        gaps.chain(missed).chain(unseen)
+    }
+
+    /// Returns the labelled commands to copy for the example of a cause.
+    pub(super) fn commands(&self, row: &CauseRow<'_>) -> Vec<(&'static str, String)> {
+        let example = row.cause.runs[0];
+        if !row.occurs() || example.folder.is_empty() {
+            return Vec::new();
+        }
+        let run = shell_path(&self.folder.join(RUNS).join(&example.folder).to_string_lossy());
+        let retest = ("Retest", format!("harness retest {run}"));
+        match example.verdict {
+            Verdict::Invalid if row.status == CauseStatus::Known => vec![retest],
+            Verdict::Invalid => vec![
+                ("Logs", format!("harness logs {run} --around violation")),
+                ("Shrink", format!("harness shrink {run}")),
+                retest,
+            ],
+            _ => vec![("Logs", format!("harness logs {run}"))],
+        }
+    }
+
     pub(super) fn headline(&self) -> String {
         let (violations, _) = self.split_causes();
-        let new = violations.iter().filter(|row| row.first_seen.is_none()).count();
+        let with = |status| violations.iter().filter(|row| row.status == status).count();
+        let causes = count(violations.len() as u64, "cause");
+        let finding = match violations {
+            [] => "No violation was found".to_owned(),
+            _ => format!("Only known failures were found ({causes})"),
+        };
         match self.verdict {
             Verdict::Invalid => {
-                format!("{} of failure, {new} new", count(violations.len() as u64, "cause"))
+                let mut text = format!("{causes} of failure, {} new", with(CauseStatus::New));
+                for (status, word) in [(CauseStatus::Back, "back"), (CauseStatus::Known, "known")] {
+                    if with(status) > 0 {
+                        text += &format!(", {} {word}", with(status));
+                    }
+                }
+                text
             }
-            Verdict::Valid => "No violation was found".to_owned(),
-            Verdict::Unknown => "No violation was found, but not everything was tested".to_owned(),
+            Verdict::Valid => finding,
+            Verdict::Unknown => finding + ", but not everything was tested",
             Verdict::Error => "No run could be judged".to_owned(),
         }
     }
 
-    /// Returns a line such as `12 runs · 10 valid · 2 invalid`.
+    /// Returns a line such as `12 runs · 10 valid · 2 invalid · commit 4a75608c`.
     pub(super) fn counts(&self) -> String {
         let NightTotals { valid, invalid, unknown, error, .. } = self.totals;
         let parts = [
@@ -178,7 +237,9 @@ impl<'a> NightSummary<'a> {
             .iter()
             .filter(|(number, _)| *number > 0)
             .map(|(number, word)| format!(" · {number} {word}"));
-        count(self.totals.runs(), "run") + &parts.collect::<String>()
+        let commit =
+            self.totals.commit.map(|commit| format!(" · commit {}", commit::short(commit)));
+        count(self.totals.runs(), "run") + &parts.chain(commit).collect::<String>()
     }
 
     /// Returns the trend table, one row per night, starting with this one. Each cell holds its text and the value for
@@ -193,6 +254,7 @@ impl<'a> NightSummary<'a> {
         let row = |night: &NightTotals<'_>| {
             [
                 (night.minute(), 0.0),
+                (night.commit.map_or("–".to_owned(), commit::short), 0.0),
                 number(night.runs()),
                 number(night.invalid),
                 number(night.operations),
@@ -210,8 +272,7 @@ impl<'a> NightSummary<'a> {
 fn missed_bugs(journal: &NightJournal) -> Vec<String> {
     let mut by_bug: BTreeMap<&str, Vec<&RunRecord>> = BTreeMap::new();
     for run in journal.runs.iter().filter(|run| run.verdict != Verdict::Error) {
-        if let Some(bug) = journal.header.plan.combinations[run.id.combination].command.value("bug")
-        {
+        if let Some(bug) = journal.command(run).value("bug") {
             by_bug.entry(bug).or_default().push(run);
         }
     }
@@ -227,8 +288,9 @@ fn missed_bugs(journal: &NightJournal) -> Vec<String> {
 }
 
 /// The headings of [`NightSummary::trend`].
-pub(super) const TREND_COLUMNS: [&str; 9] = [
+pub(super) const TREND_COLUMNS: [&str; 10] = [
     "night (UTC)",
+    "commit",
     "runs",
     "invalid",
     "operations",

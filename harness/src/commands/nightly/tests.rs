@@ -16,12 +16,16 @@ use std::path::Path;
 fn header(day: u8, shard: Shard) -> NightHeader {
     let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
     let started = format!("2026-01-0{day}T02:00:00.000Z");
-    NightHeader { night: FORMAT, started, seed: Seed(1), shard, programs: Vec::new(), plan }
+    let commit = Some(format!("c{day}"));
+    NightHeader { night: FORMAT, started, seed: Seed(1), shard, programs: Vec::new(), commit, plan }
 }
 
 fn record(verdict: Verdict, message: &str, suspects: &[&str]) -> RunRecord {
-    let checks = vec![Check::new("crashes", verdict, message)];
-    let document = VerdictDocument { verdict, checks, ..VerdictDocument::provisional("run") };
+    checked(vec![Check::new("crashes", verdict, message)], suspects)
+}
+
+fn checked(checks: Vec<Check>, suspects: &[&str]) -> RunRecord {
+    let document = VerdictDocument::of("run", checks);
     let id = RunId { repetition: 0, combination: 0 };
     let record = RunRecord::new(id, &RunCommand::default(), &document, Path::new("/nonexistent"));
     RunRecord { suspects: suspects.iter().map(|class| (*class).to_owned()).collect(), ..record }
@@ -40,17 +44,101 @@ fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
 }
 
 fn rows(summary: &NightSummary<'_>) -> Vec<String> {
-    let rows = summary.causes.iter();
-    rows.map(|row| {
+    let rows = summary.rows().map(|row| {
+        let fault = row.cause.fault.unwrap_or("none needed");
         format!(
-            "{}, {}, {}, {}",
+            "{}, {fault}, {}, {}",
             row.cause.symptom.kind,
-            row.cause.fault_text(),
-            row.runs.len(),
-            row.age()
+            row.cause.runs.len(),
+            row.badge().0.to_lowercase()
         )
-    })
-    .collect()
+    });
+    rows.collect()
+}
+
+/// The id of `failed("lost", &["kill"])`. Users' plans hold such ids, so it must never change.
+const LOST: &str = "14ac2d-kill";
+
+/// Returns a night of 12 runs, with `LOST` listed as known.
+fn listed(day: u8, mut runs: Vec<RunRecord>) -> NightJournal {
+    runs.resize(12, record(Verdict::Valid, "fine", &[]));
+    let mut night = night(day, runs);
+    let plan = format!("[[runs]]\n[[known]]\nid = '{LOST}'\nreason = 'bug 7'");
+    night.header.plan = parse("plan", &plan).unwrap();
+    night
+}
+
+#[test]
+fn six_nights_have_the_right_verdicts_words_and_commits() {
+    use Verdict::{Invalid, Valid};
+    let bug = vec![failed("lost", &["kill"]); 4];
+    let other = vec![failed("lost", &[]), failed("lost", &["kill"])];
+    let nights = [
+        (&bug, Invalid, "<failure", ["NEW ID", "last good unknown, first bad c1"]),
+        (&bug, Valid, "<skipped", ["KNOWN ID", "Listed: bug 7"]),
+        (&vec![], Valid, "<system-out", ["ABSENT ID", "12 passed since, too few"]),
+        (&vec![], Valid, "<system-out", ["GONE ID", "8 of 24 failed until c2"]),
+        (&other, Invalid, "<failure", ["GONE ID", "1 cause of failure, 1 new"]),
+        (&bug, Invalid, "<failure", ["BACK ID", "last good c4 (2026-01-04), first bad c6"]),
+        (&bug, Invalid, "<failure", ["BACK ID", "4/12 4/12 0/12 0/12 0/12 4/12 4/12"]),
+    ];
+    let mut earlier = Vec::new();
+    for (day, (runs, verdict, tag, parts)) in (1..).zip(nights) {
+        let mut night = listed(day, runs.clone());
+        if day == 1 {
+            night.header.plan.known.clear();
+        }
+        let summary = NightSummary::new(&night, &earlier);
+        let text = formats::markdown(&summary).replace(LOST, "ID");
+        assert_eq!(summary.verdict, verdict, "{text}");
+        assert!(parts.iter().all(|part| text.contains(part)), "{text}");
+        assert!(
+            formats::junit(&summary).contains(&format!("name=\"harness run\">{tag}")),
+            "{text}"
+        );
+        earlier.insert(0, night);
+    }
+    let mut accepted = listed(8, bug.clone());
+    accepted.header.plan.known.insert(LOST.to_owned(), "bug 8".to_owned());
+    assert_eq!(NightSummary::new(&accepted, &earlier).verdict, Valid);
+}
+
+#[test]
+fn a_known_cause_hides_no_other_result() {
+    use Verdict::{Invalid, Unknown, Valid};
+    let crash = || Check::new("crashes", Invalid, "lost");
+    let beside =
+        |name, verdict| checked(vec![crash(), Check::new(name, verdict, "other")], &["kill"]);
+    let twice = checked(vec![crash().fact("unexplained", vec!["lost", "other"])], &["kill"]);
+    for (run, verdict, part) in [
+        (failed("lost", &["pause"]), Invalid, "1 new, 1 known"),
+        (failed("lost", &[]), Invalid, "fault: none needed"),
+        (beside("replicas", Invalid), Invalid, "Example: Other"),
+        (twice, Invalid, "Example: Other"),
+        (record(Unknown, "slow", &[]), Unknown, "not everything was tested"),
+        (beside("coverage", Unknown), Valid, "1 run may have missed another failure: other"),
+        (failed("lost", &["pause", "kill"]), Valid, "1 run failed after another fault"),
+    ] {
+        let night = listed(1, vec![failed("lost", &["kill"]), run]);
+        let summary = NightSummary::new(&night, &[]);
+        let text = formats::markdown(&summary);
+        assert!(summary.verdict == verdict && text.contains(part), "{text}");
+        assert_eq!(formats::junit(&summary).contains("<skipped"), verdict == Valid, "{text}");
+    }
+}
+
+#[test]
+fn only_decided_runs_of_the_same_command_show_that_a_cause_is_gone() {
+    let earlier = [night(1, vec![failed("lost", &["kill"]); 12])];
+    let mut without_faults = listed(2, Vec::new());
+    without_faults.header.plan = parse("plan", "[[runs]]\nfaults = 'none'").unwrap();
+    let unknown = checked(vec![Check::new("coverage", Verdict::Unknown, "short")], &[]);
+    for night in [without_faults, listed(2, vec![unknown; 12])] {
+        assert_eq!(
+            rows(&NightSummary::new(&night, &earlier)).pop().unwrap(),
+            "lost, kill, 12, absent"
+        );
+    }
 }
 
 #[test]
@@ -73,6 +161,7 @@ fn mistakes_in_a_plan_are_named() {
         ("[[runs]]\n[[runs]]\nworkloads = 'kv'", "`[[runs]]` 2: unknown key `workloads`"),
         ("[[runs]]\ncount = 3", "unknown key `count`"),
         ("[[runs]]\ntime = 'long'", "`--time`"),
+        ("[[runs]]\n[[known]]\nid = 'a'", "`id` and `reason`"),
         ("[[runs]]\nfaults = []", "empty list"),
         ("[[runs]]\nseeds = [1, 2]", "number of runs"),
         ("[[runs]]\nseeds = 60000\nnodes = [3, 5]", "at most"),
@@ -130,9 +219,8 @@ fn new_causes_come_first_and_old_ones_are_missed() {
     ];
     let today = night(3, vec![failed("lost", &["pause", "kill"]), failed("stuck", &["kill"])]);
     let summary = NightSummary::new(&today, &earlier);
-    assert_eq!(rows(&summary), ["stuck, kill, 1, new", "lost, pause, 1, since 2026-01-01"]);
-    let gone: Vec<&str> = summary.gone.iter().map(|row| row.cause.symptom.kind.as_str()).collect();
-    assert_eq!(gone, ["rare"]);
+    assert_eq!(rows(&summary)[..2], ["stuck, kill, 1, new", "lost, kill, 1, old"]);
+    assert_eq!(rows(&summary)[2..], ["rare, none needed, 1, absent", "stuck, clock, 1, absent"]);
 }
 
 #[test]
@@ -163,6 +251,8 @@ fn the_text_of_a_system_stays_text() {
     let mut journal =
         night(1, vec![RunRecord { system: text.to_owned(), ..failed(text, &[text]) }]);
     journal.header.plan.name = text.to_owned();
+    journal.header.commit = Some(text.to_owned());
+    journal.header.plan.known.insert(text.to_owned(), text.to_owned());
     journal.gaps.insert(text.to_owned());
     let summary = NightSummary::new(&journal, &[]);
     for page in [html::page(&summary), formats::junit(&summary), formats::markdown(&summary)] {
@@ -170,18 +260,6 @@ fn the_text_of_a_system_stays_text() {
             page.contains("img src") && !page.contains("src=x>") && !page.contains('\u{1b}'),
             "{page}"
         );
-    }
-}
-
-#[test]
-fn junit_keeps_causes_with_equal_names_apart() {
-    let journal =
-        night(1, vec![record(Verdict::Unknown, "slow", &[]), record(Verdict::Error, "slow", &[])]);
-    let xml = formats::junit(&NightSummary::new(&journal, &[]));
-    for part in
-        ["name=\"reference: slow\"><error", "name=\"reference: slow (2)\"><error", "\">unknown: "]
-    {
-        assert!(xml.contains(part), "{part}: {xml}");
     }
 }
 

@@ -4,6 +4,7 @@ use crate::output::junit::{self, TestCase};
 use crate::output::report::page::Page;
 use crate::verdicts::explanation::{Origin, ShownChecks};
 use crate::verdicts::{Check, Verdict};
+use records::plan::PlanRecord;
 use records::values::text::printable;
 
 /// Returns a test for each check, and one for the run as a whole if no check has its verdict.
@@ -11,8 +12,8 @@ fn cases(page: &Page) -> Vec<TestCase> {
     let checks = page.checks.iter().enumerate();
     let mut cases: Vec<_> = checks.map(|(number, check)| case(page, number, check)).collect();
     if !cases.iter().any(|case| case.verdict == page.verdict) {
-        let (message, lines) = (page.headline.clone(), page.notes.clone());
-        cases.push(TestCase { name: "run".to_owned(), verdict: page.verdict, message, lines });
+        let lines = page.notes.clone();
+        cases.push(TestCase { lines, ..TestCase::new("run", page.verdict, &page.headline) });
     }
     cases
 }
@@ -45,12 +46,29 @@ fn case(page: &Page, number: usize, check: &Check) -> TestCase {
     };
     // A warning of any check may cast doubt on a violation.
     lines.extend(ShownChecks::new(&page.checks).all_warnings().cloned());
-    TestCase { name: check.name.clone(), verdict: check.verdict, message: message.clone(), lines }
+    TestCase { lines, ..TestCase::new(&check.name, check.verdict, message) }
 }
 
 /// Renders a JUnit test suite. Invalid checks become failures, and unknown checks become errors.
-pub(crate) fn junit(page: &Page) -> String {
-    junit::suite(&page.workload, &page.run, &cases(page))
+///
+/// The suite of a run is named after its settings, without the time and the seed, so that CI can follow each test.
+pub(crate) fn junit(page: &Page, plan: Option<&PlanRecord>) -> String {
+    let mut cases = cases(page);
+    let Some(plan) = plan else { return junit::suite(&page.workload, &page.run, &cases) };
+    cases.iter_mut().for_each(|case| case.lines.push(format!("Run: {}", page.run)));
+    let system = plan.system.rsplit('/').next().unwrap_or_default();
+    let mut words = vec![format!("{system} nodes={}", plan.nodes)];
+    words.extend(plan.shards.map(|shards| format!("shards={shards}")));
+    words.extend(plan.isolation.map(|level| level.sql().to_owned()));
+    words.extend(plan.consistency.iter().chain(&plan.bug).cloned());
+    // The seed chooses the classes of `swarm` and `all`.
+    words.push(match (&plan.swarm[..], &plan.omitted[..], &plan.faults[..]) {
+        ([], [], []) => "faults=none".to_owned(),
+        ([], [], classes) => format!("faults={}", classes.join(",")),
+        ([], ..) => "faults=all".to_owned(),
+        _ => "faults=swarm".to_owned(),
+    });
+    junit::suite(&page.workload, &words.join(" "), &cases)
 }
 
 /// Renders a GitHub workflow command for each check that decided the verdict. A valid run has none.

@@ -4,6 +4,8 @@
 //! says so and shows the rest.
 
 use super::clock::Clock;
+use crate::output::exhibits::{self, Sources};
+use crate::output::next_steps;
 use crate::verdicts::explanation::{Recording, Scene, explain, scene};
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
 use crate::verdicts::{self, Check, CheckName, Verdict, VerdictDocument};
@@ -25,7 +27,7 @@ pub struct Inputs {
     pub(crate) run: String,
     /// `None` for a history from a file.
     pub(super) folder: Option<RunFolder>,
-    pub(super) plan: Option<PlanRecord>,
+    pub(crate) plan: Option<PlanRecord>,
     /// The name of the system, if the deployment file has it.
     pub(super) system: Option<String>,
     pub(super) verdict: Option<VerdictDocument>,
@@ -53,6 +55,7 @@ impl Inputs {
         let saved = || std::fs::read_to_string(folder.counterexample()).ok();
         inputs.counterexample = inputs.write_counterexample().or_else(saved);
         inputs.explain();
+        inputs.add_exhibits();
         inputs
     }
 
@@ -100,7 +103,26 @@ impl Inputs {
     fn with_verdict(mut self, history: History, verdict: VerdictDocument) -> Self {
         (self.history, self.verdict) = (Some(history), Some(verdict));
         self.counterexample = self.write_counterexample();
+        self.add_exhibits();
         self
+    }
+
+    fn add_exhibits(&mut self) {
+        let Self { folder, plan, history, receipts, observations, verdict, .. } = self;
+        if let (Some(folder), Some(history), Some(verdict)) = (folder, history, verdict) {
+            let sources = Sources { folder, plan: plan.as_ref(), history, receipts, observations };
+            exhibits::attach(verdict, &sources);
+        }
+    }
+
+    /// Returns the commands to copy after a failure, for the directory in which the run began.
+    pub(super) fn commands(&self) -> Vec<(&'static str, String)> {
+        let (Some(folder), Some(verdict)) = (&self.folder, &self.verdict) else {
+            return Vec::new();
+        };
+        let base = judging::recorded_directory(folder).unwrap_or_default();
+        let run = folder.root().strip_prefix(base).unwrap_or(folder.root());
+        next_steps::commands(&verdict.checks, &run.to_string_lossy())
     }
 
     /// Returns the first counterexample as a file, if the history has all of its operations.

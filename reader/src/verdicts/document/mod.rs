@@ -21,6 +21,8 @@ const TIME_WARNINGS: &str = "time_warnings";
 const NODES: &str = "nodes";
 /// The fact of a check that tells its first failure from others, if no [`Reason`] does.
 const SYMPTOM: &str = "symptom";
+/// The fact of a check that has the codes or symptoms of the failures that differ from its first.
+const OTHER_FAILURES: &str = "other_failures";
 
 /// The result of judging a run or history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -212,6 +214,28 @@ impl Check {
     /// Records what the first failure was, if there is one.
     pub(crate) fn with_symptom(self, symptom: Option<String>) -> Self {
         symptom.into_iter().fold(self, |check, symptom| check.fact(SYMPTOM, symptom))
+    }
+
+    /// Records each different symptom, starting with that of the first failure.
+    pub(crate) fn with_symptoms(mut self, symptoms: Vec<String>) -> Self {
+        symptoms.into_iter().for_each(|symptom| self.add_failure(SYMPTOM, symptom.into()));
+        self
+    }
+
+    /// Sets the reason, or records it as that of another failure if the check has one already.
+    pub(crate) fn add_reason(&mut self, reason: Reason) {
+        match reason {
+            Reason::Broken(rule) => self.add_failure(REASON, rule.code().into()),
+            _ => self.add_failure(REASON, json!(reason)),
+        }
+    }
+
+    fn add_failure(&mut self, fact: &str, failure: Value) {
+        let is_first = *self.facts.entry(fact).or_insert(failure.clone()) == failure;
+        let others = self.facts.get(OTHER_FAILURES).and_then(Value::as_array);
+        if !is_first && others.is_none_or(|others| !others.contains(&failure)) {
+            self.push_fact(OTHER_FAILURES, failure);
+        }
     }
 
     #[doc(hidden)]

@@ -36,7 +36,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     let texts: Vec<String> = broken.iter().map(|(_, one)| what_broke(one)).collect();
     let check = if let Some(message) = first_of(&texts) {
         invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)
-            .with_symptom(texts.first().cloned())
+            .with_symptoms(texts)
     } else if let Some(message) = first_of(&gaps) {
         Check::of(CheckName::Assertions, Verdict::Unknown, message)
     } else if let Some(message) = first_of(&unseen) {

@@ -44,7 +44,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     }
     let failed: Vec<String> = breaches.iter().map(|one| one.headline.clone()).collect();
     let check = if let Some(message) = first_of(&failed) {
-        invalid(CheckName::Programs, message, breaches, facts).with_symptom(failed.first().cloned())
+        invalid(CheckName::Programs, message, breaches, facts).with_symptoms(failed)
     } else if let Some(message) = first_of(&doubts) {
         let mut check = Check::of(CheckName::Programs, Verdict::Unknown, message);
         check.hints.extend(has_failed_driver.then(|| DRIVER_HINT.to_owned()));

@@ -225,15 +225,14 @@ fn render(
         check = check.fact("algorithm", name);
     }
     check.hints = hints;
-    let broken = judgement.violations.first().and_then(Rule::of).map(Reason::Broken);
-    check.violations = judgement
-        .violations
-        .into_iter()
-        .map(|violation| prove(workload, facts, violation))
-        .collect();
-    if let Some(first) = check.violations.first() {
-        let general = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);
-        check.set_reason(first.order_reason().or(broken).or(general));
+    let general = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);
+    for violation in judgement.violations {
+        let broken = Rule::of(&violation).map(Reason::Broken);
+        let violation = prove(workload, facts, violation);
+        if let Some(reason) = violation.order_reason().or(broken).or(general) {
+            check.add_reason(reason);
+        }
+        check.violations.push(violation);
     }
     check.unknown = judgement
         .unknown

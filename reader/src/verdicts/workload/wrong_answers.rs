@@ -33,8 +33,8 @@ pub(super) fn invalidate_on_wrong_answer(
         check.message += &format!("; {message}");
     } else {
         check.message = message;
-        check.set_reason(Some(Reason::WrongAnswer));
     }
+    check.add_reason(Reason::WrongAnswer);
     check.verdict = Verdict::Invalid;
     check.fact("wrong_answers", listed)
 }

@@ -1,6 +1,6 @@
 //! Judges small histories and runs, and compares their symptoms.
 
-use super::{Symptom, symptoms};
+use super::{Symptom, failures, symptoms};
 use history::{Header, History, Nanos, NodeId, Order};
 use reader::verdicts::judging::{CheckOptions, judge_file};
 use reader::verdicts::{self, Check, Facts, Injection, VerdictDocument};
@@ -121,6 +121,12 @@ fn equal_reasons_are_one_symptom_in_any_words() {
 }
 
 #[test]
+fn a_check_that_breaks_two_rules_has_two_failures() {
+    let document = judged("g-set", r#"add 1 1; read "final" [2]"#);
+    assert_eq!((symptoms(&document, "").len(), failures(&document, "").len()), (1, 2));
+}
+
+#[test]
 fn a_lock_names_the_wrong_answer_even_if_it_is_not_the_last() {
     let culprit = |rest: &str| {
         let document = judged("lock", &format!("{LEASED}; {rest}"));
@@ -150,6 +156,7 @@ fn only_the_details_of_a_message_are_ignored() {
         first,
         crash(&[exit("n4", 22_000_000_000, "entry 90 is missing"), exit("n2", 9, "x")])
     );
+    assert_eq!(first.identity(), "… ended by itself at … entry … is missing");
     assert_ne!(first, crash(&[exit("n1", 5, "out of memory")]));
     let two_leaders = |life| {
         let member = faults::Member { node: NodeId(2), life };

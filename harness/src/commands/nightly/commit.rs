@@ -1,0 +1,31 @@
+//! The commit that a night tests.
+
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
+
+const GIT_LIMIT: Duration = Duration::from_secs(30);
+const DIRTY: &str = "-dirty";
+
+/// Returns the commit of the working directory, with `-dirty` if tracked files differ from it. Without Git or a
+/// repository, returns the commit that the CI service names.
+pub(super) fn current() -> Option<String> {
+    let mut git = Command::new("git");
+    git.args(["describe", "--always", "--dirty", "--abbrev=64", "--exclude=*"]);
+    let (sender, receiver) = mpsc::sync_channel(1);
+    std::thread::spawn(move || sender.send(git.stdin(Stdio::null()).output()));
+    match receiver.recv_timeout(GIT_LIMIT) {
+        Ok(Ok(output)) if output.status.success() => {
+            Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+        }
+        _ => ["GITHUB_SHA", "CI_COMMIT_SHA"]
+            .iter()
+            .flat_map(std::env::var)
+            .find(|commit| !commit.is_empty()),
+    }
+}
+
+pub(super) fn short(commit: &str) -> String {
+    let suffix = if commit.ends_with(DIRTY) { DIRTY } else { "" };
+    commit.chars().take(8).collect::<String>() + suffix
+}
