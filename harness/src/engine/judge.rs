@@ -3,6 +3,7 @@
 use super::context::{PROGRESS_INTERVAL, RunContext, showing};
 use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
 use reader::output::exchanges;
+use reader::output::exhibits::{self, Sources};
 use reader::output::report;
 use reader::output::report::messages::{Focus, Recording, write_window};
 use reader::output::terminal::status::history_size;
@@ -106,6 +107,9 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
         fetch(run, FileKind::Data).await;
     }
     write_messages(run, &recorded, &verdict).await;
+    if verdict.verdict == Verdict::Invalid {
+        verdict = with_exhibits(run, recorded, verdict.clone()).await.unwrap_or(verdict);
+    }
     let folder = run.folder.clone();
     write(run, "the report", move || report::write(&folder)).await;
     if verdict.verdict == Verdict::Valid
@@ -191,22 +195,37 @@ async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &V
     write(run, "the file of messages", move || write_window(&folder, recording, &focus)).await;
 }
 
+/// Saves the verdict again with its exhibits, which quote the file of messages.
+async fn with_exhibits(
+    run: &RunContext<'_>,
+    recorded: CheckInput,
+    mut verdict: VerdictDocument,
+) -> Option<VerdictDocument> {
+    let folder = run.folder.clone();
+    let save = move || {
+        exhibits::attach(&mut verdict, &Sources::new(&folder, &recorded));
+        records::write_json(&folder.verdict(), &verdict).map(|()| verdict)
+    };
+    write(run, "the proof", save).await
+}
+
 /// Writes a file on a blocking thread, and warns if that fails.
-async fn write<E: ToString + Send + 'static>(
+async fn write<T: Send + 'static, E: ToString + Send + 'static>(
     run: &RunContext<'_>,
     what: &str,
-    work: impl FnOnce() -> Result<(), E> + Send + 'static,
-) {
+    work: impl FnOnce() -> Result<T, E> + Send + 'static,
+) -> Option<T> {
     let writing = tokio::task::spawn_blocking(work);
     let problem = tokio::select! {
         written = writing => match written {
-            Ok(Ok(())) => return,
+            Ok(Ok(value)) => return Some(value),
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         },
         () = interrupt_deadline(run) => "it took too long after the signal".to_owned(),
     };
     run.warn(format!("{what} was not written: {problem}"));
+    None
 }
 
 #[cfg(test)]

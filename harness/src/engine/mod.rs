@@ -399,7 +399,12 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
     let nodes = played.receipts.iter().filter(|one| one.id == *id).flat_map(|one| &one.nodes);
     let live = run.deployment.live();
     let last_line = |node: &history::NodeId| Some((*node, run.deployment.log_tail(*node).pop()?));
-    if let Some((node, line)) = nodes.filter(|node| !live.contains(node)).find_map(last_line) {
+    // The verdict quotes the error of a crash.
+    let has_crashed =
+        run.deployment.exits().iter().any(|exit| exit.cause == records::ExitCause::Unexplained);
+    if !has_crashed
+        && let Some((node, line)) = nodes.filter(|node| !live.contains(node)).find_map(last_line)
+    {
         text += &format!("; the last line of {node} is `{line}`");
     }
     if !others.is_empty() {

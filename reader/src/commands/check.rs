@@ -7,6 +7,7 @@
 //! verdict.
 
 use crate::commands::cli::CheckArgs;
+use crate::output::exhibits::{self, Sources};
 use crate::output::terminal::files::{self, FileResult};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::style::Style;
@@ -227,6 +228,7 @@ fn judge_and_save(
     show_size(&recorded, progress);
     let mut judged = judging::judge_run(&folder, recorded, options, limits.started)?;
     let document = &mut judged.document;
+    exhibits::attach(document, &Sources::new(&folder, &judged.recorded));
     if !is_finished(&folder)
         && judged.recorded.further.damage.is_empty()
         && let Err(failure) = save(&folder, &judged.recorded, document)

@@ -32,7 +32,7 @@ const BATCH_TIME: Duration = Duration::from_millis(50);
 
 const EXAMPLES: &str = "\
 Examples:
-  harness logs results/latest --around violation     from the last fault to the wrong answer
+  harness logs results/latest --around violation     what led to the failure
   harness logs results/latest --node n1,n3 --from 2s --to 3.5s
   harness logs results/latest --grep '(?i)vote|elect'";
 

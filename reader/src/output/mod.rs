@@ -2,14 +2,17 @@
 //!
 //! [`terminal`] is the only module that prints. [`report`] builds the page, and `export` and `junit` write the same
 //! facts in the formats of other programs. [`drawing`] lays out a violation for both the terminal and the page.
-//! Nothing here judges: it shows verdicts that exist.
+//! `exhibits` proves a failure that has no counterexample. Nothing here judges: it shows verdicts that exist.
 
 pub mod drawing;
 #[doc(hidden)]
 pub mod exchanges;
+#[doc(hidden)]
+pub mod exhibits;
 pub(crate) mod export;
 #[doc(hidden)]
 pub mod junit;
+mod next_steps;
 pub mod report;
 pub mod terminal;
 

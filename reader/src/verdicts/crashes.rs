@@ -13,6 +13,8 @@ use std::time::Duration;
 /// How long a node of a built-in system may take to become ready after a restart.
 const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 
+/// Stored verdicts are recognised by these words.
+const SANITIZER: &str = "a sanitizer found a defect";
 const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
 
 /// Parts of the errors that a failed sync or a damaged file causes, in lower case.
@@ -70,7 +72,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                         }
                     }
                     ExitCause::Unexplained if is_sanitizer_report(log) => {
-                        let report = format!("a sanitizer found a defect in {node} at {at:.1} s");
+                        let report = format!("{SANITIZER} in {node} at {at:.1} s");
                         unexplained.push((*node, with_reason(report, log)));
                     }
                     ExitCause::Unexplained => unexplained.push((*node, with_reason(exit, log))),
@@ -108,7 +110,13 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .fact("unexplained", unexplained)
 }
 
-fn is_sanitizer_report(log: &[String]) -> bool {
+/// Returns whether the first failure of the check `crashes` is the report of a sanitizer.
+pub(super) fn is_from_sanitizer(check: &Check) -> bool {
+    let first = check.facts.get("unexplained").and_then(|all| all[0].as_str());
+    first.is_some_and(|text| text.starts_with(SANITIZER))
+}
+
+pub(crate) fn is_sanitizer_report(log: &[String]) -> bool {
     log.first().is_some_and(|line| fatal_error::is_sanitizer_report(line))
 }
 

@@ -57,7 +57,14 @@ pub(super) fn compare(
     rate_per_second: u32,
 ) -> JoinSet<()> {
     let step = u64::from(rate_per_second) / STEP_PART + 1;
-    let shared = Arc::new(Comparer { nodes, view, journal, step, recent: Mutex::default() });
+    let shared = Arc::new(Comparer {
+        nodes,
+        node_count: ids.len(),
+        view,
+        journal,
+        step,
+        recent: Mutex::default(),
+    });
     ids.iter().map(|id| Arc::clone(&shared).follow(*id)).collect()
 }
 
@@ -65,6 +72,7 @@ pub(super) fn compare(
 /// delays nothing, and a node that catches up is compared with the earlier answers of the others.
 struct Comparer {
     nodes: Arc<dyn Nodes>,
+    node_count: usize,
     view: Arc<ClusterView>,
     journal: Arc<Journal>,
     step: u64,
@@ -98,8 +106,12 @@ impl Comparer {
         answers.insert(id, Ok(Some(state)));
         let observed = compared(answers);
         let differ = observed.iter().any(|one| matches!(one, Observed::Replica { .. }));
-        // Write the first difference of the run, and one line for each index without a difference.
-        let is_new = if differ { self.view.record_violation() } else { answers.len() == 2 };
+        // Write the first difference of the run. At other indexes, write when two nodes agree, and when all do.
+        let is_new = if differ {
+            self.view.record_violation()
+        } else {
+            [2, self.node_count].contains(&answers.len())
+        };
         if is_new {
             observed.into_iter().for_each(|one| self.journal.observe(one));
         }

@@ -5,6 +5,7 @@ use super::markup::{badge, paragraphs, position, prose, table};
 use super::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::drawing::Unit;
 use crate::output::exchanges;
+use crate::output::exhibits::{self, Exhibit};
 use crate::output::terminal::status::{count, thousands};
 use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
 use crate::verdicts::{Check, Explanation};
@@ -15,7 +16,7 @@ use std::collections::BTreeSet;
 /// How many undecided keys of a check are listed.
 const UNDECIDED_LIMIT: usize = 20;
 
-pub(super) fn first_screen(page: &Page) -> Markup {
+pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
     let named = page
         .facts
         .iter()
@@ -25,6 +26,7 @@ pub(super) fn first_screen(page: &Page) -> Markup {
         Some(violation) => ("violation", proof(0, violation, page.unit)),
         None => ("verdict", paragraphs("summary", &page.paragraph)),
     };
+    let exhibits = exhibits::stored(&page.checks);
     html! {
         section id=(id) class={ "top " (page.verdict.to_string()) } tabindex="-1" {
             p class="run" { (badge(page.verdict)) " " (printable(&(settings + &page.run))) }
@@ -36,9 +38,27 @@ pub(super) fn first_screen(page: &Page) -> Markup {
             @for (name, text) in Origin::lines(&page.checks) {
                 p class="origin" { b { (name) ":" } " " (prose(&text)) }
             }
+            @if !exhibits.is_empty() { div class="exhibits" { @for shown in &exhibits { (exhibit(shown)) } } }
             (content)
+            @if !commands.is_empty() {
+                dl class="commands" { @for (name, command) in commands { dt { (name) } dd { code { (command) } } } }
+            }
             (actions(page))
             (paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))))
+        }
+    }
+}
+
+fn exhibit(exhibit: &Exhibit) -> Markup {
+    html! {
+        div {
+            h2 { (printable(&exhibit.title)) }
+            @if let Some((heads, rows)) = exhibit.table.split_first() {
+                @let rows = html! { @for row in rows { tr { @for cell in row { td { (printable(cell)) } } } } };
+                (table(&Vec::from_iter(heads.iter().map(String::as_str)), rows))
+            } @else {
+                pre class="log" { (exhibit.text().join("\n")) }
+            }
         }
     }
 }

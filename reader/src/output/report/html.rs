@@ -3,6 +3,7 @@
 //! Text and tables are written here. The scripts draw everything else into empty elements, from data that the
 //! document contains as JSON. The document only refers to the files next to it and to nothing on the network.
 
+use super::clock::micros;
 use super::load::Inputs;
 use super::logs::Excerpt;
 use super::markdown::markdown;
@@ -42,7 +43,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
     let folder = inputs.folder.as_ref();
     html! {
         main {
-            (failure::first_screen(page))
+            (failure::first_screen(page, &inputs.commands()))
             (failure::exchange_table(page))
             (logs.section())
             (messages::section(folder))
@@ -70,9 +71,13 @@ fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
     data["kinds"] = kinds
         .flat_map(|kind| kind.nodes.iter().map(|node| (node.to_string(), &*kind.name)))
         .collect();
+    // Only the axis of a run is sure to show the recorded times.
+    if let (Some(_), Some(scene)) = (&inputs.folder, inputs.scene()) {
+        data["scene"] = json!({ "start": micros(scene.from), "end": micros(scene.to) });
+    }
     make_printable(&mut data);
     data["logs"] = logs.data();
-    data["markdown"] = markdown(page).into();
+    data["markdown"] = markdown(inputs, page).into();
     data["counterexample"] = page.counterexample.clone().into();
     data
 }

@@ -1,18 +1,24 @@
 //! The first screen and the checks of a report as Markdown, for an issue or the summary of a CI job.
 
+use super::Inputs;
 use super::page::{Page, ViolationPanel};
+use crate::output::exhibits;
 use crate::output::terminal::style::Style;
 use crate::output::terminal::timeline;
 use crate::verdicts::explanation::{Origin, ShownChecks};
 use records::values::text::printable;
 
-pub(crate) fn markdown(page: &Page) -> String {
+pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
     let mut blocks = vec![format!("### {}", escape(&page.title))];
     blocks.extend(
         page.promise.iter().map(|promise| format!("**Broken promise:** {}", escape(promise))),
     );
     let origin = Origin::lines(&page.checks);
     blocks.extend(origin.iter().map(|(name, text)| format!("**{name}:** {}", escape(text))));
+    for exhibit in exhibits::stored(&page.checks) {
+        blocks.push(format!("**{}**", escape(&exhibit.title)));
+        blocks.push(fenced("text", &exhibit.text().join("\n")));
+    }
     match page.violations.first() {
         Some(violation) => blocks.extend(proof(violation)),
         None => blocks.extend(page.paragraph.iter().map(|sentence| escape(sentence))),
@@ -28,6 +34,8 @@ pub(crate) fn markdown(page: &Page) -> String {
     let settings: String =
         page.facts.iter().map(|fact| format!(" · {}: {}", fact.name, fact.value)).collect();
     blocks.push(escape(&format!("{}{settings}", page.run)));
+    let commands = Vec::from_iter(inputs.commands().into_iter().map(|(_, command)| command));
+    blocks.extend((!commands.is_empty()).then(|| fenced("sh", &commands.join("\n"))));
     blocks.retain(|block| !block.is_empty());
     blocks.join("\n\n") + "\n"
 }
@@ -38,12 +46,15 @@ fn proof(violation: &ViolationPanel) -> [String; 2] {
     let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
     let sentences: Vec<String> =
         sentences.map(|sentence| format!("- {}", escape(sentence))).collect();
-    // The fence is longer than any run of backticks in the drawing, so no recorded value can close it.
-    let longest = drawing.split(|c| c != '`').map(str::len).max().unwrap_or(0);
-    let fence = "`".repeat(longest.max(2) + 1);
-    let drawing =
-        (!violation.operations.is_empty()).then(|| format!("{fence}text\n{drawing}\n{fence}"));
+    let drawing = (!violation.operations.is_empty()).then(|| fenced("text", &drawing));
     [drawing.unwrap_or_default(), sentences.join("\n")]
+}
+
+/// Returns a block of code. The fence is longer than any run of backticks in the text, which thus cannot close it.
+fn fenced(language: &str, text: &str) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}{language}\n{text}\n{fence}")
 }
 
 /// Returns a table of plain texts, or nothing if there are no rows.

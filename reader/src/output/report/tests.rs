@@ -40,6 +40,19 @@ fn an_invalid_run_is_drawn() {
     }
 }
 
+#[test]
+fn exhibits_and_commands_are_text_in_the_page_and_in_markdown() {
+    let inputs = super::Inputs::load(&RunFolder::open(&testdata("invalid")).unwrap());
+    let mut page = super::build(&inputs);
+    let exhibits = serde_json::json!([{"lines": ["<q>```"]}, {"table": [["<q>"], ["<q>"]]}]);
+    page.checks[0].facts.insert("exhibits".to_owned(), exhibits);
+    let html = super::html(&inputs, &page);
+    assert!(html.contains("<td>&lt;q&gt;") && html.contains("<code>harness retest "));
+    assert!(!html.contains("<q>"));
+    let markdown = super::markdown(&inputs, &page);
+    assert!(markdown.contains("````text\n<q>```\n````") && markdown.contains("sh\nharness logs "));
+}
+
 /// The page must not load anything: no addresses, no external sources and no imports.
 #[test]
 fn a_page_refers_to_nothing_outside() {

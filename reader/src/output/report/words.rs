@@ -3,6 +3,7 @@
 
 use super::load::Inputs;
 use super::page::{Fact, Page};
+use crate::output::exhibits;
 use crate::output::terminal::status::{count, thousands};
 use crate::verdicts::{OutcomeCounts, Verdict};
 use records::plan::PROGRAMS;
@@ -84,6 +85,10 @@ pub(super) fn paragraph(page: &Page) -> Vec<String> {
     };
     let deciding = page.checks.iter().filter(|check| check.verdict == page.verdict);
     let hints = deciding.flat_map(|check| &check.hints).map(|hint| format!("Hint: {hint}"));
+    // The figures would distract from a proof.
+    if !exhibits::stored(&page.checks).is_empty() {
+        return hints.collect();
+    }
     let faults = page
         .fault_coverage
         .iter()

@@ -4,7 +4,7 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{log, summary, timeline};
 use crate::output::drawing::{Drawing, Unit};
-use crate::output::exchanges;
+use crate::output::{exchanges, exhibits};
 use crate::verdicts::explanation::{self, Origin};
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use records::values::text::{label, printable};
@@ -22,8 +22,18 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
         return exchange_lines(document, style);
     };
     let paragraph = |text: &str| style.hanging("  ", text);
-    let headline = first.as_ref().map_or(&check.message, |(_, one)| &one.headline);
+    let headline =
+        first.as_ref().map_or(check.headline(), |(_, explanation)| explanation.headline.as_str());
     let mut lines = vec![String::new(), summary::row(check, headline, style), String::new()];
+    for exhibit in exhibits::stored(&document.checks) {
+        lines.push(paragraph(&style.dim(&printable(&exhibit.title))));
+        for line in exhibit.text() {
+            // The rest of a long line is indented further, so that it does not look like the next line.
+            let wrapped = style.hanging("      ", &line);
+            lines.push(wrapped.strip_prefix("  ").unwrap_or(&wrapped).to_owned());
+        }
+        lines.push(String::new());
+    }
     let mut promise = explanation::promise(check, None);
     if let Some((_, explanation)) = &first {
         let (violation, drawing) = (&check.violations[0], Drawing::new(check, 0, explanation));
@@ -47,7 +57,7 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     lines.extend(origin.map(|(name, text)| paragraph(&format!("{name}: {}", printable(&text)))));
     lines.push(String::new());
     let others = failed().filter(|other| !std::ptr::eq(*other, check));
-    lines.extend(others.map(|other| summary::row(other, &other.message, style)));
+    lines.extend(others.map(|other| summary::row(other, other.headline(), style)));
     lines.push(String::new());
     lines.dedup_by(|one, other| one.is_empty() && other.is_empty());
     lines

@@ -7,9 +7,12 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{counterexample, levels, log, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
+use crate::output::next_steps;
 use crate::verdicts::explanation::ShownChecks;
 use crate::verdicts::judging::model_flag;
-use crate::verdicts::{Check, CheckName, UnknownKey, Verdict, VerdictDocument, explanation};
+use crate::verdicts::{
+    Check, CheckName, Reason, UnknownKey, Verdict, VerdictDocument, explanation,
+};
 use records::values::duration::short;
 use records::values::exit::Failure;
 use records::values::text::shell_path;
@@ -82,16 +85,20 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
     let is_invalid = document.verdict == Verdict::Invalid;
     let has_row = |check: &&Check| match check.verdict {
         _ if is_verbose => true,
+        Verdict::Valid if is_about_the_test(check) => false,
         Verdict::Valid => shown.rows.len() == 1 || !is_invalid && has_news(check, document),
         verdict => verdict != Verdict::Invalid,
     };
     let mut lines = vec!["────────────".to_owned()];
-    let passed =
-        shown.rows.iter().filter(|check| check.verdict == Verdict::Valid && !has_row(check));
-    let names = Vec::from_iter(passed.clone().map(|check| check.name.as_str())).join(", ");
+    let passed = shown.rows.iter().filter(|check| {
+        let is_relevant = !is_invalid || !is_about_the_test(check);
+        check.verdict == Verdict::Valid && !has_row(check) && is_relevant
+    });
+    let names = Vec::from_iter(passed.clone().map(Check::plain_name)).join(", ");
     lines.extend((!names.is_empty()).then(|| style.labelled(&style.good("      Passed"), &names)));
-    let coverage = passed.filter(|check| check.is(CheckName::Coverage) && !is_invalid);
-    lines.extend(coverage.map(|check| style.labelled("Tested", &printable(&check.message))));
+    for check in passed.filter(|check| is_about_the_test(check) && has_news(check, document)) {
+        lines.push(style.labelled("Tested", &printable(&check.message)));
+    }
     lines.extend(shown.rows.iter().filter(has_row).map(|check| {
         let by = algorithms(check).filter(|_| is_verbose).map(|by| format!(" · by {by}"));
         row(check, &(check.message.clone() + &by.unwrap_or_default()), style)
@@ -105,11 +112,16 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
     lines
 }
 
+/// Returns whether a check judges the test and not the system. That it passed says nothing about a failure.
+fn is_about_the_test(check: &Check) -> bool {
+    check.is(CheckName::Coverage) || check.is(CheckName::Power)
+}
+
 /// Returns whether the message of a check that passed limits the pass, or has figures that the user asked for.
 fn has_news(check: &Check, document: &VerdictDocument) -> bool {
     let has_any = |fact: &str| check.facts.get(fact).is_some_and(|count| *count != 0);
     let is_news = match check.known_name() {
-        Some(CheckName::Planted | CheckName::Messages) => true,
+        Some(CheckName::Coverage | CheckName::Planted | CheckName::Messages) => true,
         Some(CheckName::States) => !has_any("read"),
         Some(CheckName::Protocol) => has_any("killed_lives") || has_any("dropped"),
         Some(CheckName::Power) => {
@@ -131,6 +143,14 @@ pub fn conclusion(
     let mut lines = vec![String::new(), verdict_line(document, context, style)];
     if has_scrolled && document.verdict == Verdict::Invalid {
         lines.push(style.hanging(INDENT, &explanation::headline(document)));
+    }
+    let has_ended_early =
+        document.checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
+    if has_ended_early && document.verdict == Verdict::Unknown {
+        lines.push(
+            style
+                .hanging(INDENT, "No violation was found, but the run ended too early for a pass."),
+        );
     }
     lines.extend(hints(document, context, style));
     lines
@@ -172,7 +192,7 @@ pub fn one_line(
     let operations = count(document.totals().total(), "operation");
     let reason = match document.checks.iter().find(|check| check.verdict == document.verdict) {
         Some(check) if document.verdict != Verdict::Valid => {
-            format!(" · {}: {}", check.title(), printable(&check.message))
+            format!(" · {}: {}", check.title(), printable(check.headline()))
         }
         _ => document.tested_classes().map(|text| format!(" · {text}")).unwrap_or_default(),
     };
@@ -239,7 +259,7 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
     }
     parts.push(count(total.total(), "operation"));
     let [ok, fail, info] = [total.ok, total.fail, total.info].map(thousands);
-    let outcomes = format!("({ok} ok, {fail} fail, {info} info)");
+    let outcomes = format!("({ok} ok, {fail} failed, {info} unknown)");
     let line = style.labelled(&style.verdict(document.verdict), &parts.join(" · "));
     let fits = wrap::width(&line) + outcomes.len() < style.width();
     if fits {
@@ -351,13 +371,13 @@ fn next(
         let command = format!("harness check {}{}", shell_path(path), model_flag(document));
         lines.push(style.command("Recheck", &command));
     }
-    if let Some(path) = context.replay.as_deref().filter(|_| has_failed).map(shell_path) {
-        let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-        let can_shrink = failed.any(|check| !check.is(CheckName::States));
-        let replay = format!("harness run --replay {path}");
-        lines.extend((is_verbose || !can_shrink).then(|| style.command("Replay", &replay)));
-        lines
-            .extend(can_shrink.then(|| style.command("Shrink", &format!("harness shrink {path}"))));
+    if has_failed && let Some(path) = &context.replay {
+        let mut commands = next_steps::commands(&document.checks, path);
+        if is_verbose || commands.is_empty() {
+            commands.insert(0, ("Replay", format!("harness run --replay {}", shell_path(path))));
+            commands.dedup();
+        }
+        lines.extend(commands.iter().map(|(name, command)| style.command(name, command)));
     }
     lines
 }

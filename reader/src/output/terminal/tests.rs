@@ -122,9 +122,9 @@ fn a_log_sums_up_the_faults_and_a_terminal_keeps_no_line_of_them() {
         lines.retain(|line| line.ends_with('\n'));
         lines
     };
-    let healed = "      Healed 40 faults: 40 kill\n";
+    let healed = "      Healed 40 faults: 40 kills\n";
     let working =
-        |at| format!("     Working {at} s / 60 s   1,244 op/s   faults so far: {at} kill\n");
+        |at| format!("     Working {at} s / 60 s   1,244 op/s   faults so far: {at} kills\n");
     assert_eq!(shown(false, false), [&working(15), &working(30), healed]);
     assert_eq!(shown(true, false), [healed]);
     assert_eq!(shown(true, true).len(), 41);
@@ -329,7 +329,7 @@ fn a_long_proof_is_drawn_in_part() {
     assert!(text.contains("… and 30 more"), "{text}");
     assert!(text.contains("Counterexample: 70 of 72,804 operations"), "{text}");
     assert!(text.contains("write 7 had finished"), "{text}");
-    let end = Vec::from_iter(text.lines().rev().take(4)).concat();
+    let end = Vec::from_iter(text.lines().rev().take(6)).concat();
     assert!(end.contains("write 7 had finished"), "the headline has scrolled away: {text}");
 }
 

@@ -126,6 +126,7 @@ pub(in crate::verdicts) fn name_in_crashes(
         let symptom = format!("after its {step}, {}", check.symptom());
         check = check.with_symptom(Some(symptom));
         check.message = format!("after its {step}, {}", check.message);
+        check = check.fact("upgrade_step", step);
     }
     check
 }

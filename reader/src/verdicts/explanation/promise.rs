@@ -1,5 +1,6 @@
 //! What each check requires of a system, in one sentence.
 
+use crate::verdicts::crashes::is_from_sanitizer;
 use crate::verdicts::document::{Check, CheckName, Reason};
 use records::values::text::capitalized;
 use workloads::Workload;
@@ -29,6 +30,9 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
         }
         Some(Assertions) => "Every `always` holds, and no `unreachable` is reached.",
         Some(Programs) => "Your check passes once all faults have ended.",
+        Some(Crashes) if is_from_sanitizer(check) => {
+            "A node has no data race, memory error or other defect that its sanitizer finds."
+        }
         Some(Crashes) => "A node keeps running unless a fault stops it.",
         Some(Recovery) => match check.reason() {
             Some(Reason::StuckKey) => "Every key is served again whenever all faults have ended.",

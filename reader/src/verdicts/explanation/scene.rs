@@ -2,9 +2,10 @@
 
 use super::leaders_between;
 use crate::verdicts::facts::Injection;
-use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
 use records::{ExitCause, Observation, Observed};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The length of a scene that neither a fault nor an operation begins.
 const DEFAULT_NANOS: u64 = 2_000_000_000;
@@ -12,12 +13,16 @@ const DEFAULT_NANOS: u64 = 2_000_000_000;
 const LONGEST_NANOS: u64 = 30_000_000_000;
 
 /// The time and the nodes of a failure.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scene {
-    /// The start of the last fault before the failure, or of the proof's first operation if that is earlier.
+    /// The start of the last fault before the failure, or the proof's first operation or `agreement` if earlier.
     pub(crate) from: Nanos,
     /// When the failure showed: the wrong answer, the crash, the assertion or the comparison of replicas.
     pub to: Nanos,
+    /// For a stall, which begins at `to`, the end of the time that the system had to recover. Otherwise `to`.
+    pub(crate) until: Nanos,
+    /// For diverged replicas, the last index at which all nodes were seen to agree, after its time.
+    pub(crate) agreement: Option<(Nanos, u64)>,
     /// The node at which the failure showed, then the other nodes of the proof, the leaders and the targets of faults.
     /// Empty if unknown.
     pub(crate) nodes: Vec<NodeId>,
@@ -33,8 +38,11 @@ pub fn scene(
 ) -> Option<Scene> {
     let mut failed = document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     let check = failed.clone().find(|check| !check.violations.is_empty()).or(failed.next())?;
-    let Scene { from, to, mut nodes, key } =
+    let Scene { from, to, mut nodes, key, .. } =
         of_operations(check).or_else(|| of_moment(check, observations))?;
+    let is_divergence = check.reason() == Some(Reason::DifferentStates);
+    let agreement = if is_divergence { last_agreement(observations) } else { None };
+    let from = if is_divergence { agreement.map_or(Nanos(0), |(time, _)| time) } else { from };
     let fault = injections.iter().map(|one| one.start).filter(|start| *start <= to).max();
     let from = match fault.map_or(from, |fault| fault.min(from)) {
         from if from == to => Nanos(to.0.saturating_sub(DEFAULT_NANOS)),
@@ -44,9 +52,35 @@ pub fn scene(
     nodes.extend(
         injections.iter().filter(|one| one.overlaps(from, to)).flat_map(Injection::targets),
     );
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     nodes.retain(|node| seen.insert(*node));
-    Some(Scene { from, to, nodes, key })
+    let limit = check.facts.get("limit_seconds").and_then(|limit| limit.as_f64());
+    let until = Nanos(to.0.saturating_add((limit.unwrap_or(0.0) * 1e9) as u64));
+    Some(Scene { from, to, until, agreement, nodes, key })
+}
+
+/// Finds the last comparison of all nodes before the first difference. One of fewer nodes may lack the node that
+/// differs. The time is that of the first comparison at this index, because some nodes reach an index late.
+fn last_agreement(observations: &[Observation]) -> Option<(Nanos, u64)> {
+    let mut all = BTreeSet::new();
+    let mut times = BTreeMap::new();
+    let mut agreement = None;
+    for observation in observations {
+        match observation.what {
+            Observed::Ready { node } => {
+                all.insert(node);
+            }
+            Observed::EqualReplicas { index, nodes } => {
+                let time = *times.entry(index).or_insert(observation.time);
+                if nodes >= all.len() {
+                    agreement = Some((time, index));
+                }
+            }
+            Observed::Replica { .. } => break,
+            _ => {}
+        }
+    }
+    agreement
 }
 
 fn of_operations(check: &Check) -> Option<Scene> {
@@ -59,6 +93,7 @@ fn of_operations(check: &Check) -> Option<Scene> {
         to: last.completed.unwrap_or(last.invoked),
         nodes: last.node.into_iter().chain(rows.filter_map(|row| row.node)).collect(),
         key: violation.key.clone(),
+        ..Scene::default()
     })
 }
 
@@ -74,5 +109,5 @@ fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
     };
     let observed = observations.iter().find(shows_failure);
     let time = check.moment(0).or(observed.map(|one| one.time))?;
-    Some(Scene { from: time, to: time, nodes: check.failed_nodes(), key: None })
+    Some(Scene { from: time, to: time, nodes: check.failed_nodes(), ..Scene::default() })
 }

@@ -318,10 +318,15 @@ pub fn read_plan(folder: &RunFolder) -> Result<PlanRecord, Failure> {
 /// that directory no longer exists or is the current one.
 #[must_use]
 pub fn original_directory(folder: &RunFolder) -> Option<PathBuf> {
-    let text = std::fs::read(folder.deployment_json()).ok()?;
-    let record: DeploymentRecord = serde_json::from_slice(&text).ok()?;
     let here = std::env::current_dir().ok();
-    record.directory.filter(|directory| directory.is_dir() && here.as_ref() != Some(directory))
+    recorded_directory(folder)
+        .filter(|directory| directory.is_dir() && here.as_ref() != Some(directory))
+}
+
+/// Returns the base directory of a run's relative paths, which may no longer exist.
+pub(crate) fn recorded_directory(folder: &RunFolder) -> Option<PathBuf> {
+    let text = std::fs::read(folder.deployment_json()).ok()?;
+    serde_json::from_slice::<DeploymentRecord>(&text).ok()?.directory
 }
 
 /// Reads the plan of a run for judging. Upgrades a version 1 plan, whose fault budget was a node count.

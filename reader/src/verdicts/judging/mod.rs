@@ -26,6 +26,7 @@ pub(crate) use figures::counts;
 pub use input::STDIN;
 pub(crate) use input::name as input_name;
 pub(crate) use limited::ReadLimits;
+pub(crate) use load::recorded_directory;
 pub use load::{CheckInput, FurtherRecords, original_directory, read_plan};
 pub use load::{locate, read_cluster_events};
 pub use memory::resident as resident_bytes;

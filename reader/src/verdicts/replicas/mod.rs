@@ -17,13 +17,13 @@ use super::{Check, CheckName, Reason, Verdict};
 use history::NodeId;
 use records::Observed;
 use records::values::text::first_of;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The last state that a node reported.
-struct Replica<'a> {
-    node: NodeId,
-    digests: &'a BTreeMap<String, String>,
-    differing: &'a BTreeMap<String, Option<String>>,
+pub(crate) struct Replica<'a> {
+    pub(crate) node: NodeId,
+    pub(crate) digests: &'a BTreeMap<String, String>,
+    pub(crate) differing: &'a BTreeMap<String, Option<String>>,
 }
 
 /// Compares the states of the nodes. The verdict is unknown if no two nodes reached the same index.
@@ -32,7 +32,8 @@ struct Replica<'a> {
 #[must_use]
 pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     let mut indexes: BTreeMap<u64, Vec<Replica<'_>>> = BTreeMap::new();
-    let (mut apart, mut earlier) = (Vec::new(), 0);
+    let mut apart = Vec::new();
+    let mut equal_indexes = BTreeSet::new();
     for observation in facts.observations {
         match &observation.what {
             Observed::Replica { node, index, digests, differing } => {
@@ -44,7 +45,9 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
                 let check = Check::of(CheckName::Replicas, Verdict::Invalid, message);
                 return Some(check.fact("differences", vec![text.clone()]));
             }
-            Observed::EqualReplicas { .. } => earlier += 1,
+            Observed::EqualReplicas { index, .. } => {
+                equal_indexes.insert(index);
+            }
             Observed::ReplicaUnknown { node, text } => apart.push(format!("{node}: {text}")),
             _ => {}
         }
@@ -65,9 +68,9 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
         (Some(message), _) => (Verdict::Invalid, message),
         (None, Some((index, replicas))) => (
             Verdict::Valid,
-            match earlier {
+            match equal_indexes.len() {
                 0 => format!("{} nodes hold the same state at {position} {index}", replicas.len()),
-                _ => format!(
+                earlier => format!(
                     "{} nodes hold the same state at {position} {index}, and {earlier} times before",
                     replicas.len()
                 ),
@@ -83,6 +86,7 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     };
     let mut check = Check::of(CheckName::Replicas, ruling, message)
         .at_nodes(&nodes.into_iter().next().unwrap_or_default())
+        .fact("position", position)
         .fact("differences", differences);
     check.set_reason((ruling == Verdict::Invalid).then_some(Reason::DifferentStates));
     if ruling != Verdict::Unknown && !apart.is_empty() {
@@ -112,7 +116,7 @@ fn differences(
 }
 
 /// Returns a sentence such as "n3 has applied the same entries as n1 and n2 (up to index 9), but
-/// holds other data: k1 is 7 on n3, and 8 on n1".
+/// holds other data: key k1 has the value 7 on n3, and is missing on n1".
 fn difference(facts: &Facts<'_>, index: u64, one: &Replica<'_>, most: &[&Replica<'_>]) -> String {
     let (node, other) = (one.node, most[0]);
     let nodes = listed(most.iter().map(|one| one.node.to_string()));
@@ -124,15 +128,17 @@ fn difference(facts: &Facts<'_>, index: u64, one: &Replica<'_>, most: &[&Replica
         false => format!("has applied the same entries as {nodes} (up to index {index})"),
     };
     let text = format!("{node} {same}, but holds other {parts}");
-    let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "missing".to_owned());
+    let value = |value: &Option<String>| {
+        value.as_ref().map_or("is missing".to_owned(), |value| format!("has the value {value}"))
+    };
     let key = one.differing.iter().find(|(key, value)| other.differing.get(*key) != Some(value));
     let Some((key, own)) = key else { return text };
-    let others = other.differing.get(key).map_or_else(|| "unknown".to_owned(), value);
-    format!("{text}: {key} is {} on {node}, and {others} on {}", value(own), other.node)
+    let others = other.differing.get(key).map_or_else(|| "is unknown".to_owned(), value);
+    format!("{text}: key {key} {} on {node}, and {others} on {}", value(own), other.node)
 }
 
 /// Joins words as in "a, b and c".
-fn listed(words: impl Iterator<Item = String>) -> String {
+pub(crate) fn listed(words: impl Iterator<Item = String>) -> String {
     let words: Vec<String> = words.collect();
     match words.split_last() {
         Some((last, [])) => last.clone(),
@@ -196,7 +202,7 @@ mod tests {
         assert_eq!(
             check.message,
             "n1 has applied the same entries as n2 and n3 (up to index 9), but holds other data: \
-             k is 7 on n1, and 8 on n2"
+             key k has the value 7 on n1, and has the value 8 on n2"
         );
         let two = judged(vec![replica(1, 9, "7"), replica(2, 9, "8")]).unwrap();
         assert!(two.message.starts_with("n2 has applied the same entries as n1 "), "{two:?}");

@@ -11,8 +11,9 @@ use crate::output::report::page::Page;
 use crate::verdicts::explanation::Scene;
 use faults::{Capability, Member, registry};
 use history::Nanos;
-use records::RunFolder;
+use records::logs::error_message;
 use records::plan::built_in;
+use records::{Observation, Observed, RunFolder};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -33,7 +34,7 @@ const ROUTINE_COUNT: u64 = 6;
 pub(in crate::output::report) struct Excerpt {
     pub(super) logs: Vec<LogSummary>,
     pub(super) scene: Option<Scene>,
-    /// The start of the last fault before the failure, or else of the window. Earlier rows share one fold.
+    /// The last agreement of replicas, or the start of the last fault or of the window. Earlier rows share one fold.
     pub(super) opening: Nanos,
     /// The faults and leaders at the opening.
     pub(super) situation: Vec<String>,
@@ -67,7 +68,7 @@ pub(super) struct LogRow {
     /// `None` for a line of a log.
     pub(super) kind: Option<EventKind>,
     pub(super) text: String,
-    /// Whether no log has a line of this shape outside the window.
+    /// Whether the line is unusual: of a shape that only the window has, or an error that is new in the window.
     pub(super) is_marked: bool,
     pub(super) is_folded: bool,
 }
@@ -105,10 +106,12 @@ impl Excerpt {
         if let Some((scene, window)) = excerpt.scene.as_ref().zip(window) {
             let faults = page.faults.iter().filter(|fault| fault.effective != Some(false));
             let starts = faults.map(|fault| nanos(fault.start)).filter(|start| *start <= scene.to);
-            excerpt.opening = starts.fold(*window.start(), Ord::max);
+            let opening = scene.agreement.map(|(time, _)| time).or(starts.max());
+            excerpt.opening = opening.unwrap_or_default().max(*window.start());
             excerpt.situation = situation(page, excerpt.opening);
             excerpt.legend = legend(inputs, *window.end());
-            excerpt.window = window_lines(&scans, scene, excerpt.opening);
+            excerpt.window =
+                window_lines(&scans, scene, excerpt.opening, &start_ups(&inputs.observations));
             excerpt.window.extend(window_events(events(inputs, page), &window));
             excerpt.window.sort_by_key(|row| row.time);
         }
@@ -193,10 +196,32 @@ fn sample(scans: &[(String, LogScan)]) -> Vec<LogRow> {
     rows
 }
 
+/// Returns the times in which a node started successfully. Its first restart logs much that is new but harmless.
+fn start_ups(observations: &[Observation]) -> Vec<(String, RangeInclusive<Nanos>)> {
+    let mut exits = BTreeMap::new();
+    let mut start_ups = Vec::new();
+    for Observation { time, what } in observations {
+        if let Observed::Exit { node, .. } = what {
+            exits.insert(node, *time);
+        } else if let Observed::Ready { node } = what {
+            start_ups
+                .push((node.to_string(), exits.get(node).copied().unwrap_or_default()..=*time));
+        }
+    }
+    start_ups
+}
+
 /// Returns the lines of all logs in the window. Marked lines are unfolded first, then those of the nodes concerned,
 /// and among equals the rarest.
-fn window_lines(scans: &[(String, LogScan)], scene: &Scene, opening: Nanos) -> Vec<LogRow> {
+fn window_lines(
+    scans: &[(String, LogScan)],
+    scene: &Scene,
+    opening: Nanos,
+    start_ups: &[(String, RangeInclusive<Nanos>)],
+) -> Vec<LogRow> {
     let are_counts_exact = scans.iter().all(|(_, scan)| !scan.has_uncounted_shapes);
+    let mut counts = scans.iter().flat_map(|(_, scan)| scan.shapes.values());
+    let has_earlier_lines = counts.any(|count| count.before_window > 0);
     let (mut rows, mut ranks, mut budget) = (Vec::new(), Vec::new(), WINDOW_BYTES);
     for (done, (name, scan)) in scans.iter().enumerate() {
         let is_concerned =
@@ -205,7 +230,7 @@ fn window_lines(scans: &[(String, LogScan)], scene: &Scene, opening: Nanos) -> V
         let (mut lines, mut ends) = (scan.window(), BTreeMap::new());
         for ShapedLine { line, shape } in &lines {
             let (_, last) = ends.entry(*shape).or_insert((line.number, line.number));
-            *last = if line.time <= Some(scene.to) { line.number } else { *last };
+            *last = if line.time <= Some(scene.until) { line.number } else { *last };
         }
         let distance = |time: Option<Nanos>| time.unwrap_or_default().0.abs_diff(scene.to.0);
         let is_end =
@@ -215,9 +240,19 @@ fn window_lines(scans: &[(String, LogScan)], scene: &Scene, opening: Nanos) -> V
             let count = |scan: &LogScan| scan.shapes.get(&one.shape).copied().unwrap_or_default();
             let all: Vec<ShapeCount> = scans.iter().map(|(_, scan)| count(scan)).collect();
             if one.shape != BINARY && (count(scan).in_window <= ROUTINE_COUNT || is_end(one)) {
-                row.is_marked = are_counts_exact && all.iter().all(|n| n.in_run == n.in_window);
+                let is_unusual = if error_message(&row.text).is_some() {
+                    all.iter().all(|count| count.before_window == 0)
+                } else {
+                    has_earlier_lines
+                        && all.iter().all(|count| count.in_run == count.in_window)
+                        && !start_ups
+                            .iter()
+                            .any(|(node, times)| node == name && times.contains(&row.time))
+                };
+                // The errors of clients only echo the faults.
+                row.is_marked = are_counts_exact && is_unusual && name != "clients";
                 let in_run: u64 = all.iter().map(|count| count.in_run).sum();
-                let is_late = row.time > scene.to;
+                let is_late = row.time > scene.until;
                 ranks.push((
                     row.time < opening,
                     !row.is_marked,

@@ -44,7 +44,7 @@ impl Excerpt {
             p class="note" {
                 "From " (seconds(*window.start())) " s to " (seconds(*window.end())) " s. "
                 @if logged == 0 { "Nothing was logged in this time. " } @else {
-                    mark { "★ Marked" } " lines are unusual: the rest of the run has no such line, even with other numbers in it. "
+                    mark { "★ Marked" } " lines are new errors, or of a kind that the rest of the run lacks. "
                     "Routine lines are folded. "
                 }
                 "Rows with a label come from the harness."

@@ -9,7 +9,7 @@ mod excerpt;
 mod html;
 mod scan;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod text;
 
 pub(super) use excerpt::Excerpt;
@@ -25,7 +25,7 @@ const MARGIN_NANOS: u64 = 100_000_000;
 /// Returns the times whose lines are shown for a failure.
 pub(crate) fn window(scene: &Scene) -> RangeInclusive<Nanos> {
     Nanos(scene.from.0.saturating_sub(MARGIN_NANOS))
-        ..=Nanos(scene.to.0.saturating_add(MARGIN_NANOS))
+        ..=Nanos(scene.until.0.saturating_add(MARGIN_NANOS))
 }
 
 /// Formats a time in seconds, without the unit.

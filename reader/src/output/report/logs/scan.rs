@@ -2,6 +2,7 @@
 
 use super::text::shape;
 use crate::verdicts::explanation::Scene;
+use history::Nanos;
 use records::logs::{LogFile, LogLine, LogReader};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -21,6 +22,7 @@ const KEPT_UNSTAMPED: usize = 40;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ShapeCount {
     pub(super) in_run: u64,
+    pub(super) before_window: u64,
     pub(super) in_window: u64,
 }
 
@@ -48,7 +50,7 @@ pub(super) struct LogScan {
     halvings: u32,
     /// The first lines of each shape in the window.
     window_firsts: Vec<ShapedLine>,
-    /// The last lines before the failure.
+    /// The last lines before the failure, or before the end of a stall.
     window_lasts: VecDeque<ShapedLine>,
 }
 
@@ -59,17 +61,14 @@ impl LogScan {
         while let Some(line) = reader.next_line()? {
             match line.time {
                 _ if line.bytes.trim_ascii_start().is_empty() => {}
-                Some(time) => {
-                    scan.add(line, scene.filter(|scene| super::window(scene).contains(&time)));
-                }
+                Some(time) => scan.add(line, time, scene),
                 None => push_bounded(&mut scan.unstamped, line.clone(), KEPT_UNSTAMPED),
             }
         }
         Ok(scan)
     }
 
-    /// Counts a line. `scene` is given if the line is in its window.
-    fn add(&mut self, line: &LogLine, scene: Option<&Scene>) {
+    fn add(&mut self, line: &LogLine, time: Nanos, scene: Option<&Scene>) {
         let shape = shape(&line.bytes);
         let kept = || ShapedLine { line: line.clone(), shape };
         let mut uncounted = ShapeCount::default();
@@ -83,12 +82,14 @@ impl LogScan {
         if count.in_run <= KEPT_PER_SHAPE && self.firsts.len() < KEPT_LINES {
             self.firsts.push(kept());
         }
-        if let Some(scene) = scene {
+        count.before_window +=
+            u64::from(scene.is_some_and(|scene| time < *super::window(scene).start()));
+        if let Some(scene) = scene.filter(|scene| super::window(scene).contains(&time)) {
             (count.in_window, self.window_lines) = (count.in_window + 1, self.window_lines + 1);
             if count.in_window <= KEPT_PER_SHAPE && self.window_firsts.len() < KEPT_LINES {
                 self.window_firsts.push(kept());
             }
-            if line.time <= Some(scene.to) {
+            if time <= scene.until {
                 push_bounded(&mut self.window_lasts, kept(), KEPT_LINES);
             }
         }

@@ -18,7 +18,11 @@ fn invalid_run() -> (tempfile::TempDir, RunFolder) {
 }
 
 /// Writes the log of a node and its index. Times are in milliseconds.
-fn write_log(run: &RunFolder, node: &str, lines: impl IntoIterator<Item = (u64, String)>) {
+pub(crate) fn write_log(
+    run: &RunFolder,
+    node: &str,
+    lines: impl IntoIterator<Item = (u64, String)>,
+) {
     let (mut log, mut index) = (String::new(), "{\"times\":1}\n".to_owned());
     for (ms, line) in lines {
         log += &(line + "\n");
@@ -84,6 +88,18 @@ fn unusual_lines_are_marked_and_routine_lines_are_folded() {
     };
     assert_eq!(["tick 2800", "tick 2820", "tick 2839"].map(is_folded), [false, true, false]);
     assert!(page.contains(r#"[9000000,0,"stops"]"#), "the whole run has every line");
+}
+
+#[test]
+fn a_new_error_is_marked_and_the_lines_of_a_restart_are_not() {
+    let (_copy, run) = invalid_run();
+    let lines = [(100, "starts"), (2_820, "replays"), (2_850, "ERROR torn"), (9_000, "ERROR torn")];
+    write_log(&run, "n1", lines.map(|(ms, text)| (ms, text.to_owned())));
+    let exit = r#"{"time":2810000000,"type":"exit","node":"n1","status":"","cause":"fault"}"#;
+    let ready = r#"{"time":2830000000,"type":"ready","node":"n1"}"#;
+    fs::write(run.cluster(), format!("{{\"cluster\":1}}\n{exit}\n{ready}\n")).unwrap();
+    let page = render(&run);
+    assert!(page.contains("★ ERROR torn") && page.contains("<span>replays"), "{}", section(&page));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 /// How many words of a line make its shape.
 const SHAPE_WORDS: usize = 24;
 /// The shape of all lines that are not text.
-pub(super) const BINARY: u64 = 0;
+pub(crate) const BINARY: u64 = 0;
 
 /// Returns at most `limit` bytes of a line, without colours. Control characters and invalid bytes are escaped.
 pub(crate) fn shown(line: &LogLine, limit: usize) -> String {
@@ -30,7 +30,7 @@ pub(crate) fn shown(line: &LogLine, limit: usize) -> String {
 }
 
 /// Removes the date and time at the start of a line, which may follow a process id. The page shows the run's clock instead.
-pub(super) fn without_timestamp(text: &str) -> String {
+pub(crate) fn without_timestamp(text: &str) -> String {
     static TIMESTAMP: LazyLock<Regex> = LazyLock::new(|| {
         let process = r"\[\d+\] |\d+:[A-Z] ";
         let date = r"\d{4}[-/]\d\d[-/]\d\d|\d\d? [A-Z][a-z]{2} \d{4}";
@@ -43,7 +43,7 @@ pub(super) fn without_timestamp(text: &str) -> String {
 
 /// Returns a hash of the first words of a line that have no digit. Lines that differ only in numbers, times, ids and
 /// punctuation thus have one shape.
-pub(super) fn shape(line: &[u8]) -> u64 {
+pub(crate) fn shape(line: &[u8]) -> u64 {
     // This is FNV-1a. Every line of every log passes here, so the loop calls nothing for a byte.
     const PRIME: u64 = 0x100_0000_01b3;
     let (mut shape, mut words): (u64, usize) = (0xcbf2_9ce4_8422_2325, 0);

@@ -32,6 +32,7 @@ fn window(steps: &[(u64, Step, u16, &str)], gaps: &[(u16, u64, u64)]) -> (Window
         "injected": 0, "in_effect": 100 * MS, "healed": 200 * MS, "evidence": null, "effective": true, "reason": "",
     });
     let focus = Focus {
+        stall: 0,
         from: 0,
         failure: 20_000 * MS,
         anchors: vec![20_000 * MS],

@@ -15,6 +15,8 @@ use serde_json::json;
 const MILLISECOND: u64 = 1_000_000;
 /// How much earlier than the scene the window begins, and how much later it ends.
 const MARGINS: (u64, u64) = (500 * MILLISECOND, 100 * MILLISECOND);
+/// How much of a stall is enough to show which messages repeat.
+const LONGEST_STALL: u64 = 5_000 * MILLISECOND;
 /// How long before and after the window records are read, to pair messages that were long on their way.
 const SEARCH: u64 = 10_000 * MILLISECOND;
 /// A message that arrived sooner was sent after its link was released, and before the receipt says so.
@@ -42,6 +44,8 @@ pub struct Recording {
 pub struct Focus {
     pub(super) from: u64,
     pub(super) failure: u64,
+    /// How much of a stall that begins at `failure` is kept.
+    pub(super) stall: u64,
     /// The sorted times of the proof's operations, the faults and the failure.
     pub(super) anchors: Vec<u64>,
     pub(super) values: Vec<String>,
@@ -85,11 +89,12 @@ impl Focus {
         anchors.extend(faults.map(|time| time.0).filter(|time| (from..scene.to.0).contains(time)));
         anchors.sort_unstable();
         let values = violation.map(proof_values).unwrap_or_default();
-        Self { from, failure: scene.to.0, anchors, values, receipts }
+        let stall = (scene.until.0 - scene.to.0).min(LONGEST_STALL);
+        Self { from, failure: scene.to.0, stall, anchors, values, receipts }
     }
 
     fn to(&self) -> u64 {
-        self.failure + MARGINS.1
+        self.failure + self.stall + MARGINS.1
     }
 
     /// Returns the class of the fault that held the link of a message when it was sent.

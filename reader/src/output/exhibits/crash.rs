@@ -1,0 +1,92 @@
+//! The exhibits of a crash: the node's error, and what it had logged before.
+
+use super::{Exhibit, Sources, quotes};
+use crate::output::report::logs::{seconds, text::without_timestamp};
+use crate::verdicts::Check;
+use crate::verdicts::crashes::is_sanitizer_report;
+use crate::verdicts::facts::Injection;
+use crate::verdicts::injection::last_outage;
+use history::{Nanos, NodeId};
+use records::{ExitCause, Observation, Observed, SURVIVED_PANIC, fatal_error};
+
+/// How many lines are kept at each end of a long trace. Runtimes differ in which end has the error.
+const TRACE_END_LINES: usize = 7;
+
+/// Returns the exhibits of the first crash, and gives the check a headline without the error.
+pub(super) fn exhibits(
+    check: &mut Check,
+    sources: &Sources<'_>,
+    injections: &[Injection],
+) -> Vec<Exhibit> {
+    let failed = check.failed_nodes();
+    let exit = sources.observations.iter().find_map(|observation| {
+        let Observed::Exit { node, status, cause, log } = &observation.what else { return None };
+        let is_crash = matches!(cause, ExitCause::Unexplained | ExitCause::NotReady);
+        (is_crash && failed.first() == Some(node)).then_some((
+            observation.time,
+            *node,
+            status,
+            cause,
+            log,
+        ))
+    });
+    let Some((time, node, status, cause, log)) = exit else { return Vec::new() };
+    let upgrade = check.facts.get("upgrade_step").and_then(|step| step.as_str());
+    let upgrade = upgrade.map(|step| format!(" after its {step}"));
+    let outage = last_outage(injections, node, time)
+        .filter(|fault| fault.end.is_none_or(|end| end >= time))
+        .map_or("a restart".to_owned(), Injection::noun);
+    let after_outage = upgrade.clone().unwrap_or(format!(" after {outage}"));
+    let after_upgrade = upgrade.unwrap_or_default();
+    let headline = if is_sanitizer_report(log) {
+        format!("a sanitizer found a defect in {node}{after_upgrade}")
+    } else if status == SURVIVED_PANIC {
+        format!("{node} panicked{after_upgrade}")
+    } else if *cause == ExitCause::NotReady {
+        format!("{node} did not become ready{after_outage}")
+    } else if was_restarting(sources.observations, node, time) {
+        format!("{node} did not start{after_outage} ({status})")
+    } else {
+        format!("{node} ended by itself{after_upgrade} ({status})")
+    };
+    check.set_headline(headline);
+
+    let all = check.facts.get("unexplained").and_then(|all| all.as_array()).map_or(1, Vec::len);
+    let others = if all > 1 { format!(", the first of {all} crashes") } else { String::new() };
+    let when = format!("at {} s{others}", seconds(time));
+    if fatal_error::find(log).is_none() {
+        let mut lines = trace(&log[log.len().saturating_sub(TRACE_END_LINES)..]);
+        if lines.is_empty() {
+            lines.push("(this process logged nothing)".to_owned());
+        }
+        return vec![Exhibit::of_lines(format!("The last lines of {node} {when}"), lines)];
+    }
+    let earlier = quotes::lines_before(sources.folder, node, &log[0], time);
+    vec![
+        Exhibit::of_lines(format!("The error of {node} {when}"), trace(log)),
+        Exhibit::of_lines(format!("What {node} had logged before"), earlier),
+    ]
+}
+
+/// Returns whether an earlier process of the node had ended by `time`, and no later one had become ready.
+fn was_restarting(observations: &[Observation], wanted: NodeId, time: Nanos) -> bool {
+    let mut earlier = observations.iter().rev().filter(|observation| observation.time < time);
+    let is_down = earlier.find_map(|observation| match observation.what {
+        Observed::Exit { node, .. } if node == wanted => Some(true),
+        Observed::Ready { node } if node == wanted => Some(false),
+        _ => None,
+    });
+    is_down.unwrap_or(false)
+}
+
+/// Leaves out the lines that only underline others, and the middle of a long trace.
+fn trace(log: &[String]) -> Vec<String> {
+    let worded = log.iter().filter(|line| line.contains(char::is_alphanumeric));
+    let mut lines =
+        Vec::from_iter(worded.map(|line| without_timestamp(line).replace('\t', "    ")));
+    if lines.len() > 2 * TRACE_END_LINES + 1 {
+        lines.drain(TRACE_END_LINES..lines.len() - TRACE_END_LINES);
+        lines.insert(TRACE_END_LINES, "…".to_owned());
+    }
+    lines
+}

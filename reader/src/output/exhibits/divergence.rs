@@ -1,0 +1,117 @@
+//! The exhibits of diverged replicas: the keys and digests by node, and the logs since the last agreement.
+
+use super::quotes::{self, LogDigest};
+use super::{Exhibit, Sources};
+use crate::output::report::logs::seconds;
+use crate::verdicts::explanation::Scene;
+use crate::verdicts::replicas::{Replica, listed};
+use crate::verdicts::{Check, Reason};
+use history::{Nanos, NodeId, Outcome};
+use records::values::text::label;
+use records::{Observation, Observed};
+
+const SHOWN_KEYS: usize = 5;
+const SHOWN_LINES: usize = 8;
+/// The maximum length of a key, a value or a digest, in characters.
+const CELL_LIMIT: usize = 20;
+
+/// Returns the exhibits of the first difference, and gives the check a headline without the keys.
+pub(super) fn exhibits(check: &mut Check, sources: &Sources<'_>, scene: &Scene) -> Vec<Exhibit> {
+    let nodes = check.failed_nodes();
+    // If only two replicas were compared, either may be the wrong one.
+    let suspects = if nodes.len() > 2 { &nodes[..1] } else { &nodes[..] };
+    let position =
+        check.facts.get("position").and_then(|word| word.as_str()).unwrap_or("position").to_owned();
+    let mut exhibits = Vec::new();
+    if check.reason() == Some(Reason::DifferentStates)
+        && let [node, others @ ..] = &nodes[..]
+        && let Some(states) = states(sources, suspects, scene, &position)
+    {
+        exhibits = states;
+        let others = listed(others.iter().map(NodeId::to_string));
+        check.set_headline(format!("the state of {node} differs from that of {others}"));
+    }
+    let from = scene.agreement.map_or(scene.from, |(time, _)| time);
+    let mut title = format!("The rarest lines from {} s to {} s", seconds(from), seconds(scene.to));
+    if let Some((_, index)) = scene.agreement {
+        title += &format!("; all nodes had agreed at {position} {index}");
+    }
+    let lines = LogDigest::read(sources.folder, &(from..=scene.to)).rarest(suspects, SHOWN_LINES);
+    exhibits.push(Exhibit::of_lines(title, lines));
+    exhibits
+}
+
+/// Returns the table of what differs, and the messages about its keys.
+fn states(
+    sources: &Sources<'_>,
+    suspects: &[NodeId],
+    scene: &Scene,
+    position: &str,
+) -> Option<Vec<Exhibit>> {
+    let suspect = *suspects.first()?;
+    let mut kinds = sources.plan.iter().flat_map(|plan| &plan.kinds).map(|profile| &profile.kind);
+    let kind = kinds.find(|kind| kind.nodes.contains(&suspect));
+    let observations = Observation::of_kind(sources.observations, kind);
+    let reported = observations.iter().filter_map(|observation| {
+        let Observed::Replica { node, index, digests, differing } = &observation.what else {
+            return None;
+        };
+        Some((*index, Replica { node: *node, digests, differing }))
+    });
+    let (index, own) = reported.clone().find(|(_, replica)| replica.node == suspect)?;
+    let mut replicas =
+        Vec::from_iter(reported.filter(|(at, _)| *at == index).map(|(_, replica)| replica));
+    replicas.sort_by_key(|replica| (replica.digests != own.digests, replica.digests, replica.node));
+    replicas.dedup_by_key(|replica| replica.node);
+    // Nodes that agree share a column.
+    let groups = Vec::from_iter(replicas.chunk_by(|left, right| left.digests == right.digests));
+    let mut table = vec![vec!["part".to_owned()]];
+    table[0].extend(
+        groups.iter().map(|group| listed(group.iter().map(|replica| replica.node.to_string()))),
+    );
+    let keys = Vec::from_iter(own.differing.keys().take(SHOWN_KEYS).map(String::as_str));
+    let mut values = Vec::new();
+    for &key in &keys {
+        let mut row = vec![format!("key {}", label(key, CELL_LIMIT))];
+        for group in &groups {
+            row.push(match group[0].differing.get(key) {
+                Some(Some(value)) => {
+                    values.push(value);
+                    value_cell(sources, key, value, scene.to)
+                }
+                Some(None) => "missing".to_owned(),
+                None => "unknown".to_owned(),
+            });
+        }
+        table.push(row);
+    }
+    for (part, digest) in own.digests {
+        let digests =
+            groups.iter().map(|group| group[0].digests.get(part).map_or("unknown", String::as_str));
+        if digests.clone().any(|other| other != digest) {
+            let cells = digests.map(|digest| label(digest, CELL_LIMIT));
+            table.push([format!("digest of {part}")].into_iter().chain(cells).collect());
+        }
+    }
+    let more = if own.differing.len() > SHOWN_KEYS { "; more keys differ" } else { "" };
+    let messages = quotes::about_keys(sources.folder, &keys, &values, suspects, scene.to);
+    Some(vec![
+        Exhibit::of_table(format!("What the nodes held at {position} {index}{more}"), table),
+        Exhibit::of_lines("Recent messages about these keys".to_owned(), messages),
+    ])
+}
+
+/// Returns a value, with the time at which a client last sent it for this key.
+fn value_cell(sources: &Sources<'_>, key: &str, value: &str, compared: Nanos) -> String {
+    let write = sources.history.operations.iter().rfind(|operation| {
+        // The input of a compare-and-set ends with the new value.
+        let input =
+            operation.input.as_array().and_then(|pair| pair.last()).unwrap_or(&operation.input);
+        operation.invoked <= compared
+            && operation.key.as_ref().is_some_and(|own| own.as_str() == key)
+            && !matches!(operation.outcome, Outcome::Fail { .. })
+            && history::value_text(input) == value
+    });
+    let sent = write.map(|write| format!(" (sent at {} s)", seconds(write.invoked)));
+    label(value, CELL_LIMIT) + &sent.unwrap_or_default()
+}

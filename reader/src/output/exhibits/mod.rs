@@ -1,0 +1,110 @@
+//! The proof of a failure that has no counterexample: a few small tables and quotations, called exhibits.
+//!
+//! `crash`, `stall` and `divergence` choose the exhibits, and `quotes` finds their lines in logs and messages. [`attach`]
+//! stores them in the failed check, from where every format shows them. No verdict depends on an exhibit, and nothing
+//! here knows the log of any system.
+
+mod crash;
+mod divergence;
+mod quotes;
+mod stall;
+#[cfg(test)]
+mod tests;
+
+use crate::verdicts::explanation::{effects, scene};
+use crate::verdicts::injection::injections;
+use crate::verdicts::judging::CheckInput;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use faults::Receipt;
+use history::History;
+use records::plan::PlanRecord;
+use records::values::text::printable;
+use records::{Observation, RunFolder};
+use serde::{Deserialize, Serialize};
+use unicode_width::UnicodeWidthStr;
+
+/// The fact of a check that holds its exhibits.
+const FACT: &str = "exhibits";
+
+/// A table or some quoted lines, under a title.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Exhibit {
+    pub(super) title: String,
+    /// The rows, starting with the heads of the columns.
+    pub(super) table: Vec<Vec<String>>,
+    pub(super) lines: Vec<String>,
+}
+
+impl Exhibit {
+    fn of_lines(title: String, lines: Vec<String>) -> Self {
+        Self { title, lines, table: Vec::new() }
+    }
+
+    fn of_table(title: String, table: Vec<Vec<String>>) -> Self {
+        Self { title, table, lines: Vec::new() }
+    }
+
+    /// Returns the content as printable lines, with the columns aligned.
+    pub(super) fn text(&self) -> Vec<String> {
+        let width = |column: usize| {
+            let cells = self.table.iter().filter_map(|row| row.get(column));
+            cells.map(|cell| cell.width()).max().unwrap_or(0)
+        };
+        let pad = |(column, cell): (usize, &String)| {
+            format!("{cell}{}", " ".repeat(width(column) + 2 - cell.width()))
+        };
+        let rows = self.table.iter().map(|row| String::from_iter(row.iter().enumerate().map(pad)));
+        rows.chain(self.lines.clone()).map(|line| printable(line.trim_end())).collect()
+    }
+}
+
+/// The records of a run that exhibits are made from.
+pub struct Sources<'a> {
+    pub(super) folder: &'a RunFolder,
+    pub(super) plan: Option<&'a PlanRecord>,
+    pub(super) history: &'a History,
+    pub(super) receipts: &'a [Receipt],
+    pub(super) observations: &'a [Observation],
+}
+
+impl<'a> Sources<'a> {
+    pub fn new(folder: &'a RunFolder, recorded: &'a CheckInput) -> Self {
+        let CheckInput { plan, history, receipts, observations, .. } = recorded;
+        Self { folder, plan: plan.as_ref(), history, receipts, observations }
+    }
+}
+
+/// Adds exhibits to the first failed check, if that is a crash, a stall or a divergence and has none yet.
+pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
+    let injections = injections(sources.receipts, &sources.history.nemesis);
+    let Some(scene) = scene(document, &injections, sources.observations) else { return };
+    let failed = document.checks.iter_mut().find(|check| check.verdict == Verdict::Invalid);
+    let Some(check) = failed.filter(|check| !check.facts.contains_key(FACT)) else { return };
+    let mut exhibits = match check.known_name() {
+        Some(CheckName::Crashes) => {
+            crash::exhibits(check, sources, &effects(&injections, sources.observations))
+        }
+        Some(CheckName::Recovery) => stall::exhibits(check, sources, &scene),
+        Some(CheckName::Replicas) => divergence::exhibits(check, sources, &scene),
+        _ => return,
+    };
+    exhibits.retain(|exhibit| exhibit.table.len() > 1 || !exhibit.lines.is_empty());
+    quotes::shorten_paths(&mut exhibits, sources.folder);
+    check.facts.insert(FACT.to_owned(), serde_json::json!(exhibits));
+}
+
+pub(super) fn stored(checks: &[Check]) -> Vec<Exhibit> {
+    let fact = checks.iter().find_map(|check| check.facts.get(FACT));
+    fact.and_then(|fact| Vec::deserialize(fact).ok()).unwrap_or_default()
+}
+
+/// Returns the stored exhibits as printable lines, the most important exhibit first.
+pub fn plain_lines(checks: &[Check]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for exhibit in stored(checks) {
+        lines.push(printable(&exhibit.title));
+        lines.extend(exhibit.text().iter().map(|line| format!("  {line}")));
+    }
+    lines
+}

@@ -1,0 +1,101 @@
+//! The exhibits of a stall: each node's progress over time, and the lines and messages that repeat.
+
+use super::quotes::{self, LogDigest};
+use super::{Exhibit, Sources};
+use crate::verdicts::explanation::Scene;
+use crate::verdicts::{Check, Reason};
+use history::{Nanos, NodeId, Outcome};
+use records::{Observation, Observed, Role};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Into how many intervals the tables divide a stall.
+const INTERVALS: u64 = 4;
+const OPERATION_ROWS: usize = 8;
+/// How many lines are quoted besides those that repeat.
+const RARE_LINES: usize = 4;
+
+pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> Vec<Exhibit> {
+    let stuck = check.failed_nodes();
+    let interval = (scene.until.0 - scene.to.0) / INTERVALS;
+    let times = Vec::from_iter((0..=INTERVALS).map(|step| Nanos(scene.to.0 + step * interval)));
+    let mut exhibits = Vec::new();
+    // With shards, a node's status describes only the group that holds the map.
+    if sources.plan.is_none_or(|plan| plan.shards.is_none()) {
+        exhibits.push(statuses(sources.observations, &times));
+    }
+    if check.reason() != Some(Reason::NodeBehind) {
+        exhibits.push(operations(sources, &times));
+    }
+    let stall = scene.to..=scene.until;
+    let mut repeated = LogDigest::read(sources.folder, &stall).repeated(&stuck);
+    repeated.extend(quotes::repeated_messages(sources.folder, &stall, &stuck));
+    exhibits.push(Exhibit::of_lines("What repeats in that time".to_owned(), repeated));
+    let rare =
+        LogDigest::read(sources.folder, &(scene.from..=scene.until)).rarest(&stuck, RARE_LINES);
+    let title = format!("The rarest lines since {}", head(&scene.from));
+    exhibits.push(Exhibit::of_lines(title, rare));
+    exhibits
+}
+
+fn head(time: &Nanos) -> String {
+    format!("{:.1} s", time.as_seconds())
+}
+
+/// Tabulates the nodes that report an index or a role.
+fn statuses(observations: &[Observation], times: &[Nanos]) -> Exhibit {
+    let reporting = observations.iter().filter_map(|observation| {
+        let Observed::Status { node, role, commit, .. } = &observation.what else { return None };
+        (*commit > 0 || Role::named(role) != Some(Role::Running)).then_some(*node)
+    });
+    let mut table = vec![vec!["node".to_owned()]];
+    table[0].extend(times.iter().map(head).chain(["in the end".to_owned()]));
+    for node in BTreeSet::from_iter(reporting) {
+        let (cells, mut roles): (Vec<_>, Vec<_>) =
+            times.iter().map(|time| status(observations, node, *time).unwrap_or_default()).unzip();
+        table.push([node.to_string()].into_iter().chain(cells).chain(roles.pop()).collect());
+    }
+    Exhibit::of_table("The index or role that each node reported".to_owned(), table)
+}
+
+/// Returns a node's last index by `time`, or its role if it has no index, and then the rest of its status.
+fn status(observations: &[Observation], wanted: NodeId, time: Nanos) -> Option<(String, String)> {
+    let mut earlier = observations.iter().rev().filter(|observation| observation.time <= time);
+    earlier.find_map(|observation| match &observation.what {
+        Observed::Silent { node } if *node == wanted => Some(("silent".into(), "no answer".into())),
+        Observed::Status { node, role, term, commit, last, .. } if *node == wanted => {
+            let mut rest = role.clone();
+            if *term > 0 {
+                rest += &format!(", term {term}");
+            }
+            if last > commit {
+                rest += &format!(", log to {last}");
+            }
+            Some((if *commit > 0 { commit.to_string() } else { role.clone() }, rest))
+        }
+        _ => None,
+    })
+}
+
+/// Tabulates the operations by node and function, which needs no probe.
+fn operations(sources: &Sources<'_>, times: &[Nanos]) -> Exhibit {
+    let mut counts: BTreeMap<_, [(u64, u64); INTERVALS as usize]> = BTreeMap::new();
+    for operation in &sources.history.operations {
+        let has_operation = |ends: &[Nanos]| (ends[0]..ends[1]).contains(&operation.invoked);
+        let Some(interval) = times.windows(2).position(has_operation) else { continue };
+        let (ok, all) =
+            &mut counts.entry((operation.node, operation.f.as_str())).or_default()[interval];
+        *ok += u64::from(matches!(operation.outcome, Outcome::Ok { .. }));
+        *all += 1;
+    }
+    let mut table = vec![vec!["node".to_owned()]];
+    table[0].extend(times.windows(2).map(|ends| format!("from {}", head(&ends[0]))));
+    let mut rows = Vec::from_iter(counts);
+    rows.sort_by_key(|(_, intervals)| intervals.iter().any(|(ok, _)| *ok > 0));
+    for ((node, function), intervals) in rows.into_iter().take(OPERATION_ROWS) {
+        let node = node.map_or("unknown".to_owned(), |node| node.to_string());
+        let mut row = vec![format!("{node}: {function}")];
+        row.extend(intervals.map(|(ok, all)| format!("{ok} of {all}")));
+        table.push(row);
+    }
+    Exhibit::of_table("How many operations succeeded, the worst first".to_owned(), table)
+}

@@ -1,0 +1,68 @@
+//! One failure of each kind, made of a few observations and lines. Times are in seconds.
+
+use super::{Sources, attach};
+use crate::output::assert_snapshot;
+use crate::output::report::logs::tests::write_log;
+use crate::output::terminal::{style::Style, summary};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, Verdict, VerdictDocument, crashes::crashes, replicas::replicas};
+use history::{Header, History, Nanos, Order};
+use records::{Observation, RunFolder};
+use serde_json::{Value, from_value, json};
+
+/// Returns the failure as the terminal shows it. `log` is that of n2.
+fn screen(judge: fn(&Facts<'_>) -> Check, seen: &[(u64, Value)], log: &[(u64, &str)]) -> String {
+    let results = tempfile::tempdir().unwrap();
+    let folder = &RunFolder::at(&results.path().join("run"));
+    write_log(folder, "n2", log.iter().map(|(time, line)| (time * 1_000, line.to_string())));
+    let ready = ["n1", "n2", "n3"].map(|node| (0, json!({"type": "ready", "node": node})));
+    let observations = &Vec::from_iter(ready.iter().chain(seen).map(|(time, what)| Observation {
+        time: Nanos(time * 1_000_000_000),
+        what: from_value(what.clone()).unwrap(),
+    }));
+    let history = &History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+    let check = judge(&Facts { observations, ..Facts::of(history) });
+    let mut document = VerdictDocument::of("run", vec![check]);
+    attach(&mut document, &Sources { folder, plan: None, history, receipts: &[], observations });
+    summary::first_failure(&document, &Default::default(), &Style::default())
+}
+
+fn exit(cause: &str, line: &str) -> Value {
+    json!({"type": "exit", "node": "n2", "status": "exit code 1", "cause": cause, "log": [line]})
+}
+
+#[test]
+fn a_crash_quotes_its_error_once_with_short_paths() {
+    let error = "error: /old/run/nodes/n2/wal is torn (/a/b/c/d/e/f.c) \x1b[2J";
+    let seen = [(1, exit("fault", "")), (3, exit("unexplained", error))];
+    assert_snapshot("crash", &screen(crashes, &seen, &[(2, "opens"), (3, error), (4, error)]));
+}
+
+#[test]
+fn the_report_of_a_sanitizer_breaks_a_promise_of_its_own() {
+    let screen = screen(crashes, &[(3, exit("unexplained", "WARNING: DATA RACE"))], &[]);
+    assert!(screen.contains("a defect in n2\n") && screen.contains("no data race"), "{screen}");
+}
+
+#[test]
+fn a_stall_shows_progress_and_what_repeats_until_the_limit() {
+    let judge = |_: &Facts<'_>| {
+        let mut check = Check::new("recovery", Verdict::Invalid, "n2 did not catch up");
+        check.set_moment(Nanos(2_000_000_000));
+        check.fact("limit_seconds", 4)
+    };
+    let status = |node, commit| json!({"type": "status", "node": node, "role": "follower", "term": 2, "commit": commit, "last": 0});
+    let seen = [(1, status("n1", 7)), (1, status("n2", 7)), (4, status("n1", 9))];
+    let log = [(1, "rewinds"), (3, "try 1"), (4, "try 2"), (5, "try 3"), (9, "try 4")];
+    assert_snapshot("stall", &screen(judge, &seen, &log));
+}
+
+#[test]
+fn a_divergence_shows_keys_and_the_logs_since_all_nodes_agreed() {
+    let equal = |index, nodes| json!({"type": "equal-replicas", "index": index, "nodes": nodes});
+    let state = |node, digest, value| json!({"type": "replica", "node": node, "index": 9, "digests": {"data": digest}, "differing": {"k": value}});
+    let mut seen = vec![(2, equal(4, 3)), (7, equal(8, 2)), (9, state("n2", "b", None))];
+    seen.extend(["n1", "n3"].map(|node| (9, state(node, "a", Some("1")))));
+    let log = [(1, "starts"), (3, "restores 5"), (10, "stops")];
+    assert_snapshot("divergence", &screen(|facts| replicas(facts).unwrap(), &seen, &log));
+}
