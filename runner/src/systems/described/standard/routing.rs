@@ -20,8 +20,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use workloads::{
-    BoxFuture, ClientError, ErrorClass, ExternalModel, Invocation, KvAnswer, KvClient, KvOperation,
-    MISMATCH,
+    BoxFuture, CONFLICT, ClientError, ErrorClass, ExternalModel, Invocation, KvAnswer, KvClient,
+    KvOperation, MISMATCH, WRONG_ANSWER,
 };
 
 /// The size of the largest answer.
@@ -46,6 +46,13 @@ pub(super) struct Call<'a> {
     pub(super) limit: Duration,
 }
 
+impl Call<'_> {
+    /// Returns the value that a `cas` expects.
+    pub(super) fn expected(&self) -> Option<&Value> {
+        self.value.get("from").or(self.value.get(0))
+    }
+}
+
 /// What a node has answered.
 #[derive(Debug, PartialEq)]
 pub(super) enum Reply {
@@ -57,6 +64,8 @@ pub(super) enum Reply {
     Missing,
     /// The condition of the operation did not hold.
     Mismatch,
+    /// A `cas` was not executed, although the key may hold the expected value.
+    Conflict,
     /// The operation was not executed, because another node is in charge. `to` is its host, if the answer names it.
     Redirect {
         to: Option<String>,
@@ -80,6 +89,11 @@ pub(super) trait Transport: Send + Sync + 'static {
 
     /// Returns whether an idle connection can take another request.
     fn is_open(connection: &mut Self::Connection) -> impl Future<Output = bool> + Send;
+
+    /// Returns whether the condition of a `cas` is a version that a read has shown.
+    fn compares_versions(&self) -> bool {
+        false
+    }
 
     /// Sends an operation once. After an error, the outcome is unknown and the connection useless.
     fn send(
@@ -156,7 +170,12 @@ impl<T: Transport> RoutingClient<T> {
             is_key_moving: false,
             limit: self.settings.attempt,
         };
-        let (node, reply) = self.follow(&mut call, Instant::now() + deadline).await?;
+        let end = Instant::now() + deadline;
+        let (node, reply) = if call.f == "cas" && self.transport.compares_versions() {
+            self.read_and_swap(&mut call, end).await?
+        } else {
+            self.follow(&mut call, end).await?
+        };
         let outcome = match reply {
             Reply::Done(value) => result(operation, &call, &value),
             Reply::Missing => {
@@ -168,12 +187,44 @@ impl<T: Transport> RoutingClient<T> {
             Reply::Mismatch => {
                 return operation.mismatch().ok_or_else(|| ClientError::definite(MISMATCH, ""));
             }
+            Reply::Conflict => return Err(ClientError::definite(CONFLICT, "")),
             Reply::Redirect { .. } => {
                 Err(ClientError::definite("redirect", "no node that was asked is in charge"))
             }
             Reply::Error(error) => Err(error),
         };
         outcome.inspect_err(|error| self.note_error(node, call.f, error))
+    }
+
+    /// Performs a `cas` by version. A version may move while the value stays, so a refusal is a mismatch only if the
+    /// read has found another value. Every consistency model judges a mismatch as such a read.
+    async fn read_and_swap(
+        &mut self,
+        cas: &mut Call<'_>,
+        end: Instant,
+    ) -> Result<(NodeId, Reply), ClientError> {
+        let mut read = Call { f: "read", value: &Value::Null, ..*cas };
+        let (node, reply) = self.follow(&mut read, end).await?;
+        let found = match reply {
+            Reply::Done(value) => results::of_value(read.workload, read.f, &value),
+            Reply::Missing => Some(Value::Null),
+            Reply::Empty => None,
+            // The write has not been sent, whatever became of the read.
+            Reply::Error(error) if error.code != WRONG_ANSWER => {
+                return Ok((node, Reply::Error(ClientError::definite(error.code, error.message))));
+            }
+            other => return Ok((node, other)),
+        };
+        let has_other_value = found.is_some_and(|value| Some(&value) != cas.expected());
+        match self.follow(cas, end).await? {
+            (node, Reply::Mismatch) if !has_other_value => Ok((node, Reply::Conflict)),
+            (_, Reply::Mismatch) => {
+                // The write may have been redirected, but this node has shown the other value.
+                self.asked = Some(node);
+                Ok((node, Reply::Mismatch))
+            }
+            answered => Ok(answered),
+        }
     }
 
     /// Sends an operation to one node after the other, for as long as they redirect it. Returns the last answer.

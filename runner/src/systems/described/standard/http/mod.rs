@@ -2,10 +2,12 @@
 //!
 //! `request` builds a request from its templates, `response` reads an answer, and `answer` says what it means. hyper
 //! only carries one request over one connection here: it has no pool, never retries, and follows no redirect.
+//! `versions` keeps what a `cas` needs from earlier answers.
 
 mod answer;
 mod request;
 mod response;
+mod versions;
 
 use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
@@ -27,6 +29,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::AbortHandle;
+use versions::{Version, Versions};
 use workloads::{ClientError, ExternalModel, KvClient};
 
 /// The keys of the table `client` that are no operations.
@@ -42,6 +45,7 @@ pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
     let (table, mut operations) = (settings.table, BTreeMap::new());
+    let versions = Versions::parse(table)?;
     let known = [&GENERAL_KEYS[..], &KV_OPERATIONS].concat();
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
     for key in table.children.iter().filter(|key| !GENERAL_KEYS.contains(&key.name.as_str())) {
@@ -56,14 +60,20 @@ pub(in crate::systems) fn create(
         if is_misspelt {
             return Err(key.unknown(&known));
         }
-        key.allow(&[request::KEYS, answer::KEYS].concat())?;
+        key.allow(&[request::KEYS, answer::KEYS, &[versions::KEY]].concat())?;
+        if let Some(version) = key.get(versions::KEY)
+            && key.name != "cas"
+        {
+            return Err(version.wrong("only a `cas` compares versions; move this key there"));
+        }
         let described = (RequestTemplate::parse(key, settings)?, AnswerRules::parse(key, table)?);
         // A profile names its operations for as long as the process runs.
         operations.insert(&*key.name.clone().leak(), described);
     }
     let workloads =
         workloads(table, settings.workloads, &Vec::from_iter(operations.keys().copied()))?;
-    let (operations, hosts) = (Arc::new(Operations(operations)), Arc::clone(&settings.hosts));
+    let operations = Arc::new(Operations { by_name: operations, versions });
+    let hosts = Arc::clone(&settings.hosts);
     Ok(Box::new(Http { operations, workloads, hosts }))
 }
 
@@ -92,12 +102,17 @@ struct Http {
 
 impl Protocol for Http {
     fn clients(&self) -> ClientProfile {
-        let operations = Some(self.operations.0.keys().copied().collect());
+        let operations = Some(self.operations.by_name.keys().copied().collect());
         let (workloads, described) = (self.workloads.clone(), operations.clone());
         ClientProfile { workloads, operations, described, ..ClientProfile::default() }
     }
 
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
+        // A system outlives a run, but its clients do not. The next cluster gives the same versions to other values.
+        let is_only_client = Arc::strong_count(&self.operations) == 1;
+        if is_only_client && let Some(versions) = &self.operations.versions {
+            versions.clear();
+        }
         Box::new(RoutingClient::new(&self.operations, &self.hosts, settings, observers))
     }
 
@@ -144,8 +159,11 @@ impl Drop for Connection {
     }
 }
 
-/// The operations of a file, by their names.
-struct Operations(BTreeMap<&'static str, (RequestTemplate, AnswerRules)>);
+/// The operations of a file.
+struct Operations {
+    by_name: BTreeMap<&'static str, (RequestTemplate, AnswerRules)>,
+    versions: Option<Versions>,
+}
 
 impl Operations {
     /// Returns a request without an effect that may precede `call`. A function of a model may have any effect.
@@ -153,7 +171,7 @@ impl Operations {
         if call.f == "read" || call.workload == ExternalModel::NAME {
             return None;
         }
-        self.0.get("read")?.0.fill(call).ok()
+        self.by_name.get("read")?.0.fill(call, &Version::new()).ok()
     }
 }
 
@@ -185,14 +203,30 @@ impl Transport for Operations {
         connection.sender.ready().await.is_ok()
     }
 
+    fn compares_versions(&self) -> bool {
+        self.versions.is_some()
+    }
+
     async fn send(&self, connection: &mut Connection, call: &Call<'_>) -> Result<Reply, String> {
         let not_sent = |code, why| Ok(Reply::Error(ClientError::definite(code, why)));
-        let Some((template, rules)) = self.0.get(call.f) else {
+        let Some((template, rules)) = self.by_name.get(call.f) else {
             return not_sent("unsupported", "the file does not describe it".to_owned());
         };
-        match template.fill(call) {
-            Ok(request) => Ok(rules.reply(call.f, &connection.ask(request).await?)),
-            Err(why) => not_sent("not-sent", why),
+        let version = match &self.versions {
+            Some(versions) if call.f == "cas" => versions.expected_by(call),
+            _ => Some(Version::new()),
+        };
+        let Some(version) = version else { return Ok(Reply::Conflict) };
+        let answer = match template.fill(call, &version) {
+            Ok(request) => connection.ask(request).await?,
+            Err(why) => return not_sent("not-sent", why),
+        };
+        let reply = rules.reply(call.f, &answer);
+        if let (Some(versions), "read", Reply::Done(value)) = (&self.versions, call.f, &reply)
+            && let Err(error) = versions.remember(call, value, &answer)
+        {
+            return Ok(Reply::Error(error));
         }
+        Ok(reply)
     }
 }

@@ -4,6 +4,7 @@ use super::super::super::file::client::ClientKey;
 use super::super::super::template::{self, Piece};
 use super::super::ProtocolSettings;
 use super::super::routing::Call;
+use super::versions::{self, Version};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use history::value_text;
 use hyper::header::{
@@ -86,7 +87,7 @@ impl Template {
     fn parse(
         key: &ClientKey,
         mut escape: Escape,
-        f: &str,
+        operation: &ClientKey,
         settings: &ProtocolSettings<'_>,
     ) -> Result<Self, String> {
         let mut parts = Vec::new();
@@ -95,7 +96,7 @@ impl Template {
                 Piece::Text(text) => Part::Text(text.to_owned()),
                 Piece::Doubled(name) => Part::Text(format!("{{{name}}}")),
                 Piece::List(_) => return Err(key.wrong("a request cannot hold a list of nodes")),
-                Piece::Name(name) => placeholder(key, name, escape, f, settings)?,
+                Piece::Name(name) => placeholder(key, name, escape, operation, settings)?,
             };
             if let Part::Text(text) = &part {
                 escape = escape.after(text);
@@ -120,6 +121,10 @@ impl Template {
         self.0.iter().map(fill).collect()
     }
 
+    fn has_field(&self, wanted: &str) -> bool {
+        self.0.iter().any(|part| matches!(part, Part::Field { name, .. } if name == wanted))
+    }
+
     /// Checks the text with a number for each placeholder.
     fn check(self, key: &ClientKey, is_valid: fn(&str) -> bool, why: &str) -> Result<Self, String> {
         let sample = self.fill(&|_| Some(1.into()))?;
@@ -127,18 +132,18 @@ impl Template {
     }
 }
 
-/// Resolves a placeholder in a request for the function `f`. Variables are inserted as they are.
+/// Resolves a placeholder in the request of an operation. Variables are inserted as they are.
 fn placeholder(
     key: &ClientKey,
     written: &str,
     escape: Escape,
-    f: &str,
+    operation: &ClientKey,
     settings: &ProtocolSettings<'_>,
 ) -> Result<Part, String> {
     let name = written.strip_suffix(":base64").unwrap_or(written);
     let is_base64 = name != written;
     // The fields of other operations are known only when they are invoked.
-    let fields: Option<&[&str]> = match f {
+    let fields: Option<&[&str]> = match operation.name.as_str() {
         "read" | "delete" => Some(&["key"]),
         "write" => Some(&["key", "value"]),
         "cas" => Some(&["key", "from", "to"]),
@@ -153,6 +158,7 @@ fn placeholder(
     let field = Part::Field { name: name.to_owned(), is_base64, escape };
     match (login, settings.variables.get(written), fields) {
         _ if fields.unwrap_or(&["key", "value"]).contains(&name) => Ok(field),
+        _ if operation.get(versions::KEY).is_some_and(|parts| parts.get(name).is_some()) => Ok(field),
         (Some(text), ..) => Ok(Part::Text(escape.apply(&text.into(), is_base64))),
         (None, Some(text), _) => Ok(Part::Text(text.clone())),
         (None, None, None) if !name.contains(':') => Ok(field),
@@ -176,7 +182,7 @@ impl RequestTemplate {
         table: &ClientKey,
         settings: &ProtocolSettings<'_>,
     ) -> Result<Self, String> {
-        let parse = |key: &ClientKey, escape| Template::parse(key, escape, &table.name, settings);
+        let parse = |key: &ClientKey, escape| Template::parse(key, escape, table, settings);
         let key = table.require("method", "\"PUT\"")?;
         let method = key.text()?.to_ascii_uppercase().parse();
         let method = method.map_err(|_| key.wrong("expected a method, such as \"PUT\""))?;
@@ -218,12 +224,25 @@ impl RequestTemplate {
                 headers.insert(name, value);
             }
         }
+        // Without its condition, a `cas` would make a correct store look wrong.
+        for part in table.get(versions::KEY).into_iter().flat_map(|parts| &parts.children) {
+            let mut templates = headers.values().chain(&body).chain([&path]);
+            if !templates.any(|template| template.has_field(&part.name)) {
+                let remedy = format!("put `{{{}}}` into its path, a header or its body", part.name);
+                return Err(part.wrong(&format!("the request does not send it; {remedy}")));
+            }
+        }
         Ok(Self { method, path, headers, body })
     }
 
     /// Builds the request. A header has no escapes, so a value with a line break is an error there.
-    pub(super) fn fill(&self, call: &Call<'_>) -> Result<Request<String>, String> {
+    pub(super) fn fill(
+        &self,
+        call: &Call<'_>,
+        version: &Version,
+    ) -> Result<Request<String>, String> {
         let field = |name: &str| match (name, call.value) {
+            _ if version.contains_key(name) => version.get(name).cloned(),
             ("key", _) if call.key.is_some() => call.key.map(Value::from),
             (_, Value::Object(fields)) if fields.contains_key(name) => fields.get(name).cloned(),
             ("value", value) => Some(value.clone()),

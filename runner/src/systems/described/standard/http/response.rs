@@ -2,9 +2,9 @@
 
 use super::super::routing::{ANSWER_LIMIT_BYTES, QUOTE_LENGTH};
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
-use hyper::Uri;
 use hyper::header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING};
 use hyper::http::response::Parts;
+use hyper::{HeaderMap, Uri};
 use records::values::secrets::excerpt;
 use serde_json::Value;
 use std::io::Read;
@@ -17,6 +17,7 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The answer of a server.
 pub(super) struct Answer {
     pub(super) status: u16,
+    pub(super) headers: HeaderMap,
     /// The body, or `None` if its coding cannot be undone.
     pub(super) text: Option<String>,
     /// The body as JSON, if it is whole.
@@ -44,7 +45,8 @@ impl Answer {
         let location =
             head.headers.get(LOCATION).and_then(|uri| Uri::try_from(uri.as_bytes()).ok());
         let location = location.and_then(|uri| Some(uri.host()?.to_owned()));
-        Self { status, is_whole: has_length || json.is_some(), text, json, location }
+        let headers = head.headers.clone();
+        Self { status, headers, is_whole: has_length || json.is_some(), text, json, location }
     }
 
     pub(super) fn whole_text(&self) -> Option<&str> {

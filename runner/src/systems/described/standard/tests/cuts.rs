@@ -3,7 +3,7 @@
 //! Only the first connection is cut, so a write that is sent again would reach the server.
 
 use super::servers::Server;
-use super::{PATIENCE, TestClient, load};
+use super::{PATIENCE, TestClient, load, versions};
 use crate::systems::SharedSystem;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -161,6 +161,13 @@ const HTTP: &str = "[client]\nprotocol = 'http'\nrefused = 503\nread = { method 
 async fn a_cut_write_over_http_never_fails_wrongly_and_is_sent_once() {
     let server = || Server::http("HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\ntrue");
     Case::write(HTTP, server, "PUT").check().await;
+}
+
+#[tokio::test]
+async fn a_cut_cas_by_version_never_fails_wrongly_and_is_sent_once() {
+    let case =
+        Case::write(versions::STORE, || Server::http(&versions::answer(1, 5, "done")), "PUT");
+    Case { f: "cas", value: json!([1, 2]), ..case }.check().await;
 }
 
 #[tokio::test]

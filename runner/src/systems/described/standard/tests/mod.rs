@@ -5,6 +5,7 @@ mod http;
 mod mistakes;
 mod redis;
 mod servers;
+mod versions;
 
 use crate::systems::described::ClientKind;
 use crate::systems::{ClientObservers, ClientSettings, Route, Selection, SharedSystem};

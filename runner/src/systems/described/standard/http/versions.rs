@@ -1,0 +1,113 @@
+//! The versions that reads have shown, for a `cas` whose store compares versions instead of values.
+//!
+//! A `cas` sends the version with which its expected value was last read, even if the key has changed since. So the
+//! store itself must refuse it. If the client refused it, a store that ignores the condition would pass.
+
+use super::super::super::file::client::ClientKey;
+use super::super::results;
+use super::super::routing::Call;
+use super::response::Answer;
+use hyper::header::HeaderName;
+use parking_lot::Mutex;
+use serde_json::{Map, Value};
+use std::collections::VecDeque;
+use workloads::ClientError;
+
+/// The key of a `cas` that says where the answer to a read has the version.
+pub(super) const KEY: &str = "version";
+/// How many values are remembered, over all keys.
+const CAPACITY: usize = 512;
+
+/// The parts of a version, by the names of their placeholders.
+pub(super) type Version = Map<String, Value>;
+
+/// A value that a read has returned.
+struct Entry {
+    key: Option<String>,
+    value: Value,
+    version: Version,
+}
+
+/// The versions that the clients of a run share.
+pub(super) struct Versions {
+    /// The name of each part, with its JSON pointer or its header.
+    places: Vec<(String, String)>,
+    /// Oldest first. Within a key, no two entries have the same value or the same version.
+    entries: Mutex<VecDeque<Entry>>,
+}
+
+impl Versions {
+    /// Reads `cas.version` in the table `client`.
+    pub(super) fn parse(client: &ClientKey) -> Result<Option<Self>, String> {
+        let Some(table) = client.get("cas").and_then(|cas| cas.get(KEY)) else { return Ok(None) };
+        client.require("read", r#"{ method = "GET", path = "/kv/{key}" }"#)?;
+        if !table.value.is_object() || table.children.is_empty() {
+            return Err(table.wrong(r#"expected a table, such as { tag = "ETag" }"#));
+        }
+        let mut places = Vec::new();
+        for part in &table.children {
+            if ["key", "from", "to"].contains(&part.name.as_str()) {
+                return Err(part.wrong("a `cas` has this placeholder already; choose another name"));
+            }
+            let place = part.text()?;
+            if !place.starts_with('/') && place.parse::<HeaderName>().is_err() {
+                let why = r#"expected a header or a JSON pointer, such as "ETag" or "/0/index""#;
+                return Err(part.wrong(why));
+            }
+            places.push((part.name.clone(), place.to_owned()));
+        }
+        Ok(Some(Self { places, entries: Mutex::default() }))
+    }
+
+    /// Remembers the version in the answer to a read that has returned `value`.
+    pub(super) fn remember(
+        &self,
+        read: &Call<'_>,
+        value: &Value,
+        answer: &Answer,
+    ) -> Result<(), ClientError> {
+        let value = results::of_value(read.workload, read.f, value).unwrap_or_default();
+        if value.is_null() {
+            return Ok(());
+        }
+        let mut version = Version::new();
+        for (name, place) in &self.places {
+            let Some(part) = part_at(place, answer) else {
+                let why = format!("no `{place}` for `cas.version.{name}`; {}", answer.quoted());
+                return Err(ClientError::wrong_answer(why));
+            };
+            version.insert(name.clone(), part);
+        }
+        let key = read.key.map(str::to_owned);
+        let mut entries = self.entries.lock();
+        entries.retain(|old| old.key != key || (old.value != value && old.version != version));
+        if entries.len() == CAPACITY {
+            entries.pop_front();
+        }
+        entries.push_back(Entry { key, value, version });
+        Ok(())
+    }
+
+    pub(super) fn clear(&self) {
+        self.entries.lock().clear();
+    }
+
+    /// Returns the version with which the value that `cas` expects was last read.
+    pub(super) fn expected_by(&self, cas: &Call<'_>) -> Option<Version> {
+        let expected = cas.expected()?;
+        let entries = self.entries.lock();
+        let mut of_key = entries.iter().filter(|entry| entry.key.as_deref() == cas.key);
+        of_key.find(|entry| entry.value == *expected).map(|entry| entry.version.clone())
+    }
+}
+
+/// Returns a number or a text. An empty text is no version, because a store may take it for no condition.
+fn part_at(place: &str, answer: &Answer) -> Option<Value> {
+    let part = if place.starts_with('/') {
+        answer.json.as_ref()?.pointer(place)?.clone()
+    } else {
+        Value::from(answer.headers.get(place)?.to_str().ok()?)
+    };
+    let is_version = part.is_number() || part.as_str().is_some_and(|text| !text.is_empty());
+    is_version.then_some(part)
+}

@@ -1,0 +1,47 @@
+//! Tests of a `cas` whose store compares versions.
+
+use super::servers::Server;
+use super::{TestClient, load};
+use serde_json::json;
+
+pub(super) const STORE: &str = "[client]\nprotocol = 'http'\nwrite = { method = 'PUT', path = '/' }\n\
+    read = { method = 'GET', path = '/', value = '/n', missing = 404 }\n\
+    [client.cas]\nmethod = 'PUT'\npath = '/?if={seq}'\nheaders.If-Match = '{tag}'\n\
+    version = { seq = '/seq', tag = 'ETag' }\nmismatch = { status = 200, contains = 'refused' }";
+
+/// Returns an answer for both requests: a read finds the value, and a write finds the `decision`.
+pub(super) fn answer(value: u8, version: u8, decision: &str) -> String {
+    let body = json!({ "n": value, "seq": version, "write": decision }).to_string();
+    let length = body.len();
+    format!("HTTP/1.1 200 OK\r\netag: \"V{version}\"\r\ncontent-length: {length}\r\n\r\n{body}")
+}
+
+#[tokio::test]
+async fn a_mismatch_needs_both_another_value_and_a_refusal_by_the_store() {
+    let system = load(STORE, &[]).unwrap();
+    let server = Server::http(&answer(1, 2, ""));
+    TestClient::new(&system, "kv", &[server.address]).perform("read", "k", json!(null)).await;
+    let _client_of_next_run = TestClient::new(&system, "kv", &[]);
+    let without_tag = answer(1, 9, "done").replace("etag", "other");
+    for (case, answer, expected, sent) in [
+        ("only the last run read it", answer(7, 3, "done"), "fail conflict", None),
+        ("the server closes", answer(1, 4, "done").replace("content-", "x-"), "ok", Some(4)),
+        ("only the version moved", answer(1, 5, "refused"), "fail conflict", Some(5)),
+        ("the read is stale", answer(7, 3, "done"), "ok", Some(5)),
+        ("the value changed", answer(2, 6, "refused"), "fail mismatch", Some(5)),
+        ("the read is lost", String::new(), "fail connection", None),
+        ("the read has no version", without_tag, "info protocol: no `ETag`", None),
+        ("another value has the version", answer(2, 5, "done"), "fail conflict", None),
+    ] {
+        let server = Server::http(&answer);
+        let mut client = TestClient::new(&system, "kv", &[server.address]);
+        let outcome = client.perform("cas", "k", json!([1, 2])).await;
+        assert!(outcome.starts_with(expected), "{case}: {outcome}");
+        let requests = server.take_requests();
+        assert_eq!(requests.len(), 1 + usize::from(sent.is_some()), "{case}");
+        if let Some(version) = sent {
+            assert!(requests[1].starts_with(&format!("PUT /?if={version} ")), "{case}");
+            assert!(requests[1].contains(&format!("if-match: \"V{version}\"")), "{case}");
+        }
+    }
+}
