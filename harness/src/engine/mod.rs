@@ -26,6 +26,7 @@
 //! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
 //! connected to each other without the proxies, or if a host of the nodes was lost (`audits`).
 
+mod access;
 mod audits;
 mod client_notes;
 mod context;
@@ -319,7 +320,9 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
             run.emit(Event::Stopping);
             return Ok(EndReason::Interrupted);
         }
-        opened = opening::open(run) => opened?,
+        opened = opening::open(run) => {
+            opened.map_err(|failure| sampler::note_starvation(run.sampler.as_deref(), failure))?
+        }
     };
     let nodes = Arc::new(run.deployment.clone());
     let (view, journal) = (Arc::clone(&run.view), Arc::clone(&run.journal));
@@ -357,6 +360,7 @@ async fn conclude(
     programs: &Programs,
     drivers: Drivers,
 ) -> Result<(), Failure> {
+    run.deployment.await_services().await;
     run.enter(Phase::Settle);
     let rest = run.load.settle(run).await?;
     programs.settle(run, drivers, rest).await;

@@ -10,7 +10,7 @@
 use super::context::RunContext;
 use super::observer::ClusterView;
 use super::promises::Programs;
-use super::stop;
+use super::{access, stop};
 use crate::engine::worker::Session;
 use faults::disk::Confined;
 use history::NodeId;
@@ -239,9 +239,17 @@ struct Refusals {
     /// The function of the operation that is being tried.
     function: &'static str,
     counts: BTreeMap<String, u64>,
+    /// The last error, and since when all attempts have ended with it.
+    last: Option<(String, Instant)>,
 }
 
 impl Refusals {
+    fn add(&mut self, error: String) {
+        self.last.take_if(|(last, _)| *last != error);
+        self.last.get_or_insert_with(|| (error.clone(), Instant::now()));
+        *self.counts.entry(error).or_default() += 1;
+    }
+
     /// Describes the most frequent error, as the end of a sentence.
     fn most_frequent(&self) -> String {
         let Some((error, count)) = self.counts.iter().max_by_key(|(_, count)| **count) else {
@@ -254,7 +262,11 @@ impl Refusals {
 /// Sets up the clients if they need that, and repeats their first operations until these succeed.
 pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> Result<(), Failure> {
     if let Some(step) = &run.deployment.tested_system().profile().clients.set_up {
-        set_up_clients(run, step, limit).await?;
+        let unconnected = || Some((access::NO_CONNECTION.to_owned(), Duration::ZERO));
+        tokio::select! {
+            done = set_up_clients(run, step, limit) => done?,
+            failure = access::denied(run, unconnected) => return Err(failure),
+        }
     }
     let refusals = Mutex::new(Refusals::default());
     let so_far = || {
@@ -266,10 +278,12 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
         let (function, error) = so_far();
         format!("for a first {function}{error}")
     };
+    let last_error = || refusals.lock().last.clone().map(|(error, since)| (error, since.elapsed()));
     let step = async {
         tokio::select! {
             served = repeat_operations(run, &refusals) => served,
             failure = run.notes.not_a_client() => Err(failure),
+            failure = access::denied(run, last_error) => Err(failure),
         }
     };
     wait(run, limit, what, step).await?.unwrap_or_else(|| {
@@ -281,7 +295,8 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
         .hint(format!("the history and all logs are in {}", run.folder.root().display()))
         .hint("a cluster that must be formed needs `setup`, and a slow one a longer `start_limit`");
         Err(run.notes.never_answered().unwrap_or(failure))
-    })
+    })?;
+    access::check_certificates(run).await
 }
 
 /// Performs each of the first operations until it succeeds. A node may rightly refuse, so after a client that chooses
@@ -304,10 +319,10 @@ async fn repeat_operations(
         match session.perform(step).await? {
             Completion::Ok(_) => {
                 done += 1;
-                refusals().counts.clear();
+                *refusals() = Refusals::default();
             }
             Completion::Fail { error } | Completion::Info { error } => {
-                *refusals().counts.entry(error).or_default() += 1;
+                refusals().add(error);
                 failed += 1;
                 if failed % ATTEMPTS_PER_NODE == 0 {
                     session = Session::open(run.worker_context.clone(), routes.next().flatten());

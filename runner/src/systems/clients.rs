@@ -1,5 +1,6 @@
 //! Which operations the clients of a system support, and the settings of one client.
 
+use super::Connector;
 use history::NodeId;
 pub use records::plan::Isolation;
 pub use records::plan::PROGRAMS;
@@ -51,6 +52,9 @@ pub struct ClientProfile {
     /// What must succeed once before the first operation, if the nodes do not do it themselves.
     #[doc(hidden)]
     pub set_up: Option<SetUp>,
+    /// How the client of a system file's `protocol` connects.
+    #[doc(hidden)]
+    pub connector: Option<Connector>,
 }
 
 impl Default for ClientProfile {
@@ -67,6 +71,7 @@ impl Default for ClientProfile {
             is_standard: false,
             described: None,
             set_up: None,
+            connector: None,
         }
     }
 }

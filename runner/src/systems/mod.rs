@@ -35,6 +35,7 @@ mod clients;
 mod companion;
 #[doc(hidden)]
 pub mod compose;
+mod connector;
 #[doc(hidden)]
 pub mod described;
 #[doc(hidden)]
@@ -65,6 +66,8 @@ pub use clients::{ClientProfile, ClientSettings, Isolation, Route};
 #[doc(hidden)]
 pub use clients::{SetUp, SetUpError};
 pub use companion::Companion;
+#[doc(hidden)]
+pub use connector::Connector;
 #[doc(hidden)]
 pub use described::{Background, CommandOutput, Lifecycle, NodeFile, RetriedCommand, is_file};
 pub use nodes::{

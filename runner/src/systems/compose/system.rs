@@ -207,6 +207,7 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
         operations: theirs.clients.operations.clone(),
         described: theirs.clients.described.clone(),
         set_up: theirs.clients.set_up.clone(),
+        connector: theirs.clients.connector.clone(),
         // Only verdicts need it, and they ask the built-in system.
         ..theirs.clients
     };

@@ -60,9 +60,9 @@ fn client_port(node: &ServiceConfig) -> Result<u16, String> {
             let port = url.rsplit(':').next().and_then(|port| port.parse().ok());
             Ok(port.unwrap_or(CLIENT_PORT))
         }
-        None if urls.contains("https://") => {
-            Err(format!("`{name}` accepts clients only over TLS, which the client does not speak"))
-        }
+        None if urls.contains("https://") => Err(format!(
+            "`{name}` accepts clients only over TLS, which needs a `client` with `tls`"
+        )),
         None => Err(format!("`{name}` accepts clients only from its own container")),
     }
 }

@@ -23,7 +23,7 @@
 //!
 //! `docs/test/etcd.md` describes etcd for users: flags, errors, and what it is assumed to survive.
 //!
-//! Not supported: TLS, and authentication without a system file. etcd's own settings
+//! Not supported: TLS and authentication without a system file. etcd's own settings
 //! can be given after `--`; they are recorded in the plan.
 
 mod administrator;

@@ -7,7 +7,7 @@ use super::api::{
     self, Login, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse, Stub, within,
 };
 use super::{maintenance, replica};
-use crate::systems::{NodeStatus, Probe, ReplicaState, Role};
+use crate::systems::{Connector, NodeStatus, Probe, ReplicaState, Role};
 use faults::{netns, proxy};
 use history::NodeId;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ fn nodes(list: &MemberListResponse, hosts: Option<&Hosts>) -> BTreeMap<u64, Node
 /// Returns the node with this peer URL. Accepts both the address in the node's namespace and the
 /// address of its proxy.
 pub(super) fn node_at(url: &str) -> Option<NodeId> {
-    let address = *url.strip_prefix("http://")?.parse::<SocketAddrV4>().ok()?.ip();
+    let address = *url.split_once("://")?.1.parse::<SocketAddrV4>().ok()?.ip();
     let [_, _, high, low] = address.octets();
     let apart = NodeId(u16::from_be_bytes([high, low]));
     let apart = Some(apart).filter(|node| netns::address(*node) == address);
@@ -78,6 +78,7 @@ pub struct EtcdProbe {
     channel: Option<Channel>,
     members: Members,
     login: Option<Arc<Login>>,
+    connector: Connector,
     /// The revision of the last comparison.
     compared: i64,
 }
@@ -86,21 +87,31 @@ impl EtcdProbe {
     /// Creates a probe of the member behind `address`. It connects on its first use.
     #[must_use]
     pub fn new(address: SocketAddr) -> Self {
-        Self { address, channel: None, members: Members::default(), login: None, compared: 0 }
+        Self {
+            address,
+            channel: None,
+            members: Members::default(),
+            login: None,
+            connector: Connector::default(),
+            compared: 0,
+        }
     }
 
     fn stub(&mut self, limit: Duration) -> Stub {
-        let channel = self.channel.get_or_insert_with(|| api::channel(self.address, limit));
+        let channel = self
+            .channel
+            .get_or_insert_with(|| api::channel_over(&self.connector, self.address, limit));
         Stub::new(channel.clone()).with_login(self.login.clone())
     }
 
     /// Returns a stub with a connection of its own.
     fn new_stub(&self, limit: Duration) -> Stub {
-        Stub::new(api::channel(self.address, limit)).with_login(self.login.clone())
+        Stub::new(api::channel_over(&self.connector, self.address, limit))
+            .with_login(self.login.clone())
     }
 
-    pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
-        Self { login, ..self }
+    pub(super) fn with_access(self, connector: Connector, login: Option<Arc<Login>>) -> Self {
+        Self { login, connector, ..self }
     }
 
     /// Makes the probe name the leader among containers with these names.

@@ -3,6 +3,7 @@
 use super::api::{self, Login};
 use super::client::EtcdClient;
 use super::probe::{EtcdProbe, Hosts};
+use crate::systems::connector::{Connector, Preamble};
 use crate::systems::described::standard::{Protocol, ProtocolSettings};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings, Probe, SetUp, SetUpError};
 use history::NodeId;
@@ -14,8 +15,16 @@ use workloads::KvClient;
 
 /// The timeout of one attempt to log in before the first operation.
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
+/// The greeting is the preface of HTTP/2 with empty settings.
+const PREAMBLE: Preamble = Preamble {
+    alpn: Some(b"h2"),
+    tls_request: None,
+    greeting: Some(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0"),
+};
+const NO_USER: &str = "etcdserver: user name is empty";
 /// The errors that another attempt to log in would get too.
-const REFUSALS: [&str; 2] = [
+const REFUSALS: [&str; 3] = [
+    NO_USER,
     "etcdserver: authentication failed, invalid user ID or password",
     "etcdserver: authentication is not enabled",
 ];
@@ -23,43 +32,58 @@ const REFUSALS: [&str; 2] = [
 pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
-    settings.table.allow(&["protocol", "user", "password"])?;
+    settings.table.allow(&["protocol", "user", "password", "tls"])?;
     let login = (settings.user.is_some() || settings.password.is_some()).then(|| {
         let user = settings.user.clone().unwrap_or_else(|| "root".to_owned());
         Arc::new(Login::new(user, settings.password.clone().unwrap_or_default()))
     });
-    Ok(Box::new(EtcdProtocol { hosts: Arc::clone(&settings.hosts.fixed), login }))
+    let connector = settings.connector(PREAMBLE)?;
+    Ok(Box::new(EtcdProtocol { hosts: Arc::clone(&settings.hosts.fixed), login, connector }))
 }
 
+#[derive(Clone)]
 struct EtcdProtocol {
     hosts: Hosts,
     login: Option<Arc<Login>>,
+    connector: Connector,
 }
 
 impl Protocol for EtcdProtocol {
     fn clients(&self) -> ClientProfile {
-        let set_up = self.login.clone().map(|login| -> SetUp {
-            Arc::new(move |nodes| Box::pin(log_in(Arc::clone(&login), nodes)))
-        });
-        ClientProfile { set_up, ..super::clients() }
+        let protocol = self.clone();
+        let set_up: SetUp = Arc::new(move |nodes| Box::pin(log_in(protocol.clone(), nodes)));
+        let connector = Some(self.connector.clone());
+        ClientProfile { set_up: Some(set_up), connector, ..super::clients() }
     }
 
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
         let client = EtcdClient::new(settings, observers.revisions.clone());
-        Box::new(client.with_hosts(Some(Arc::clone(&self.hosts))).with_login(self.login.clone()))
+        let client = client.with_hosts(Some(Arc::clone(&self.hosts)));
+        Box::new(client.with_access(self.connector.clone(), self.login.clone()))
     }
 
     fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
         let probe = EtcdProbe::new(address).with_hosts(Some(Arc::clone(&self.hosts)));
-        Box::new(probe.with_login(self.login.clone()))
+        Box::new(probe.with_access(self.connector.clone(), self.login.clone()))
     }
 }
 
-/// Gets the first token of a run, so that a wrong password ends the run at once.
-async fn log_in(login: Arc<Login>, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(), SetUpError> {
+/// Gets the first token of a run, so that a wrong or missing password ends the run at once.
+async fn log_in(
+    protocol: EtcdProtocol,
+    nodes: BTreeMap<NodeId, SocketAddr>,
+) -> Result<(), SetUpError> {
     let Some((node, address)) = nodes.first_key_value() else { return Ok(()) };
-    let mut stub = api::Stub::new(api::channel(*address, LOGIN_LIMIT));
-    api::within(LOGIN_LIMIT, login.renew(&mut stub)).await.map(drop).map_err(|why| {
+    let mut stub = api::Stub::new(api::channel_over(&protocol.connector, *address, LOGIN_LIMIT));
+    let read = api::RangeRequest { key: b"login".to_vec(), range_end: Vec::new() };
+    let admitted = match &protocol.login {
+        Some(login) => api::within(LOGIN_LIMIT, login.renew(&mut stub)).await.map(drop),
+        None => match api::within(LOGIN_LIMIT, stub.range(read)).await {
+            Err(why) if why == NO_USER => Err(why),
+            _ => Ok(()),
+        },
+    };
+    admitted.map_err(|why| {
         let is_final = REFUSALS.contains(&why.as_str());
         let advice = if is_final { "; check `user` and `password` under `client`" } else { "" };
         SetUpError { why: format!("{node}: {why}{advice}"), is_final }

@@ -7,6 +7,7 @@
 
 use super::answer::{Answer, Report};
 use crate::recording::exchanges;
+use crate::systems::connector::{Connector, Stream};
 use crate::systems::{Isolation, Role};
 use bytes::BytesMut;
 use postgres_protocol::message::{backend::Message, frontend};
@@ -15,7 +16,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio_postgres::{Config, NoTls};
 
 /// Shows `on` on a replica and on a primary that was made read-only. libpq chooses its server in the same way.
@@ -87,6 +87,7 @@ pub(super) struct Login {
     pub(super) user: String,
     pub(super) password: String,
     pub(super) database: String,
+    pub(super) connector: Connector,
     /// The `set local` statements of every transaction. The set-up finds out which ones this user may run.
     pub(super) settings: Arc<OnceLock<Vec<&'static str>>>,
 }
@@ -95,7 +96,7 @@ impl Login {
     /// Returns the login for a server that the harness has created.
     pub(super) fn superuser(password: &str) -> Self {
         let [user, password, database] = [USER, password, USER].map(str::to_owned);
-        Self { user, password, database, settings: Arc::default() }
+        Self { user, password, database, connector: Connector::default(), settings: Arc::default() }
     }
 }
 
@@ -103,7 +104,7 @@ impl Login {
 ///
 /// It must be dropped if a statement was cancelled or [unanswered](SqlError::Unanswered).
 pub(super) struct Connection {
-    stream: TcpStream,
+    stream: Stream,
     received: BytesMut,
     settings: Vec<&'static str>,
     is_in_transaction: bool,
@@ -111,8 +112,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) async fn open(address: SocketAddr, login: &Login) -> Result<Self, SqlError> {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        let mut stream = login.connector.connect(address).await?;
         let mut config = Config::new();
         config.user(&login.user).password(&login.password).dbname(&login.database);
         drop(config.connect_raw(&mut stream, NoTls).await?);
@@ -208,6 +208,7 @@ impl Connection {
         let mut request = BytesMut::new();
         frontend::query(statement, &mut request)?;
         self.stream.write_all(&request).await?;
+        self.stream.flush().await?;
         loop {
             while let Some(message) = Message::parse(&mut self.received)? {
                 if let Message::ReadyForQuery(ready) = message {

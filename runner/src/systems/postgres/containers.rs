@@ -4,7 +4,7 @@ use super::connection::{Connection, Login, USER, within};
 use super::tables::{self, SET_UP_LIMIT};
 use super::{FIRST_PRIMARY, Postgres};
 use crate::systems::compose::{Adapter, Recognizer, ServiceConfig};
-use crate::systems::{Role, Selection, SetUpError};
+use crate::systems::{Connector, Role, Selection, SetUpError};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -86,6 +86,7 @@ fn login(primary: &ServiceConfig) -> Login {
     Login {
         password: variable(primary, "PASSWORD", "PASSWORD").unwrap_or_default(),
         database: variable(primary, "DB", "DATABASE").unwrap_or_else(|| user.clone()),
+        connector: Connector::default(),
         settings: Arc::default(),
         user,
     }

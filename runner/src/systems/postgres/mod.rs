@@ -14,7 +14,7 @@
 //! | [`node`] | the process that creates a database, runs the server and fails over |
 //!
 //! PostgreSQL never promotes a replica by itself, and neither does the system `postgres`. The system
-//! `postgres-failover` does, and loses commits as the manual warns. Not supported: TLS, synchronous and logical
+//! `postgres-failover` does, and loses commits as the manual warns. Not supported: synchronous and logical
 //! replication.
 
 mod answer;

@@ -6,6 +6,7 @@ use super::client::PostgresClient;
 use super::connection::{Connection, Login, SqlError, USER, within};
 use super::probe::StatusProbe;
 use super::tables::{self, SET_UP_LIMIT};
+use crate::systems::connector::Preamble;
 use crate::systems::described::standard::{Protocol, ProtocolSettings};
 use crate::systems::{
     ClientObservers, ClientProfile, ClientSettings, Isolation, Probe, Role, SetUpError,
@@ -16,14 +17,19 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use workloads::{KvClient, Workload};
 
+/// The message `SSLRequest`.
+const SSL_REQUEST: &[u8] = &[0, 0, 0, 8, 4, 210, 22, 47];
+
 pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
-    settings.table.allow(&["protocol", "user", "password", "database"])?;
+    settings.table.allow(&["protocol", "user", "password", "database", "tls"])?;
     let user = settings.user.clone().unwrap_or_else(|| USER.to_owned());
+    let preamble = Preamble { tls_request: Some(SSL_REQUEST), ..Preamble::default() };
     let login = Login {
         password: settings.password.clone().unwrap_or_default(),
         database: settings.text("database")?.unwrap_or_else(|| user.clone()),
+        connector: settings.connector(preamble)?,
         settings: Arc::default(),
         user,
     };
@@ -41,6 +47,7 @@ impl Protocol for PostgresProtocol {
         let login = self.login.clone();
         ClientProfile {
             set_up: Some(Arc::new(move |nodes| Box::pin(set_up(login.clone(), nodes)))),
+            connector: Some(self.login.connector.clone()),
             ..super::clients(self.isolation)
         }
     }
@@ -70,7 +77,7 @@ async fn set_up(login: Login, nodes: BTreeMap<NodeId, SocketAddr>) -> Result<(),
             }
             Ok(is_primary)
         };
-        let advice = "check `user`, `password` and `database` under `client`; there is no TLS";
+        let advice = "check `user`, `password`, `database` and `tls` under `client`";
         match within(SET_UP_LIMIT, step).await {
             Ok(true) => return Ok(()),
             Ok(false) => {}

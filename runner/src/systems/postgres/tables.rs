@@ -63,6 +63,7 @@ pub(super) fn explain(node: NodeId, error: &SqlError, login_advice: &str) -> Set
         "42501" => &format!("the user must be allowed to create the schema `{SCHEMA}`, or own it"),
         "2BP01" => &format!("nothing may depend on the tables in `{SCHEMA}`"),
         _ if message.contains("statement pooling") => "pool transactions or sessions",
+        _ if message.contains("SSL required") => login_advice,
         _ if state.starts_with("28") || message.contains("authentication failed") => login_advice,
         _ => return SetUpError { why, is_final: false },
     };

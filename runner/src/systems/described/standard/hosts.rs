@@ -33,6 +33,14 @@ impl HostNames {
         *self.current.lock() = addresses;
     }
 
+    /// Returns the names and addresses of all nodes, and those by which a node reaches itself.
+    pub(super) fn all(&self) -> Vec<String> {
+        let mut all = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
+        all.extend(self.fixed.keys().cloned());
+        all.extend(self.current.lock().values().map(IpAddr::to_string));
+        all
+    }
+
     /// Returns the node at `host` or `host:port`.
     pub(super) fn node(&self, authority: &str) -> Option<NodeId> {
         let host = authority.split(':').next()?;

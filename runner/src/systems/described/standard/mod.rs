@@ -5,14 +5,12 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `settings` | what all protocols read from the file: the login and the variables |
+//! | `settings` | what all protocols read from the file: the login, TLS and the variables |
 //! | `hosts` | which node has an address or a name that a server announces |
 //! | `routing` | the client of the two protocols below: connections, deadlines and redirects |
 //! | `results` | which values these two protocols understand as the result of an operation |
 //! | `redis` | the commands of Redis, and what its errors prove |
 //! | `http` | requests and answers that the file describes |
-//!
-//! Not supported: TLS.
 
 mod hosts;
 pub(in crate::systems) mod http;

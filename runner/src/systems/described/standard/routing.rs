@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, ExternalModel, Invocation, KvAnswer, KvClient,
@@ -101,12 +100,6 @@ pub(super) trait Transport: Send + Sync + 'static {
         connection: &mut Self::Connection,
         call: &Call<'_>,
     ) -> impl Future<Output = Result<Reply, String>> + Send;
-}
-
-pub(super) async fn connect(address: SocketAddr) -> Result<TcpStream, String> {
-    let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
-    stream.set_nodelay(true).map_err(|error| error.to_string())?;
-    Ok(stream)
 }
 
 /// Creates the error of an operation that may have happened.

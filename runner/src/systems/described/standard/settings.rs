@@ -3,11 +3,13 @@
 use super::super::file::client::ClientKey;
 use super::super::template::{self, Piece};
 use super::HostNames;
-use crate::systems::Isolation;
+use crate::systems::connector::{Connector, Preamble, TlsSettings};
+use crate::systems::{Isolation, Lifecycle};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use records::values::secrets::Secret;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 /// A shorter password is not masked, because it would occur in every log by chance.
 const SHORTEST_SECRET_BYTES: usize = 4;
@@ -24,6 +26,7 @@ pub(crate) struct ProtocolSettings<'a> {
     /// The workloads that the file lists, if it has that key.
     pub(crate) workloads: Option<&'a [&'static str]>,
     pub(crate) hosts: Arc<HostNames>,
+    pub(crate) lifecycle: &'a Arc<Lifecycle>,
 }
 
 impl ProtocolSettings<'_> {
@@ -53,6 +56,44 @@ impl ProtocolSettings<'_> {
         // A password may have braces by chance, so an unknown name is no mistake.
         self.password = Some(self.fill(key.text()?));
         Ok(())
+    }
+
+    /// Reads the key `tls`, and returns how the clients connect.
+    pub(crate) fn connector(&self, preamble: Preamble) -> Result<Connector, String> {
+        let Some(tls) = self.table.get("tls") else { return Ok(Connector { tls: None, preamble }) };
+        tls.allow(&["authority", "certificate", "key", "name", "verify"])?;
+        let path = |name: &str, placeholder: &str| -> Result<String, String> {
+            let key = tls.require(name, &format!("\"{{{placeholder}}}\""))?;
+            self.lifecycle.check_client_text(key.text()?).map_err(|why| key.wrong(&why))?;
+            key.text().map(str::to_owned)
+        };
+        let verifies = match tls.get("verify") {
+            Some(key) => key.value.as_bool().ok_or_else(|| key.wrong("expected true or false"))?,
+            None => true,
+        };
+        let authority = if verifies { Some(path("authority", "authority")?) } else { None };
+        let identity = match tls.get("certificate").or(tls.get("key")) {
+            Some(_) => {
+                Some((path("certificate", "client_certificate")?, path("key", "client_key")?))
+            }
+            None => None,
+        };
+        let name = tls.get("name").map(|key| {
+            let name = ServerName::try_from(self.fill(key.text()?));
+            name.map_err(|_| key.wrong("expected a host name or an IP address"))
+        });
+        let name = name.transpose()?;
+        let lifecycle = Arc::clone(self.lifecycle);
+        let of_run = move || {
+            let fill = |path: &String| lifecycle.fill_client_text(path);
+            TlsSettings {
+                authority: authority.as_ref().map(fill),
+                identity: identity.as_ref().map(|(chain, key)| (fill(chain), fill(key))),
+                name: name.clone(),
+                hosts: lifecycle.hosts.all(),
+            }
+        };
+        Ok(Connector { tls: Some(Arc::new(of_run)), preamble })
     }
 
     /// Returns the forms of the password that must not be recorded.

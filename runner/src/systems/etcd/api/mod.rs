@@ -19,6 +19,7 @@ pub(super) use login::Login;
 pub use watch::*;
 
 use crate::recording::exchanges;
+use crate::systems::Connector;
 use prost::Message;
 use std::fmt::Debug;
 use std::marker::PhantomData;
@@ -28,7 +29,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::client::Grpc;
 use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::codegen::http::uri::PathAndQuery;
+use tonic::codegen::http::uri::{PathAndQuery, Uri};
 use tonic::codegen::tokio_stream::{self, StreamExt, wrappers::ReceiverStream};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
@@ -119,10 +120,23 @@ pub struct Member {
 /// Never: a socket address is a valid authority.
 #[must_use]
 pub fn channel(address: SocketAddr, connect_limit: Duration) -> Channel {
-    Endpoint::from_shared(format!("http://{address}"))
-        .expect("a socket address is a valid authority")
+    channel_over(&Connector::default(), address, connect_limit)
+}
+
+/// Like [`channel`], with the connections of `connector`.
+pub(super) fn channel_over(
+    connector: &Connector,
+    address: SocketAddr,
+    connect_limit: Duration,
+) -> Channel {
+    let uri = |scheme: &str| -> Uri {
+        format!("{scheme}://{address}").parse().expect("a socket address is a valid authority")
+    };
+    // etcd takes the user from a client's certificate only if the requests say `https`.
+    Endpoint::from(uri("http"))
+        .origin(uri(if connector.has_tls() { "https" } else { "http" }))
         .connect_timeout(connect_limit)
-        .connect_with_connector_lazy(socket::Connector(address))
+        .connect_with_connector_lazy(socket::Dialer(connector.clone(), address))
 }
 
 /// Waits for an answer, for at most `limit`.

@@ -4,15 +4,14 @@
 //! and the body separately. etcd's server sends a ping to estimate the bandwidth, whenever its last one has been
 //! answered. So headers wait for their body here, and that ping is answered late. Other pings are answered at once.
 
+use crate::systems::connector::{Connector, Stream};
 use hyper_util::rt::TokioIo;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::io::{AsyncWrite, Join};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncWrite, Join, ReadHalf, WriteHalf};
 use tokio::time::Instant;
 use tonic::codegen::http::Uri;
 use tonic::codegen::{BoxFuture, Service};
@@ -23,10 +22,10 @@ const PONG: &[u8] = &[0, 0, 8, 6, 1, 0, 0, 0, 0, 2, 4, 16, 16, 9, 14, 7, 7];
 const PONG_DELAY: Duration = Duration::from_secs(10);
 
 /// Connects a channel to this address.
-pub(super) struct Connector(pub(super) SocketAddr);
+pub(super) struct Dialer(pub(super) Connector, pub(super) SocketAddr);
 
-impl Service<Uri> for Connector {
-    type Response = TokioIo<Join<OwnedReadHalf, CallWriter<OwnedWriteHalf>>>;
+impl Service<Uri> for Dialer {
+    type Response = TokioIo<Join<ReadHalf<Stream>, CallWriter<WriteHalf<Stream>>>>;
     type Error = io::Error;
     type Future = BoxFuture<Self::Response, io::Error>;
 
@@ -35,11 +34,10 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let address = self.0;
+        let connector = self.0.clone();
+        let address = self.1;
         Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            let (reader, socket) = stream.into_split();
+            let (reader, socket) = tokio::io::split(connector.connect(address).await?);
             let writer = CallWriter { socket, held: Vec::new(), pinged: None };
             Ok(TokioIo::new(tokio::io::join(reader, writer)))
         })

@@ -25,7 +25,7 @@ use super::api::{
 };
 use super::probe::{Hosts, Members};
 use crate::recording::recorder::RevisionLog;
-use crate::systems::{ClientSettings, Route, ballast};
+use crate::systems::{ClientSettings, Connector, Route, ballast};
 use history::NodeId;
 use records::Revision;
 use std::collections::BTreeMap;
@@ -89,6 +89,7 @@ pub struct EtcdClient {
     timed_out: Option<(usize, Instant)>,
     members: Members,
     login: Option<Arc<Login>>,
+    connector: Connector,
     channels: BTreeMap<NodeId, Channel>,
     asked: Option<NodeId>,
     revisions: Option<Arc<RevisionLog>>,
@@ -122,6 +123,7 @@ impl EtcdClient {
             timed_out: None,
             members: Members::default(),
             login: None,
+            connector: Connector::default(),
             channels: BTreeMap::new(),
             asked: None,
             revisions,
@@ -137,8 +139,8 @@ impl EtcdClient {
         self
     }
 
-    pub(super) fn with_login(self, login: Option<Arc<Login>>) -> Self {
-        Self { login, ..self }
+    pub(super) fn with_access(self, connector: Connector, login: Option<Arc<Login>>) -> Self {
+        Self { login, connector, ..self }
     }
 
     pub(super) fn with_ballast(self, has_ballast: bool) -> Self {
@@ -201,7 +203,7 @@ impl EtcdClient {
         send: &mut impl FnMut(NodeId, Stub) -> F,
         limit: Duration,
     ) -> Result<T, AttemptError> {
-        let Some((node, stub)) = self.stub(limit) else {
+        let Some((node, stub)) = self.stub() else {
             return Err(AttemptError::new(MALFORMED, "there is no such member"));
         };
         self.asked = Some(node);
@@ -222,7 +224,7 @@ impl EtcdClient {
         if self.pinned || self.located {
             return;
         }
-        let Some((_, mut stub)) = self.stub(limit) else { return };
+        let Some((_, mut stub)) = self.stub() else { return };
         let leader = timeout(limit, self.members.leader(&mut stub)).await;
         let Ok(Ok(Some(leader))) = leader else { return };
         let position = self.nodes.iter().position(|(node, _)| *node == leader);
@@ -255,9 +257,10 @@ impl EtcdClient {
     }
 
     /// Returns the next member to ask and a stub for it, over an existing or a new connection.
-    fn stub(&mut self, limit: Duration) -> Option<(NodeId, Stub)> {
+    fn stub(&mut self) -> Option<(NodeId, Stub)> {
         let (node, address) = self.nodes.get(self.target).copied()?;
-        let channel = self.channels.entry(node).or_insert_with(|| api::channel(address, limit));
+        let open = || api::channel_over(&self.connector, address, self.attempt);
+        let channel = self.channels.entry(node).or_insert_with(open);
         Some((node, Stub::new(channel.clone()).with_login(self.login.clone())))
     }
 }

@@ -11,9 +11,10 @@ mod versions;
 
 use super::super::file::client::ClientKey;
 use super::super::file::workloads::{DEFAULT_WORKLOADS, missing_operation};
-use super::routing::{self, ANSWER_LIMIT_BYTES, Call, Reply, RoutingClient, Transport};
+use super::routing::{ANSWER_LIMIT_BYTES, Call, Reply, RoutingClient, Transport};
 use super::{HostNames, Protocol, ProtocolSettings};
 use crate::recording::exchanges;
+use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{ClientObservers, ClientProfile, ClientSettings};
 use answer::AnswerRules;
 use http_body_util::{BodyExt, Limited};
@@ -33,8 +34,8 @@ use versions::{Version, Versions};
 use workloads::{ClientError, ExternalModel, KvClient};
 
 /// The keys of the table `client` that are no operations.
-const GENERAL_KEYS: [&str; 7] =
-    ["protocol", "user", "password", "database", "headers", "refused", "redirect"];
+const GENERAL_KEYS: [&str; 8] =
+    ["protocol", "user", "password", "database", "headers", "refused", "redirect", "tls"];
 /// The operations of the default workloads.
 const KV_OPERATIONS: [&str; 4] = ["read", "write", "cas", "delete"];
 /// How long a proxy gets to close a connection to a node that is down.
@@ -72,7 +73,8 @@ pub(in crate::systems) fn create(
     }
     let workloads =
         workloads(table, settings.workloads, &Vec::from_iter(operations.keys().copied()))?;
-    let operations = Arc::new(Operations { by_name: operations, versions });
+    let connector = settings.connector(Preamble::default())?;
+    let operations = Arc::new(Operations { by_name: operations, versions, connector });
     let hosts = Arc::clone(&settings.hosts);
     Ok(Box::new(Http { operations, workloads, hosts }))
 }
@@ -104,7 +106,8 @@ impl Protocol for Http {
     fn clients(&self) -> ClientProfile {
         let operations = Some(self.operations.by_name.keys().copied().collect());
         let (workloads, described) = (self.workloads.clone(), operations.clone());
-        ClientProfile { workloads, operations, described, ..ClientProfile::default() }
+        let connector = Some(self.operations.connector.clone());
+        ClientProfile { workloads, operations, described, connector, ..ClientProfile::default() }
     }
 
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
@@ -129,8 +132,9 @@ struct Connection {
 }
 
 impl Connection {
-    async fn open(address: SocketAddr) -> Result<Self, String> {
-        let stream = TokioIo::new(routing::connect(address).await?);
+    async fn open(connector: &Connector, address: SocketAddr) -> Result<Self, String> {
+        let stream = connector.connect(address).await.map_err(|error| error.to_string())?;
+        let stream = TokioIo::new(stream);
         let (sender, driver) = http1::handshake(stream).await.map_err(|error| error.to_string())?;
         Ok(Self { sender, driver: tokio::spawn(driver).abort_handle(), address })
     }
@@ -163,6 +167,7 @@ impl Drop for Connection {
 struct Operations {
     by_name: BTreeMap<&'static str, (RequestTemplate, AnswerRules)>,
     versions: Option<Versions>,
+    connector: Connector,
 }
 
 impl Operations {
@@ -186,13 +191,13 @@ impl Transport for Operations {
         call: &Call<'_>,
         was_lost: bool,
     ) -> Result<Connection, String> {
-        let mut connection = Connection::open(address).await?;
+        let mut connection = Connection::open(&self.connector, address).await?;
         if !was_lost {
             return Ok(connection);
         }
         if let Some(read) = self.read_before(call) {
             connection.ask(read).await?;
-            return Connection::open(address).await;
+            return Connection::open(&self.connector, address).await;
         }
         tokio::time::sleep(CLOSE_DELAY.min(call.limit / 2)).await;
         connection.sender.ready().await.map_err(|_| "the connection was closed")?;

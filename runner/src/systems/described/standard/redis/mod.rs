@@ -9,6 +9,7 @@ mod wire;
 
 use super::routing::{Call, Reply, RoutingClient, Transport, not_understood, unknown};
 use super::{HostNames, Protocol, ProtocolSettings};
+use crate::systems::connector::{Connector, Preamble};
 use crate::systems::{
     ClientObservers, ClientProfile, ClientSettings, NodeStatus, Probe, SetUpError,
 };
@@ -43,12 +44,14 @@ const REFUSALS: [&str; 10] = [
 ];
 /// The timeout of one attempt to log in before the first operation.
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
+const PREAMBLE: Preamble =
+    Preamble { alpn: None, tls_request: None, greeting: Some(b"*1\r\n$4\r\nPING\r\n") };
 
 /// Sets up `protocol = "redis"`.
 pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
-    settings.table.allow(&["protocol", "user", "password", "database", "wait"])?;
+    settings.table.allow(&["protocol", "user", "password", "database", "wait", "tls"])?;
     let login = [&settings.user, &settings.password].map(Option::as_deref);
     let auth = match login {
         [None, None] => None,
@@ -62,6 +65,7 @@ pub(in crate::systems) fn create(
         greeting: auth.into_iter().chain(select).chain([command(&["PING"])]).collect(),
         replicas: settings.number("wait")?.unwrap_or(0),
         servers: Mutex::default(),
+        connector: settings.connector(PREAMBLE)?,
     };
     Ok(Box::new(Redis { commands: Arc::new(commands), hosts: Arc::clone(&settings.hosts) }))
 }
@@ -77,6 +81,7 @@ impl Protocol for Redis {
         ClientProfile {
             workloads: vec!["kv", "register", "set", "counter", "queue", "unordered-queue"],
             set_up: Some(Arc::new(move |nodes| Box::pin(try_login(Arc::clone(&commands), nodes)))),
+            connector: Some(self.commands.connector.clone()),
             ..ClientProfile::default()
         }
     }
@@ -166,12 +171,13 @@ struct Commands {
     /// How many replicas must confirm each operation.
     replicas: u16,
     servers: Mutex<KnownServers>,
+    connector: Connector,
 }
 
 impl Commands {
     /// Opens a connection and logs in. An error of the server is returned as it is.
     async fn greet(&self, address: SocketAddr) -> Result<Connection, String> {
-        let mut connection = Connection::open(address).await?;
+        let mut connection = Connection::open(&self.connector, address).await?;
         let mut answers = connection.ask_unrecorded(&self.greeting).await?;
         // A server that forbids or lacks `PING` has shown that it is up.
         answers.pop_if(|ping| {

@@ -1,14 +1,15 @@
 //! Sends commands and reads answers in RESP2.
 
-use super::super::routing::{self, ANSWER_LIMIT_BYTES};
+use super::super::routing::ANSWER_LIMIT_BYTES;
 use crate::recording::exchanges;
+use crate::systems::connector::{Connector, Stream};
 use redis_protocol::resp2::types::{OwnedFrame as Frame, Resp2Frame};
 use redis_protocol::resp2::{decode::decode, encode::encode};
 use serde_json::Value;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::pin::pin;
+use std::task::{Context, Waker};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// The decoder calls itself for each nested list, so an answer with more lists could overflow the stack.
 const MAX_LISTS: usize = 64;
@@ -24,18 +25,19 @@ pub(super) fn command(words: &[&str]) -> Command {
 
 /// A connection to a server.
 pub(super) struct Connection {
-    stream: TcpStream,
+    stream: Stream,
     /// What has been read and not yet decoded.
     input: Vec<u8>,
 }
 
 impl Connection {
-    pub(super) async fn open(address: SocketAddr) -> Result<Self, String> {
-        Ok(Self { stream: routing::connect(address).await?, input: Vec::new() })
+    pub(super) async fn open(connector: &Connector, address: SocketAddr) -> Result<Self, String> {
+        let stream = connector.connect(address).await.map_err(|error| error.to_string())?;
+        Ok(Self { stream, input: Vec::new() })
     }
 
-    pub(super) fn is_open(&self) -> bool {
-        self.stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    pub(super) fn is_open(&mut self) -> bool {
+        pin!(self.stream.read_u8()).poll(&mut Context::from_waker(Waker::noop())).is_pending()
     }
 
     /// Sends commands together, and returns the answer to each.
@@ -59,6 +61,7 @@ impl Connection {
             encode(&mut output[start..], &frame, false).map_err(|error| error.to_string())?;
         }
         self.stream.write_all(&output).await.map_err(|error| error.to_string())?;
+        self.stream.flush().await.map_err(|error| error.to_string())?;
         let mut answers = Vec::new();
         for _ in commands {
             answers.push(self.read().await?);

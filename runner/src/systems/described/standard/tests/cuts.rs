@@ -3,6 +3,7 @@
 //! Only the first connection is cut, so a write that is sent again would reach the server.
 
 use super::servers::Server;
+use super::tls::Identity;
 use super::{PATIENCE, TestClient, load, versions};
 use crate::systems::SharedSystem;
 use serde_json::{Value, json};
@@ -179,6 +180,25 @@ async fn a_cut_read_over_http_never_returns_the_start_of_a_value() {
     ] {
         let server = move || Server::http(&format!("HTTP/1.1 200 OK\r\n{rest}"));
         Case { f: "read", value: Value::Null, ..Case::write(HTTP, server, "GET") }.check().await;
+    }
+}
+
+#[tokio::test]
+async fn a_cut_write_with_tls_never_fails_wrongly_and_is_sent_once() {
+    let identity = Identity::new("n1", 4000);
+    let case = |keys: &str, server: fn() -> Server, effect| {
+        let acceptor = identity.acceptor();
+        let keys = format!("{keys}\n{}", identity.keys(&identity));
+        Case::write(&keys, move || server().behind(acceptor.clone()), effect)
+    };
+    case("[client]\nprotocol = 'redis'", || Server::redis(&[]), "SET k").check().await;
+    case("[client]\nprotocol = 'etcd'", Server::etcd, "Put").check().await;
+    case(HTTP, || Server::http("HTTP/1.1 200 OK\r\n\r\ntrue"), "PUT").check().await;
+    #[cfg(feature = "postgres")]
+    {
+        let case = case("[client]\nprotocol = 'postgres'", Server::postgres, "commit");
+        let value = json!([["append", 1, 6]]);
+        Case { workload: "append", f: "txn", value, ..case }.check().await;
     }
 }
 

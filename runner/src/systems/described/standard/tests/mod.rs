@@ -5,6 +5,7 @@ mod http;
 mod mistakes;
 mod redis;
 mod servers;
+mod tls;
 mod versions;
 
 use crate::systems::described::ClientKind;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
@@ -76,6 +77,16 @@ impl Server {
         Self::start(serve_postgres)
     }
 
+    /// Puts a proxy that terminates TLS in front of this server.
+    pub(super) fn behind(self, acceptor: TlsAcceptor) -> Self {
+        let requests = Arc::clone(&self.requests);
+        let server = Arc::new(self);
+        let mut proxy =
+            Self::start(move |stream, _| serve_tls(stream, acceptor.clone(), Arc::clone(&server)));
+        proxy.requests = requests;
+        proxy
+    }
+
     /// Takes every call for a `Put`.
     pub(super) fn etcd() -> Self {
         Self::spawn(|listener, requests| {
@@ -89,6 +100,27 @@ impl Drop for Server {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+async fn serve_tls(
+    mut stream: Stream,
+    acceptor: TlsAcceptor,
+    server: Arc<Server>,
+) -> io::Result<()> {
+    // The `SSLRequest` of PostgreSQL.
+    if stream.fill_buf().await?.first() == Some(&0) {
+        stream.read_u64().await?;
+        stream.write_all(b"S").await?;
+    }
+    let (mut reader, mut writer) = tokio::io::split(acceptor.accept(stream).await?);
+    let upstream = TcpStream::connect(server.address).await?;
+    upstream.set_nodelay(true)?;
+    let (mut answers, mut requests) = upstream.into_split();
+    let forward = tokio::spawn(async move { tokio::io::copy(&mut reader, &mut requests).await });
+    // Like many servers, this one closes without a `close_notify`.
+    let copied = tokio::io::copy(&mut answers, &mut writer).await;
+    forward.abort();
+    copied.map(drop)
 }
 
 async fn line(stream: &mut Stream) -> io::Result<String> {

@@ -1,0 +1,68 @@
+//! Ends a start in which a built-in client cannot get access to the nodes, because of TLS or its login.
+
+use super::context::RunContext;
+use records::values::exit::Failure;
+use runner::systems::Connector;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The pause before a diagnosis, and before the one that confirms it.
+const PAUSE: Duration = Duration::from_millis(1500);
+pub(super) const NO_CONNECTION: &str = "no-connection";
+/// The errors with which plain text to a port with TLS ends.
+const NOT_UNDERSTOOD: [&str; 3] = ["connection", NO_CONNECTION, "status-400"];
+/// The errors of a refused login, and how long they may last. A cluster may create its users after it has formed.
+const UNAUTHORIZED: [&str; 2] = ["status-401", "status-403"];
+const UNAUTHORIZED_LIMIT: Duration = Duration::from_secs(7);
+
+/// Completes when waiting has become useless. `last_error` returns the last error, and for how long it has recurred.
+pub(super) async fn denied(
+    run: &RunContext<'_>,
+    last_error: impl Fn() -> Option<(String, Duration)>,
+) -> Failure {
+    let Some(connector) = connector(run) else { return std::future::pending().await };
+    loop {
+        sleep(PAUSE).await;
+        let (error, lasted) = last_error().unwrap_or_default();
+        if UNAUTHORIZED.contains(&&*error) && lasted >= UNAUTHORIZED_LIMIT {
+            let log = run.folder.clients_log();
+            return Failure::usage(format!("the server refuses the client's login with `{error}`"))
+                .hint("check `user`, `password` and `headers` under `client`")
+                .hint("if the server creates its users later, wait for them in `setup`")
+                .hint(format!("its answers are in {}", log.display()));
+        }
+        // A server that understands the client gets no unexpected handshake, which might crash it.
+        let is_suspect = NOT_UNDERSTOOD.contains(&&*error)
+            || connector.has_tls() && !error.starts_with("status-");
+        if is_suspect && let Err(failure) = check(run, connector).await {
+            return failure;
+        }
+    }
+}
+
+/// Tries TLS with every node. One with a wrong certificate would otherwise look as if it never recovered.
+pub(super) async fn check_certificates(run: &RunContext<'_>) -> Result<(), Failure> {
+    match connector(run) {
+        Some(connector) if connector.has_tls() => check(run, connector).await,
+        _ => Ok(()),
+    }
+}
+
+fn connector<'a>(run: &'a RunContext<'_>) -> Option<&'a Connector> {
+    run.deployment.tested_system().profile().clients.connector.as_ref()
+}
+
+/// Fails if a node and the client disagree about TLS twice in a row.
+async fn check(run: &RunContext<'_>, connector: &Connector) -> Result<(), Failure> {
+    for (node, address) in run.deployment.client_addresses() {
+        if connector.diagnose(address).await.is_none() {
+            continue;
+        }
+        sleep(PAUSE).await;
+        if let Some(cause) = connector.diagnose(address).await {
+            return Err(Failure::usage(format!("the client cannot connect to {node}: {cause}"))
+                .hint(format!("its log is {}", run.folder.node_log(node).display())));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! Opens the connections of built-in clients and probes, with or without TLS.
+//!
+//! `tls` reads certificates and verifies servers. `diagnosis` finds out why a client and a server cannot talk.
+//!
+//! A handshake ends before the first request is written, so its failure never leaves an operation in doubt. Sessions
+//! are not resumed, and there is no early data, which a server could receive twice.
+
+mod diagnosis;
+mod tls;
+
+pub(crate) use tls::TlsSettings;
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Socket for T {}
+
+/// An open connection. Writes must be flushed.
+pub(crate) type Stream = Box<dyn Socket>;
+
+/// How the connections of a protocol begin.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Preamble {
+    /// The name of the protocol in the handshake.
+    pub(crate) alpn: Option<&'static [u8]>,
+    /// A plain request that precedes the handshake. A server with TLS answers `S`, and one without `N`.
+    pub(crate) tls_request: Option<&'static [u8]>,
+    /// A plain request without an effect, which only a server without TLS answers.
+    pub(crate) greeting: Option<&'static [u8]>,
+}
+
+/// Opens connections to the nodes. The default has no TLS.
+#[derive(Clone, Default)]
+pub struct Connector {
+    /// Returns the settings of the current run, whose paths and addresses differ from those of other runs.
+    pub(crate) tls: Option<Arc<dyn Fn() -> TlsSettings + Send + Sync>>,
+    pub(crate) preamble: Preamble,
+}
+
+impl std::fmt::Debug for Connector {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(if self.has_tls() { "TLS" } else { "TCP" })
+    }
+}
+
+impl Connector {
+    /// Returns whether connections are encrypted.
+    pub fn has_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
+        match &self.tls {
+            Some(settings) => self.handshake(address, settings()).await,
+            None => Ok(Box::new(dial(address).await?)),
+        }
+    }
+
+    /// A mistake in the settings is an error of the kind `InvalidInput`.
+    async fn handshake(&self, address: SocketAddr, settings: TlsSettings) -> io::Result<Stream> {
+        let mistake = |why: &str| io::Error::new(ErrorKind::InvalidInput, why);
+        let mut config = settings.load().map_err(|why| mistake(&why))?;
+        config.alpn_protocols.extend(self.preamble.alpn.map(<[u8]>::to_vec));
+        let mut stream = dial(address).await?;
+        if let Some(request) = self.preamble.tls_request {
+            stream.write_all(request).await?;
+            match stream.read_u8().await? {
+                b'S' => {}
+                b'N' => return Err(mistake(NO_TLS)),
+                _ => return Err(io::Error::other("the server has refused the connection")),
+            }
+        }
+        let name = settings.name.unwrap_or_else(|| address.ip().into());
+        let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
+        let (reader, writer) = tokio::io::split(stream);
+        Ok(Box::new(tokio::io::join(LenientReader(reader), writer)))
+    }
+}
+
+const NO_TLS: &str = "the server answers without TLS; turn it on there, or remove `client.tls`";
+
+async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Takes a close without the `close_notify` of TLS for the end of the stream, because many servers send none. As without
+/// TLS, no client concludes from the end of a stream that an answer is whole.
+struct LenientReader<R>(R);
+
+impl<R: AsyncRead + Unpin> AsyncRead for LenientReader<R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match ready!(Pin::new(&mut self.0).poll_read(context, buffer)) {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
+            read => Poll::Ready(read),
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Tests which servers a client with TLS accepts, and how it explains the others.
+
+use super::servers::Server;
+use super::{TestClient, load};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
+use rustls::server::{ServerConfig, WebPkiClientVerifier};
+use std::sync::Arc;
+use tempfile::NamedTempFile;
+use tokio_rustls::{TlsAcceptor, rustls};
+
+/// A file with a self-signed certificate and its key.
+pub(super) struct Identity(NamedTempFile);
+
+impl Identity {
+    pub(super) fn new(name: &str, last_year: i32) -> Self {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut params = rcgen::CertificateParams::new([name.to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(last_year, 1, 1);
+        let file = NamedTempFile::new().unwrap();
+        let certificate = params.self_signed(&key).unwrap();
+        std::fs::write(&file, certificate.pem() + &key.serialize_pem()).unwrap();
+        Self(file)
+    }
+
+    /// Returns the key `tls` of a client with this identity.
+    pub(super) fn keys(&self, trusted: &Self) -> String {
+        let [own, trusted] = [self, trusted].map(|identity| identity.0.path().display());
+        format!("tls.authority = '{trusted}'\ntls.certificate = '{own}'\ntls.key = '{own}'\n")
+    }
+
+    /// Returns a server with this identity, which demands the same of its clients.
+    pub(super) fn acceptor(&self) -> TlsAcceptor {
+        let certificate = CertificateDer::from_pem_file(&self.0).unwrap();
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add(certificate.clone()).unwrap();
+        let clients = WebPkiClientVerifier::builder(roots.into()).build().unwrap();
+        let key = PrivateKeyDer::from_pem_file(&self.0).unwrap();
+        let config = ServerConfig::builder().with_client_cert_verifier(clients);
+        Arc::new(config.with_single_cert(vec![certificate], key).unwrap()).into()
+    }
+}
+
+#[tokio::test]
+async fn a_client_is_served_or_learns_the_cause() {
+    let node = Identity::new("n1", 4000);
+    let other = Identity::new("db.test", 4000);
+    let expired = Identity::new("n1", 2000);
+    for (identity, keys, expected) in [
+        (Some(&node), node.keys(&node), "none"),
+        (Some(&node), node.keys(&other), "is not signed by"),
+        (Some(&node), node.keys(&other) + "tls.verify = false", "none"),
+        (Some(&node), node.keys(&node) + "tls.name = 'db.test'", "is only for"),
+        (Some(&other), other.keys(&other), "is only for"),
+        (Some(&other), other.keys(&other) + "tls.name = 'db.test'", "none"),
+        (Some(&expired), node.keys(&expired), "has expired"),
+        (Some(&node), other.keys(&node), "refuses the client"),
+        (Some(&node), "tls.authority = 'absent'".to_owned(), "no file absent"),
+        (Some(&node), String::new(), "expects TLS"),
+        (None, node.keys(&node), "without TLS"),
+        (None, String::new(), "none"),
+    ] {
+        let mut server = Server::redis(&[]);
+        if let Some(identity) = identity {
+            server = server.behind(identity.acceptor());
+        }
+        let system = load(&format!("[client]\nprotocol = 'redis'\n{keys}"), &[]).unwrap();
+        let connector = system.profile().clients.connector.as_ref().unwrap();
+        let cause = connector.diagnose(server.address).await;
+        assert!(cause.as_deref().unwrap_or("none").contains(expected), "{keys}: {cause:?}");
+        let mut client = TestClient::new(&system, "kv", &[server.address]);
+        let outcome = client.perform("write", "k", 7.into()).await;
+        assert!(outcome.starts_with(if cause.is_some() { "fail" } else { "ok" }), "{outcome}");
+    }
+}
