@@ -21,7 +21,7 @@ macro_rules! embedded {
     };
 }
 
-/// The real servers and the example of a model, each with its files. The system file comes first.
+/// The real servers and the other examples, each with its files. The system file comes first.
 const EXAMPLES: &[(&str, &[File])] = &[
     ("galera", embedded!("servers": "galera.toml", "galera_client.py", "protocol.py")),
     ("mariadb", embedded!("servers": "mariadb.toml", "mariadb_client.py", "protocol.py")),
@@ -34,6 +34,7 @@ const EXAMPLES: &[(&str, &[File])] = &[
     ("redis-cluster", embedded!("servers": "redis-cluster.toml")),
     ("redis-lock", embedded!("servers": "redis-lock.toml", "redis_lock_client.py", "protocol.py")),
     ("redis-replicas", embedded!("servers": "redis-replicas.toml")),
+    ("tls", embedded!("init": "tls.toml", "http_stand_in.py")),
     ("zookeeper", embedded!("servers": "zookeeper.toml", "zookeeper_client.py", "protocol.py")),
 ];
 /// The system file to start from, and the server that it runs until the user names another.
@@ -54,7 +55,7 @@ pub(crate) struct Args {
     /// The language of the client, or the protocol of a built-in one
     #[arg(long, value_name = "LANGUAGE", default_value = "python")]
     client: Language,
-    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; or `model` for a service with operations of its own
+    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; `tls` for mutual TLS and a token; or `model` for a service with operations of its own
     #[arg(long, value_name = "NAME", conflicts_with = "client")]
     example: Option<String>,
     /// Write the system file for the containers of this compose file
@@ -90,6 +91,11 @@ impl Client {
     fn built_in(template: &'static [File]) -> Self {
         let is_of_client = |line: &&str| line.trim_start_matches("# ").starts_with("client.");
         let line = Vec::from_iter(template[0].1.lines().filter(is_of_client)).join("\n");
+        // These lines are for containers, which bring their own certificates.
+        let line =
+            ["authority", "client_certificate", "client_key"].iter().fold(line, |line, name| {
+                line.replace(&format!("{{{name}}}"), &format!("{{here}}/{name}.pem"))
+            });
         Self { template, files: Vec::new(), line, build: None }
     }
 }
@@ -134,6 +140,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
     let (mut files, page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
+        (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "tls"),
         (Some(name), _) => (example(name)?.to_vec(), "servers"),
         (None, Some(_)) if needs_client => (client.files.clone(), "compose"),
         (None, Some(_)) => (Vec::new(), "compose"),

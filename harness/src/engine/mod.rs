@@ -321,6 +321,10 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
             return Ok(EndReason::Interrupted);
         }
         opened = opening::open(run) => {
+            let opened = match run.deployment.tested_system().lifecycle() {
+                Some(lifecycle) => opened.map_err(|failure| lifecycle.explain_unset(failure)),
+                None => opened,
+            };
             opened.map_err(|failure| sampler::note_starvation(run.sampler.as_deref(), failure))?
         }
     };

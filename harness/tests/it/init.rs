@@ -73,6 +73,23 @@ fn no_secret_is_in_a_record_of_a_run_or_of_its_replay() {
 }
 
 #[test]
+fn the_example_with_mutual_tls_runs_and_keeps_its_keys_private() {
+    let Some(place) = place_to_run() else { return };
+    assert_eq!(place.harness("init new --example tls").code, 0);
+    let keys = "user = 'nobody'
+        prepare = ['sh', '-c', 'stat -c mode=%a {private_key}; tee {shared}/seen <{private_key}']
+        programs.check = ['cat', '{shared}/seen', '{client_key}']";
+    place.file("new/tls.toml", place.read("new/tls.toml") + keys);
+    let words = "run --system new/tls.toml --faults none --clients 3 --rate 100 --min-time 500ms";
+    place.valid_by("results", || place.harness(words));
+    let log = place.read("results/latest/nodes/n1/log");
+    assert!(log.contains("mode=600") && log.contains("[masked private_key]"), "{log}");
+    let key = place.read("results/latest/nodes/n1/work/certificates/private_key.pem");
+    let records = log + &place.read("results/latest/report.html");
+    assert!(!records.contains(key.lines().nth(2).unwrap()));
+}
+
+#[test]
 fn the_proof_of_a_wrong_description_shows_the_exchanges() {
     let Some(place) = place_to_run() else { return };
     assert_eq!(place.harness("init new --client http").code, 0);

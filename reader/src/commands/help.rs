@@ -55,6 +55,7 @@ const FOLDERS: &[Folder] = folders! {
         "claims": "what a system claims to survive, and which faults follow from that";
         "clients": "the client and the probe of a system of your own";
         "protocols": "built-in clients for Redis, PostgreSQL, etcd and HTTP";
+        "tls": "certificates for nodes and clients";
         "own-model": "operations of your own, checked by a small program in any language";
         "assertions" or "promises": "your own programs and assertions as the workload";
         "upgrades": "restart the nodes as another version, under load and faults";

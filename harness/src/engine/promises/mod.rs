@@ -38,7 +38,7 @@ use runner::deployment::assertions;
 use runner::deployment::launcher::{ClientsHost, EntryPoint};
 use runner::recording::recorder::Recorder;
 use runner::systems::compose::TEMPLATES;
-use runner::systems::{OwnCommand, PROGRAMS};
+use runner::systems::{Lifecycle, OwnCommand, OwnPrograms, PROGRAMS};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +102,7 @@ impl Programs {
         let all = run.load.programs(run, limit).await?;
         let is_left_to_containers = all.is_empty() && run.plan.has_only_programs();
         let entry_points = is_left_to_containers.then(|| Arc::new(entry_points(run)));
-        let own = run.deployment.tested_system().profile().programs.check.as_ref();
+        let own = &own_programs(run).check;
         let check = match (run.plan.anchored_programs().check, own) {
             (Some(path), _) => Some(Program::at(&path, ProgramRole::Eventually)),
             (None, Some(own)) => Some(of_system(run, "check", own, ProgramRole::Eventually)?),
@@ -205,7 +205,7 @@ pub(super) async fn workload(
     run: &RunContext<'_>,
     limit: Duration,
 ) -> Result<Vec<Program>, Failure> {
-    let own = &run.deployment.tested_system().profile().programs;
+    let own = own_programs(run);
     let path = run.plan.anchored_programs().workload.or_else(|| own.template.clone());
     let is_searched = path.is_none();
     let (place, files) = match (path, &own.workload) {
@@ -263,6 +263,12 @@ async fn files_in_services(run: &RunContext<'_>) -> Vec<template::TemplateFile> 
         .iter()
         .flat_map(|(location, text)| template::files_in_listing(Some(location), text))
         .collect()
+}
+
+/// Returns the programs of the system. Those of a file may name paths of this run.
+fn own_programs(run: &RunContext<'_>) -> OwnPrograms {
+    let system = run.deployment.tested_system();
+    system.lifecycle().map_or_else(|| system.profile().programs.clone(), Lifecycle::programs)
 }
 
 /// Returns the program under the `key` of the system's file.

@@ -10,7 +10,7 @@ use crate::deployment::launcher::{
 };
 use crate::deployment::{DeployError, HostRecord, NodeProcess, StartSettings};
 use crate::recording::stall::Stalls;
-use crate::systems::{Lifecycle, NodeSpec, NodeStatus, Probe, ReplicaState, System};
+use crate::systems::{Lifecycle, NodeFile, NodeSpec, NodeStatus, Probe, ReplicaState, System};
 use faults::clock::{ClockReading, Skew};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
 use faults::netns::Namespaces;
@@ -64,6 +64,15 @@ impl Launcher for HostLauncher {
 
     fn write_files(&self, _: &Lifecycle, spec: &NodeSpec, in_data: bool) -> Result<(), String> {
         self.ask(spec.node, NodeRequest::WriteFiles { spec: spec.into(), in_data })
+    }
+
+    fn write_certificates(
+        &self,
+        _: &Lifecycle,
+        spec: &NodeSpec,
+        files: Vec<NodeFile>,
+    ) -> Result<(), String> {
+        self.ask(spec.node, NodeRequest::WriteCertificates(spec.into(), files))
     }
 
     fn start(&self, _: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {

@@ -7,7 +7,7 @@
 use crate::deployment::launcher::{ExitStatus, FileKind, NodeSignal, Step};
 use crate::deployment::leak::Leak;
 use crate::recording::stall::Stalls;
-use crate::systems::{FixedAddresses, Isolation, NodeSettings, NodeSpec};
+use crate::systems::{FixedAddresses, Isolation, NodeFile, NodeSettings, NodeSpec};
 use faults::CpuShare;
 use faults::clock::Skew;
 use faults::disk::{DiskCommand, WatchCommand};
@@ -113,6 +113,7 @@ pub(super) enum NodeRequest {
         spec: PortableSpec,
         in_data: bool,
     },
+    WriteCertificates(PortableSpec, Vec<NodeFile>),
     Start(PortableSpec, Step),
     AwaitReady(i32, Duration),
     RunReadyCommand(PortableSpec),

@@ -44,6 +44,23 @@ pub(super) fn write_all(
     })
 }
 
+/// Writes certificates and keys that only their user can read. Some servers refuse any other key.
+pub(in crate::deployment) fn write_private(
+    folder: &Path,
+    files: &[NodeFile],
+    account: Option<&Account>,
+) -> Result<(), String> {
+    files.iter().try_for_each(|file| {
+        let empty = NodeFile { text: String::new(), ..file.clone() };
+        let written = write(&confine(folder), &empty, account).and_then(|mut written| {
+            written[0].set_permissions(Permissions::from_mode(0o600))?;
+            written[0].write_all(file.text.as_bytes())
+        });
+        written
+            .map_err(|error| format!("cannot write {}: {error}", folder.join(&file.path).display()))
+    })
+}
+
 /// Writes the files that differ between two variants of a node. The others stay, because a server may have changed them.
 pub(super) fn write_changed(
     lifecycle: &Lifecycle,

@@ -24,6 +24,7 @@ pub use super::supervisor::{
 pub(super) use clocks::NodeClocks;
 pub(super) use disks::DiskSet;
 pub(crate) use fault_commands::FaultCommands;
+pub(super) use files::write_private;
 pub(super) use local::LocalLauncher;
 pub use location::{ClientsHost, EntryPoint, Location};
 pub(super) use machines::create_machines;
@@ -33,7 +34,7 @@ use super::error::DeployError;
 use super::leak::NodeProcess;
 use super::record::HostRecord;
 use crate::recording::stall::Stalls;
-use crate::systems::{Lifecycle, NodeSpec, Probe, System};
+use crate::systems::{Lifecycle, NodeFile, NodeSpec, Probe, System};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
 use faults::netns::Namespaces;
 use faults::{Clocks, CommandCall, CpuShare, ProcessState, ProcessUsage};
@@ -77,6 +78,17 @@ pub trait Launcher: Send + Sync {
     /// Writes a node's files in its data folder, or else creates its own folder with the other files.
     fn write_files(&self, _: &Lifecycle, _spec: &NodeSpec, _in_data: bool) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Writes certificates and keys into a node's own folder.
+    fn write_certificates(
+        &self,
+        lifecycle: &Lifecycle,
+        spec: &NodeSpec,
+        files: Vec<NodeFile>,
+    ) -> Result<(), String> {
+        let Some(workplace) = lifecycle.workplace(spec.node, &spec.data) else { return Ok(()) };
+        write_private(&workplace.folder, &files, workplace.account.as_ref())
     }
 
     /// Runs a command of a node. Returns its process ID.

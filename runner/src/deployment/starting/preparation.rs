@@ -5,9 +5,10 @@
 //! folder are written after it, because many servers create their data only in an empty folder.
 
 use super::OnWait;
-use crate::deployment::launcher::{LaunchError, NodeSignal, Step};
+use crate::deployment::launcher::{LaunchError, NodeSignal, Step, write_private};
 use crate::deployment::{DeployError, Inner, NodeProcess};
 use history::NodeId;
+use records::shared_folder;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,8 +16,15 @@ use tokio::time::Instant;
 const PAUSE: Duration = Duration::from_millis(20);
 
 impl Inner {
-    /// Prepares all nodes at the same time.
+    /// Prepares the clients, and then all nodes at the same time.
     pub(super) fn prepare(&self, on_wait: OnWait<'_>) -> Result<(), DeployError> {
+        if let Some(lifecycle) = self.settings.system.lifecycle()
+            && let Some(paths) = self.settings.nodes.values().next()
+        {
+            lifecycle.begin_run(&paths.data);
+            let files = lifecycle.certificates(None).map_err(DeployError::Disk)?;
+            write_private(&shared_folder(&paths.data), &files, None).map_err(DeployError::Disk)?;
+        }
         self.prepare_nodes(&Vec::from_iter(self.settings.nodes.keys().copied()), on_wait)
     }
 
@@ -38,6 +46,8 @@ impl Inner {
         let mut running = Vec::new();
         for spec in &specs {
             write(spec, false)?;
+            let files = lifecycle.certificates(Some(spec)).map_err(DeployError::Disk)?;
+            self.launcher.write_certificates(lifecycle, spec, files).map_err(DeployError::Disk)?;
             if lifecycle.prepare(spec).is_some() {
                 running.push(self.launch_process(spec, Step::Prepare)?);
             }

@@ -102,9 +102,19 @@ impl Command {
     pub(super) fn uses(&self, name: &str) -> bool {
         match self {
             Self::Words(_) => self.placeholders().any(|one| one == name),
-            Self::Line(line) => line.contains(&variable_of(name)),
+            Self::Line(line) => template::has_word(line, &variable_of(name)),
             Self::InService(_, command) => command.uses(name),
         }
+    }
+
+    /// Returns whether the command has `$NAME` or `${NAME}`, and nothing that may set the variable or give it a default.
+    pub(super) fn needs_variable(&self, name: &str) -> bool {
+        let line = self.texts().join(" ");
+        let rest = line.replace(&format!("${name}"), "").replace(&format!("${{{name}}}"), "");
+        // The image of a container may set the variable.
+        self.service().is_none()
+            && template::has_word(&line, name)
+            && !template::has_word(&rest, name)
     }
 
     /// Returns the program that the command runs. `None` for a shell line, which may run any

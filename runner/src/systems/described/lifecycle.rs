@@ -4,6 +4,8 @@
 //! node may start with another command. This module only says what each step is; the deployment and the engine decide
 //! when it happens.
 
+mod placeholders;
+
 use super::command::{Command, OWN_CONTAINER};
 use super::file::Description;
 use super::file::kinds::KindKeys;
@@ -11,7 +13,7 @@ use super::file::lifecycle::{NodeKeys, Ready};
 use super::file::own_faults::{INJECTED, OwnFault, PEER};
 use super::process::{self, CommandOutput, Program};
 use super::standard::HostNames;
-use super::template::{self, SHARED};
+use super::template::{self, CERTIFICATES, SHARED};
 use super::values::Values;
 use super::variant::Variant;
 use crate::systems::compose::{Container, Project};
@@ -19,10 +21,12 @@ use crate::systems::{Account, NodeCommand, NodeSpec, OwnCommand, OwnPrograms, Wo
 use faults::netns::NamespaceHandle;
 use faults::{CommandCall, Fault, OwnClass, OwnClasses};
 use history::NodeId;
+use parking_lot::Mutex;
 use records::values::exit::Failure;
 use records::values::secrets::Secrets;
 use records::values::secrets::finder::Finder;
 use records::{node_work_folder, shared_folder};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -36,6 +40,10 @@ pub struct Lifecycle {
     variant: Variant,
     /// Whether each node runs in its own folder instead of the working directory of the harness.
     has_folders: bool,
+    /// Whether the file names certificates that the run makes.
+    pub(super) has_certificates: bool,
+    /// The shared folder of the current run.
+    shared: Mutex<Option<PathBuf>>,
     /// The users that the file names and the harness can become, by their names there.
     accounts: BTreeMap<String, Account>,
     /// The project whose containers are the nodes.
@@ -45,7 +53,7 @@ pub struct Lifecycle {
 }
 
 /// A configuration file of one node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFile {
     /// Whether `path` is relative to the data folder instead of the node's own folder.
     pub(crate) is_data: bool,
@@ -94,10 +102,21 @@ impl Lifecycle {
         });
         let accounts = accounts.collect();
         let hosts = Arc::new(HostNames::new(project.as_deref()));
-        let mut lifecycle =
-            Self { description, variant, has_folders: false, accounts, project, hosts };
+        let mut lifecycle = Self {
+            description,
+            variant,
+            has_folders: false,
+            has_certificates: false,
+            shared: Mutex::default(),
+            accounts,
+            project,
+            hosts,
+        };
+        lifecycle.has_certificates =
+            CERTIFICATES.iter().any(|(name, _)| lifecycle.uses_built_in(name));
         lifecycle.has_folders = lifecycle.project.is_none()
             && (lifecycle.description.wants_folders()
+                || lifecycle.has_certificates
                 || lifecycle.uses("folder")
                 || lifecycle.shares_folder());
         if lifecycle.has_folders {
@@ -158,7 +177,7 @@ impl Lifecycle {
 
     /// Returns whether the file uses the folder that all nodes share.
     pub(crate) fn shares_folder(&self) -> bool {
-        self.uses(SHARED) && !self.description.lifecycle.variables.contains_key(SHARED)
+        self.uses_built_in(SHARED)
     }
 
     /// Returns whether each node has a working directory of its own.
@@ -223,6 +242,17 @@ impl Lifecycle {
         self.as_node(command, &self.node_values(spec), self.unplaced_args(spec, command))
     }
 
+    /// Returns the exit codes after which a node is started again.
+    pub(crate) fn restart_codes(&self, node: NodeId) -> &[i32] {
+        &self.description.kind_of(node).restart_on
+    }
+
+    /// Returns whether `node` starts only when `other` is ready.
+    pub(crate) fn starts_after(&self, node: NodeId, other: NodeId) -> bool {
+        let mut awaited = self.description.kind_of(node).start_after.iter();
+        awaited.any(|name| *name.get_ref() == self.description.kind_of(other).name)
+    }
+
     /// Returns the port on which a ready node listens, if the file names one.
     pub(crate) fn ready_port(&self, spec: &NodeSpec) -> Option<u16> {
         let Some(Ready::Port(port)) = self.kind(spec).ready else { return None };
@@ -264,7 +294,7 @@ impl Lifecycle {
         data: &Path,
         host: Option<NamespaceHandle>,
     ) -> Option<RetriedCommand> {
-        let values = self.file_values().with_cluster(addresses, data);
+        let values = self.client_values().with_cluster(addresses, data);
         let command = self.fill(self.description.lifecycle.setup.as_ref()?, &values);
         Some(RetriedCommand::on(host, command))
     }
@@ -337,11 +367,12 @@ impl Lifecycle {
         commands.find(|(step, _)| *step == call.step).map(|(_, command)| command)
     }
 
-    /// Returns the user's own workload and check.
-    pub(super) fn programs(&self) -> OwnPrograms {
+    /// Returns the user's own workload and check, for the current run.
+    #[doc(hidden)]
+    pub fn programs(&self) -> OwnPrograms {
         let own = |command: &Command| OwnCommand {
             command: command.to_node_command(
-                &self.file_values(),
+                &self.client_values(),
                 &[],
                 &self.description.main().environment,
             ),
@@ -394,30 +425,6 @@ impl Lifecycle {
         Ok(None)
     }
 
-    /// Returns whether any command or text of the file uses a value.
-    pub(super) fn uses(&self, name: &str) -> bool {
-        self.texts_use(name) || self.description.commands().any(|command| command.uses(name))
-    }
-
-    /// Returns whether a configuration file or the environment uses a value.
-    pub(super) fn texts_use(&self, name: &str) -> bool {
-        let mut texts = self.description.kinds.iter().flat_map(|kind| {
-            kind.files.iter().map(|file| &file.text).chain(kind.environment.values())
-        });
-        texts.any(|text| template::names(text).contains(&name))
-    }
-
-    pub(super) fn file_values(&self) -> Values {
-        self.values_with(None)
-    }
-
-    pub(super) fn node_values(&self, spec: &NodeSpec) -> Values {
-        self.values_with(self.keys_of(spec))
-            .with(spec.upgraded_program().map(|bin| ("bin", bin.display().to_string())))
-            .with(spec.settings.variant.iter().flat_map(|variant| &variant.variables))
-            .with_node(spec)
-    }
-
     /// Fills in a command's placeholders and environment.
     pub(super) fn fill(&self, command: &Command, values: &Values) -> NodeCommand {
         self.fill_with(command, values, &[])
@@ -427,16 +434,6 @@ impl Lifecycle {
     pub(super) fn beside(&self, spec: &NodeSpec, command: &Command, values: &Values) -> Program {
         let folder = self.has_folders.then(|| node_work_folder(&spec.data));
         Program { command: self.fill(command, values), host: spec.host.clone(), folder }
-    }
-
-    fn values_with(&self, node: Option<&NodeKeys>) -> Values {
-        let Variant { bin, variables, args } = &self.variant;
-        let kinds = self.description.numbered_kinds();
-        Values::of_file(&self.description.here, bin.as_deref(), args)
-            .with_kinds(kinds.map(|(kind, nodes)| (kind.name.clone(), nodes)).collect())
-            .with(&self.description.lifecycle.variables)
-            .with(node.into_iter().flat_map(|keys| &keys.variables))
-            .with(variables)
     }
 
     fn fill_with(&self, command: &Command, values: &Values, more: &[String]) -> NodeCommand {
@@ -531,7 +528,7 @@ mod tests {
     use super::super::{ClientKind, file};
     use super::*;
 
-    fn lifecycle(more: &str, words: &[&str]) -> Lifecycle {
+    pub(super) fn lifecycle(more: &str, words: &[&str]) -> Lifecycle {
         let text = format!("name = 'a'\nabout = 'b'\nclient = 'c'\nports.client = 1\n{more}");
         let description = file::parse(&text, Path::new("/here"), ClientKind::Program).unwrap();
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();

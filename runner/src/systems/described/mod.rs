@@ -9,6 +9,7 @@
 //! | `file` | parses and checks the file |
 //! | `command` | the commands in the file |
 //! | `template`, `values` | the placeholders in commands and configuration files, and what replaces them |
+//! | `certificates` | the authority that signs the certificates of a run |
 //! | `variant` | the variables and arguments from the command line |
 //! | `lifecycle` | how a node is configured, prepared, started and restarted, and how the cluster is set up |
 //! | `protocol` | the messages between the harness and a client |
@@ -26,6 +27,7 @@
 //! Not supported: seeded bugs, and faults that need access to the system's messages. A system that needs them
 //! must be implemented in Rust, in a folder beside this one.
 
+mod certificates;
 mod client;
 mod command;
 mod file;
@@ -130,6 +132,8 @@ pub(super) fn create_for(
             format!("`faults.{class}` deletes the folder `{{data}}`, which its nodes never use");
         return Err(unusable(name, &why));
     }
+    system.lifecycle.check_environment().map_err(|why| unusable(name, &why))?;
+    system.lifecycle.make_keys().map_err(Failure::environment)?;
     Ok(Box::new(system))
 }
 
@@ -179,6 +183,11 @@ impl DescribedSystem {
                 format!("`faults.{class}`: the harness cannot replace a container by a new one");
             return Err(unusable(file, &why));
         }
+        if system.lifecycle.has_certificates {
+            let why = "the run makes no certificates for containers; name your own, as in `{here}/ca.pem`";
+            return Err(unusable(file, why));
+        }
+        system.lifecycle.check_environment().map_err(|why| unusable(file, &why))?;
         match ["data", "folder", "bin"].into_iter().find(|name| system.lifecycle.uses(name)) {
             Some(name) => Err(unusable(file, &format!("containers have no `{{{name}}}`"))),
             None if system.lifecycle.shares_folder() => {
@@ -231,6 +240,7 @@ impl DescribedSystem {
             isolation,
             workloads: file.lists_workloads.then_some(&file.workloads[..]),
             hosts: Arc::clone(&self.lifecycle.hosts),
+            lifecycle: &self.lifecycle,
         };
         settings.read_login(typed, client == ClientKind::Program)?;
         let protocol = create(&settings)?;
@@ -327,7 +337,7 @@ impl System for DescribedSystem {
             return protocol.client(settings, observers);
         }
         let command = self.description.client.as_ref().expect("a test uses its own client");
-        let command = self.lifecycle.fill(command, &self.lifecycle.file_values());
+        let command = self.lifecycle.fill(command, &self.lifecycle.client_values());
         let program = Program { host: host.cloned(), ..command.into() };
         Box::new(ChildClient::new(program, settings, Arc::clone(&observers.notes)))
     }

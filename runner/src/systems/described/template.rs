@@ -17,8 +17,10 @@ use records::values::exit::nearest;
 /// Which placeholders a text may use. Each scope includes all scopes before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
-    /// Commands that belong to no node may use only `{here}`, `{bin}`, `{args}` and the file's variables.
+    /// Commands that precede a run may use only `{here}`, `{bin}`, `{args}` and the file's variables.
     File,
+    /// Clients and the user's programs may also use the shared folder and the certificates of the clients.
+    Run,
     /// The set-up command may also use the addresses of all nodes.
     Cluster,
     /// The command that starts a node may also use values that are known before the start, such as
@@ -42,12 +44,20 @@ const PLACEHOLDERS: [(&str, Scope); 14] = [
     ("address", Scope::Node),
     ("known_as", Scope::Node),
     ("nodes", Scope::Cluster),
-    (SHARED, Scope::Cluster),
+    (SHARED, Scope::Run),
     ("probe", Scope::Probe),
     ("probe_port", Scope::Probe),
     ("pid", Scope::Process),
 ];
-/// The placeholder for the folder that all nodes and `setup` share.
+/// The placeholders for the certificates and keys that a run makes.
+pub(super) const CERTIFICATES: [(&str, Scope); 5] = [
+    ("authority", Scope::Run),
+    ("certificate", Scope::Node),
+    ("private_key", Scope::Node),
+    ("client_certificate", Scope::Run),
+    ("client_key", Scope::Run),
+];
+/// The placeholder for the folder that all nodes and clients share.
 pub(super) const SHARED: &str = "shared";
 /// The placeholders that describe the listed node in the text of a list.
 pub(super) const LISTED: [&str; 4] = ["node", "number", "address", "known_as"];
@@ -126,8 +136,20 @@ impl Names<'_> {
         })
     }
 
+    /// Describes the first placeholder in a text that only other commands have.
+    pub(super) fn lacking(self, text: &str) -> Option<String> {
+        pieces(text).into_iter().find_map(|piece| match piece {
+            Piece::Name(name) if is_built_in(name) && !self.has(name) => {
+                Some(format!("`{{{name}}}`"))
+            }
+            Piece::List(_) if self.scope < Scope::Cluster => Some("lists of nodes".to_owned()),
+            _ => None,
+        })
+    }
+
     fn known(&self) -> impl Iterator<Item = &str> {
-        let built_in = PLACEHOLDERS.iter().filter(|(_, from)| *from <= self.scope);
+        let built_in =
+            PLACEHOLDERS.iter().chain(&CERTIFICATES).filter(|(_, from)| *from <= self.scope);
         built_in.map(|(name, _)| *name).chain(self.variables.iter().copied())
     }
 
@@ -152,7 +174,18 @@ impl Names<'_> {
 
 /// Returns whether the harness gives this name a value in some command.
 pub(super) fn is_built_in(name: &str) -> bool {
-    PLACEHOLDERS.iter().any(|(one, _)| *one == name) || addressed_node(name).is_some()
+    PLACEHOLDERS.iter().any(|(one, _)| *one == name)
+        || is_certificate(name)
+        || addressed_node(name).is_some()
+}
+
+pub(super) fn is_certificate(name: &str) -> bool {
+    CERTIFICATES.iter().any(|(known, _)| *known == name)
+}
+
+/// Returns whether a text has the name of an environment variable, and not just a longer name.
+pub(super) fn has_word(text: &str, name: &str) -> bool {
+    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').any(|word| word == name)
 }
 
 /// Returns the node in a name like `address:n2`.
@@ -164,6 +197,8 @@ pub(super) fn addressed_node(name: &str) -> Option<NodeId> {
 pub(super) fn names(text: &str) -> Vec<&str> {
     let of = |piece| match piece {
         Piece::Text(_) => Vec::new(),
+        // In released files, this is an escaped text.
+        Piece::Doubled(name) if is_certificate(name) => Vec::new(),
         Piece::Name(name) | Piece::Doubled(name) => vec![name],
         Piece::List(list) => names(list.item),
     };

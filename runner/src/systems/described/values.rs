@@ -41,6 +41,12 @@ impl Values {
         self
     }
 
+    /// Adds a path, unless a variable hides its name.
+    pub(super) fn with_default(mut self, name: &str, path: &Path) -> Self {
+        self.named.entry(name.to_owned()).or_insert_with(|| path.display().to_string());
+        self
+    }
+
     /// Says which nodes are of which kind. This must precede the addresses.
     pub(super) fn with_kinds(self, kinds: Vec<(String, Vec<NodeId>)>) -> Self {
         Self { kinds, ..self }
@@ -50,9 +56,7 @@ impl Values {
     pub(super) fn with_cluster(mut self, addresses: BTreeMap<NodeId, IpAddr>, data: &Path) -> Self {
         self.addresses = addresses;
         let nodes = Vec::from_iter(self.of_kind(None).map(|(node, at)| format!("{node}={at}")));
-        let shared = || shared_folder(data).display().to_string();
-        self.named.entry(template::SHARED.to_owned()).or_insert_with(shared);
-        self.with([("nodes", nodes.join(" "))])
+        self.with_default(template::SHARED, &shared_folder(data)).with([("nodes", nodes.join(" "))])
     }
 
     /// Returns the nodes of a kind with their addresses. `None` means the kind of the own node, or else the main kind.

@@ -111,6 +111,9 @@ impl Nodes {
             NodeRequest::WriteFiles { spec: given, in_data } => {
                 reply(launcher.write_files(lifecycle()?, &spec(given), in_data))
             }
+            NodeRequest::WriteCertificates(given, files) => {
+                reply(launcher.write_certificates(lifecycle()?, &spec(given), files))
+            }
             NodeRequest::Start(given, step) => {
                 let pid = launcher.start(system, &spec(given), step);
                 launched(pid.inspect(|pid| _ = self.started.lock().insert(node, *pid)))

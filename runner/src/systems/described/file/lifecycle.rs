@@ -174,8 +174,8 @@ fn variable((name, value): (String, Spanned<toml::Value>)) -> Result<(String, St
     if !is_variable_name(&name) {
         return wrong("is not a valid name; use lowercase letters, digits and `_`");
     }
-    // Released files may have a variable `shared`, which then hides the folder.
-    if template::is_built_in(&name) && name != SHARED {
+    // Released files may have a variable such as `shared` or `certificate`, which then hides the placeholder.
+    if template::is_built_in(&name) && name != SHARED && !template::is_certificate(&name) {
         return wrong("gets its value from the harness; choose another name");
     }
     if super::claims::KEYS.iter().any(|(key, _)| *key == name) {

@@ -27,6 +27,7 @@ pub(super) mod lifecycle;
 mod network;
 pub(super) mod own_faults;
 mod programs;
+mod service;
 pub(super) mod workloads;
 
 use super::ClientKind;
@@ -372,7 +373,7 @@ fn describe(
     patterns.collect::<Result<(), FileError>>()?;
     let kinds = tables.parse(&mut reader)?;
     let client =
-        reader.optional("client", command.filter(|_| kind == ClientKind::Program), Scope::File)?;
+        reader.optional("client", command.filter(|_| kind == ClientKind::Program), Scope::Run)?;
     let lifecycle = lifecycle::parse(text, &variables, &mut reader)?;
     let programs = programs::parse(text, &mut reader)?;
     let recovery_limit = file.recovery_limit.map(|value| limit("recovery_limit", value));

@@ -42,8 +42,8 @@ pub(super) fn parse(text: &str, reader: &mut CommandReader<'_>) -> Result<Progra
         return Err((template.span().start, why.to_owned()));
     }
     Ok(ProgramKeys {
-        workload: reader.optional("programs.workload", workload, Scope::File)?,
-        check: reader.optional("programs.check", check, Scope::File)?,
+        workload: reader.optional("programs.workload", workload, Scope::Run)?,
+        check: reader.optional("programs.check", check, Scope::Run)?,
         template: template.map(Spanned::into_inner),
     })
 }
