@@ -12,8 +12,10 @@ use super::{Host, Options};
 use crate::engine::observer::{ClusterView, Observer};
 use crate::engine::worker::WorkerContext;
 use history::{Header, NodeId};
+use records::ExitCause;
 use records::event::{Event, Phase, Sink};
 use records::values::exit::Failure;
+use records::values::exit_status::{ExitStatus, TO_BE_RESTARTED};
 use records::{Observed, RunFolder};
 use runner::deployment::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
 use runner::plans::Plan;
@@ -125,13 +127,20 @@ pub(super) fn record_node_events(
     journal: Arc<Journal>,
     collector: Arc<Collector>,
 ) {
+    let restart_codes = deployment.restart_codes();
     deployment.set_listener(Box::new(move |event| {
         let (at, what) = match event.clone() {
             NodeEvent::Ready { node, at, .. } => (at, Observed::Ready { node }),
             NodeEvent::Exit(exit) => {
                 let NodeExit { node, at, status, cause, log, .. } = exit;
                 collector.finish_node(node);
-                (at, Observed::Exit { node, status: status.to_string(), cause, log })
+                let mut codes = restart_codes.get(&node).into_iter().flatten();
+                let is_listed = codes.any(|code| status == ExitStatus::Code(*code));
+                let mut status = status.to_string();
+                if is_listed && matches!(cause, ExitCause::Permitted | ExitCause::NotReady) {
+                    status += TO_BE_RESTARTED;
+                }
+                (at, Observed::Exit { node, status, cause, log })
             }
         };
         tracing::debug!(event = ?what, "a node has started or ended");

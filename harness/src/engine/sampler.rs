@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use records::Observed;
 use records::growth::Growth;
 use records::recovery::{Loss, Wait, WaitRecord};
+use records::values::exit::Failure;
 use runner::deployment::Deployment;
 use runner::recording::recorder::Journal;
 use runner::recording::resources::ResourceMeter;
@@ -29,6 +30,8 @@ struct SamplerState {
     meter: WaitMeter,
     resources: ResourceMeter,
     sampled: Nanos,
+    /// The time that the run has lost to a busy machine.
+    lost: Nanos,
     journal: Arc<Journal>,
     deployment: Option<Deployment>,
     /// When the next sample is due. `None` once the nodes have stopped.
@@ -41,8 +44,16 @@ impl Sampler {
         let (monitor, due) = (StallMonitor::start()?, Some(Instant::now() + INTERVAL));
         let (meter, sampled) = (WaitMeter::start(), journal.now());
         let resources = ResourceMeter::default();
-        let state =
-            SamplerState { monitor, meter, resources, sampled, journal, deployment: None, due };
+        let state = SamplerState {
+            monitor,
+            meter,
+            resources,
+            sampled,
+            lost: Nanos(0),
+            journal,
+            deployment: None,
+            due,
+        };
         let sampler = Arc::new(Self(Mutex::new(state)));
         let weak = Arc::downgrade(&sampler);
         // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
@@ -95,6 +106,7 @@ impl SamplerState {
         let began = Wait::until(to, waits.longest.max(stalls.longest())).from;
         let from = std::mem::replace(&mut self.sampled, to).min(began);
         let lost = Nanos(waits.lost.max(lost_on_hosts).as_nanos() as u64);
+        self.lost.0 += lost.0;
         self.journal.note_wait(WaitRecord::Machine(Loss { from, to, lost }));
         self.due = self.due.map(|_| Instant::now() + INTERVAL);
         self.journal.observe(Observed::Harness {
@@ -105,6 +117,20 @@ impl SamplerState {
             starved: stalls.starved || waits.longest >= STARVED_WAIT,
         });
     }
+}
+
+/// Names a starved machine in the failure of a start, if the run has lost much of its time to it.
+pub(super) fn note_starvation(sampler: Option<&Sampler>, failure: Failure) -> Failure {
+    const LEAST_SECONDS: f64 = 3.0;
+    let Some(state) = sampler.map(|sampler| sampler.0.lock()) else { return failure };
+    let elapsed = state.sampled.as_seconds();
+    let lost = state.lost.as_seconds().min(elapsed);
+    if lost < LEAST_SECONDS.max(elapsed / 3.0) {
+        return failure;
+    }
+    failure.hint(format!(
+        "the machine is starved: the run waited for a processor in {lost:.0} of its {elapsed:.0} s; stop other work, or use fewer `--nodes`"
+    ))
 }
 
 #[cfg(test)]

@@ -86,7 +86,9 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let collector =
         super::promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
-    let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
+    let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await;
+    let deployment = deployment
+        .map_err(|failure| super::sampler::note_starvation(sampler.as_deref(), failure))?;
     sampler.iter().for_each(|sampler| sampler.include(deployment.clone()));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;

@@ -219,3 +219,33 @@ fn a_node_restarts_with_its_wrong_clock_and_can_be_paused() {
     let starts: Vec<i64> = place.read("system/n2").lines().flat_map(str::parse).collect();
     assert!(starts[1] < starts[0] - 80_000, "{starts:?}");
 }
+
+/// Servers that need a coordinator, which is slow to start. At its first restart, a server exits on purpose twice:
+/// before it is ready, and a second after its start.
+const SERVICES: &str = r#"
+start = "test -e $HARNESS_SHARED/up && SERVE"
+restart = "mkdir early && exit 3; mkdir late || SERVE; (SERVE) & sleep 1; exit 3"
+restart_on = [3]
+start_after = ["coordinator"]
+
+[kind.coordinator]
+nodes = 1
+start = "sleep 0.5; touch $HARNESS_SHARED/up; exec sleep 1000"
+ready = "test -e $HARNESS_SHARED/up"
+"#;
+
+#[test]
+fn kinds_start_in_order_and_a_node_that_exits_on_purpose_is_started_again() {
+    let Some(place) = place_with(SERVICES) else { return };
+    place.valid(&format!("{RUN} --rate 40 --schedule kill.toml --min-time 3s"));
+    assert_eq!(check(&place, "crashes")["facts"]["restarts"], 2);
+}
+
+#[test]
+fn a_node_that_never_stays_up_does_not_pass() {
+    let keys = "start = 'SERVE'\nrestart = '(SERVE) & sleep 1; exit 3'\nrestart_on = 'failure'\nrecovery_limit = '3s'";
+    let Some((place, _)) = run(keys, "--schedule kill.toml --time 3s") else { return };
+    let crashes = check(&place, "crashes");
+    assert!(crashes["message"].as_str().unwrap().starts_with("n2 did not"), "{crashes}");
+    assert_ne!(crashes["verdict"], "valid");
+}

@@ -63,7 +63,11 @@ impl Deployment {
     /// # Errors
     /// The node is not running, or did not resume in time.
     pub fn resume(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
-        self.inner.signal_and_confirm(node, NodeSignal::Continue)
+        self.inner.signal_and_confirm(node, NodeSignal::Continue).or_else(|error| {
+            // A process that has exited by itself has run.
+            let pid = self.inner.exited_on_purpose(node).ok_or(error)?;
+            Ok(sighting(node, pid, ProcessState::Running))
+        })
     }
 
     /// Sends a command to a node's disk. After a command that makes a sync fail, the node is
@@ -193,7 +197,7 @@ impl Deployment {
         match share {
             Some(share) => Ok(self.launcher().throttle(node, share)?),
             // SIGCONT also removes the CPU limit.
-            None => self.inner.signal_and_confirm(node, NodeSignal::Continue).map(drop),
+            None => self.resume(node).map(drop),
         }
     }
 

@@ -116,6 +116,9 @@ struct Inner {
     /// Nodes that were removed from the cluster and have not been replaced yet.
     removed: Mutex<BTreeSet<NodeId>>,
     active_faults: Mutex<starting::ActiveFaults>,
+    /// A lock for each node, so that a fault and the service manager do not both start it.
+    starts: BTreeMap<NodeId, Mutex<()>>,
+    services: Mutex<starting::Services>,
     outside: Mutex<limits::OutsideFiles>,
     process_log: Arc<Mutex<ProcessLog>>,
     /// This field is declared before the traffic, so that the nodes end before their network does.

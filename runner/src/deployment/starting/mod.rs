@@ -7,6 +7,7 @@
 //! | `readiness` | when a node with fixed addresses is ready; any other node reports its addresses in a ready line |
 //! | `background` | a command that leaves its server behind and ends |
 //! | `restart` | later starts, and how long they may take |
+//! | `service` | the order of kinds, and nodes that exit in order to be started again |
 //! | `sandbox` | a second server for a node, on a crash state |
 
 mod background;
@@ -15,10 +16,12 @@ mod preparation;
 mod readiness;
 mod restart;
 pub(super) mod sandbox;
+mod service;
 mod snapshot_interval;
 
 pub use choice::mounts;
 pub(super) use restart::ActiveFaults;
+pub(super) use service::Services;
 pub(super) use snapshot_interval::SnapshotIntervals;
 
 use super::launcher::{LaunchError, Launcher, OnWait, Step};
@@ -53,9 +56,8 @@ impl Deployment {
     ) -> Result<Self, DeployError> {
         let inner = Inner::new(settings, clock, create)?;
         inner.prepare(on_wait)?;
-        let processes = inner.settings.nodes.keys().map(|node| inner.spawn_first(*node));
-        let processes = processes.collect::<Result<Vec<_>, _>>()?;
-        inner.await_first(processes, on_wait)
+        let processes = inner.spawn_in_order(on_wait)?;
+        inner.await_first(processes, on_wait).inspect(Self::manage_services)
     }
 }
 
@@ -84,12 +86,14 @@ impl Inner {
             }
         }));
         Ok(Self {
+            starts: settings.nodes.keys().map(|node| (*node, Mutex::default())).collect(),
             settings,
             incarnations: Mutex::default(),
             is_upgraded: Mutex::default(),
             snapshot_intervals: Mutex::default(),
             removed: Mutex::default(),
             active_faults: Mutex::default(),
+            services: Mutex::default(),
             outside: Mutex::default(),
             process_log,
             launcher,

@@ -11,6 +11,7 @@ use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess}
 use crate::recording::recorder::Recorder;
 use crate::systems::Lifecycle;
 use history::NodeId;
+use parking_lot::Mutex;
 use records::ExitCause;
 use serde::Deserialize;
 use serde_json::Value;
@@ -19,10 +20,26 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The pause between two starts of a node that exits in order to be started again.
+pub(super) const RESTART_PAUSE: Duration = Duration::from_millis(250);
+
+/// What asks for a restart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Requester {
+    Fault,
+    ServiceManager,
+}
+
 /// The faults that are in effect.
 pub(in crate::deployment) struct ActiveFaults {
     /// By the ID of the fault: the nodes that it kills. Empty for a fault that kills none.
     killed: BTreeMap<u64, Vec<NodeId>>,
+    /// Likewise, the nodes that it kills or pauses.
+    down: BTreeMap<u64, Vec<NodeId>>,
+    /// The node of each restart that is under way. It may have no process yet.
+    restarting: Vec<NodeId>,
+    /// Whether the run is over, so that no node may start.
+    pub(in crate::deployment) is_stopping: bool,
     /// When a fault was last seen in effect, or a node was last started.
     calm_since: Instant,
     /// The recorder of the run, which knows how much time the nodes have lost.
@@ -31,7 +48,21 @@ pub(in crate::deployment) struct ActiveFaults {
 
 impl Default for ActiveFaults {
     fn default() -> Self {
-        Self { killed: BTreeMap::new(), calm_since: Instant::now(), recorder: None }
+        Self {
+            killed: BTreeMap::new(),
+            down: BTreeMap::new(),
+            restarting: Vec::new(),
+            is_stopping: false,
+            calm_since: Instant::now(),
+            recorder: None,
+        }
+    }
+}
+
+impl ActiveFaults {
+    /// Returns whether a fault has killed or paused this node.
+    pub(super) fn holds(&self, node: NodeId) -> bool {
+        self.down.values().any(|nodes| nodes.contains(&node))
     }
 }
 
@@ -67,9 +98,13 @@ impl Deployment {
         let mut faults = self.inner.active_faults.lock();
         faults.calm_since = Instant::now();
         if phase == "start" {
+            if class.is_some_and(faults::Fault::takes_down) {
+                faults.down.insert(id, nodes.clone());
+            }
             faults.killed.insert(id, if kills { nodes } else { Vec::new() });
         } else {
             faults.killed.remove(&id);
+            faults.down.remove(&id);
         }
     }
 }
@@ -86,7 +121,7 @@ impl Inner {
         let system = &*self.settings.system;
         let running = self.process_log.lock().pid(node).map(|pid| NodeProcess { node, pid });
         match (system.lifecycle(), running) {
-            (Some(lifecycle), _) => self.restart_slowly(node, running, lifecycle),
+            (Some(lifecycle), _) => self.restart_slowly(node, lifecycle, Requester::Fault),
             (None, Some(process)) => Ok(process),
             (None, None) => {
                 self.await_closed_ports(node)?;
@@ -97,49 +132,112 @@ impl Inner {
         }
     }
 
-    fn restart_slowly(
+    /// Like [`Self::restart`], for a node that a file describes.
+    pub(super) fn restart_slowly(
         &self,
         node: NodeId,
-        running: Option<NodeProcess>,
         lifecycle: &Lifecycle,
+        requester: Requester,
+    ) -> Result<NodeProcess, DeployError> {
+        self.active_faults.lock().restarting.push(node);
+        let started = self.start_until_ready(node, lifecycle, requester);
+        let restarting = &mut self.active_faults.lock().restarting;
+        if let Some(place) = restarting.iter().position(|other| *other == node) {
+            restarting.remove(place);
+        }
+        started
+    }
+
+    fn start_until_ready(
+        &self,
+        node: NodeId,
+        lifecycle: &Lifecycle,
+        requester: Requester,
     ) -> Result<NodeProcess, DeployError> {
         let limit = self.restart_limit(lifecycle);
-        let last_exit = self.process_log.lock().last_cause(node);
-        let process = match running {
-            Some(process) if self.process_log.lock().addresses(node).is_some() => {
+        let is_dead = self.process_log.lock().pid(node).is_none();
+        // The verdict is settled, and each further attempt would take as long.
+        if is_dead && self.process_log.lock().last_cause(node) == Some(ExitCause::NotReady) {
+            return Err(self.not_ready(node, super::not_ready_in(limit)));
+        }
+        if is_dead && (self.await_turn(node)? || requester == Requester::Fault) {
+            self.active_faults.lock().calm_since = Instant::now();
+        }
+        let began = if is_dead { Instant::now() } else { self.active_faults.lock().calm_since };
+        let is_over = || self.is_overdue(lifecycle, began);
+        loop {
+            let process = self.spawn_if_dead(node, requester)?;
+            if self.process_log.lock().addresses(node).is_some() {
                 return Ok(process);
             }
-            Some(process) => process,
-            // The verdict is settled, and each further attempt would take as long.
-            None if last_exit == Some(ExitCause::NotReady) => {
-                return Err(self.not_ready(node, super::not_ready_in(limit)));
+            let Err(error) = self.connect_fixed(process, limit, &is_over, &drop) else {
+                return Ok(process);
+            };
+            if is_over() {
+                self.give_up(node, lifecycle);
+                return Err(error);
             }
-            None => {
-                self.await_closed_ports(node)?;
-                self.active_faults.lock().calm_since = Instant::now();
-                self.spawn(node, Step::Restart)?
+            if !self.process_log.lock().awaits_restart(node) {
+                return Err(error);
             }
-        };
-        let recorder = self.active_faults.lock().recorder.clone();
-        let is_over = || match &recorder {
-            Some(recorder) => recorder.has_expired(self.calm_time(), limit),
-            None => self.calm_time() >= limit,
-        };
-        let connected = self.connect_fixed(process, limit, &is_over, &drop);
-        if connected.is_err() && lifecycle.claimed_restart_limit().is_some() && is_over() {
-            self.kill_unready(process);
+            std::thread::sleep(RESTART_PAUSE);
         }
-        connected.map(|()| process)
+    }
+
+    fn spawn_if_dead(
+        &self,
+        node: NodeId,
+        requester: Requester,
+    ) -> Result<NodeProcess, DeployError> {
+        let _only_starter = self.starts.get(&node).map(Mutex::lock);
+        if let Some(pid) = self.process_log.lock().pid(node) {
+            return Ok(NodeProcess { node, pid });
+        }
+        self.await_closed_ports(node)?;
+        let faults = self.active_faults.lock();
+        match requester {
+            _ if faults.is_stopping => return Err(DeployError::NotRunning(node)),
+            Requester::ServiceManager if faults.holds(node) => {
+                return Err(DeployError::NotRunning(node));
+            }
+            // The lock stays, so that no fault begins on the node in the middle of its start.
+            Requester::ServiceManager => {}
+            Requester::Fault => drop(faults),
+        }
+        self.spawn(node, Step::Restart)
+    }
+
+    /// Returns whether a node has had the whole limit of a restart since `began`, without a fault.
+    pub(super) fn is_overdue(&self, lifecycle: &Lifecycle, began: Instant) -> bool {
+        let limit = self.restart_limit(lifecycle);
+        let waited = self.calm_time().min(began.elapsed());
+        let recorder = self.active_faults.lock().recorder.clone();
+        recorder.map_or(waited >= limit, |recorder| recorder.has_expired(waited, limit))
+    }
+
+    /// Counts an overdue start against the system, if its file claims a limit.
+    pub(super) fn give_up(&self, node: NodeId, lifecycle: &Lifecycle) {
+        if lifecycle.claimed_restart_limit().is_none() {
+            return;
+        }
+        let running = self.process_log.lock().pid(node);
+        if let Some(pid) = running {
+            self.kill_unready(NodeProcess { node, pid });
+        }
+        self.process_log.lock().give_up(node);
     }
 
     /// Returns for how long all active faults have only been waiting for their nodes to become ready.
     fn calm_time(&self) -> Duration {
         let mut faults = self.active_faults.lock();
         let log = self.process_log.lock();
-        let is_starting =
-            |node: &NodeId| log.pid(*node).is_some() && log.addresses(*node).is_none();
+        let is_starting = |node: &NodeId| {
+            let has_begun = log.pid(*node).is_some() || faults.restarting.contains(node);
+            has_begun && log.addresses(*node).is_none()
+        };
         let is_killed = |node: &NodeId| {
-            log.pid(*node).is_none() && log.last_cause(*node) == Some(ExitCause::Fault)
+            let is_dead = log.pid(*node).is_none() && !is_starting(node);
+            is_dead && log.last_cause(*node) == Some(ExitCause::Fault)
         };
         let only_waits =
             |nodes: &Vec<NodeId>| nodes.iter().any(is_starting) && !nodes.iter().any(is_killed);

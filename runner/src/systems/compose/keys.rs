@@ -13,7 +13,10 @@ pub(super) const EXTENSION: &str = "x-harness";
 
 /// The keys of a system file that make no sense for containers, with the reason.
 const REFUSED: [(&[&str], &str); 3] = [
-    (&["start", "restart", "stop", "node"], "the compose file says how its containers run"),
+    (
+        &["start", "restart", "stop", "node", "restart_on", "start_after"],
+        "the compose file says how its containers run",
+    ),
     (&["prepare", "files", "user"], "the image and the compose file say this"),
     (&["shared_network"], "each container has a network of its own"),
 ];

@@ -5,6 +5,7 @@
 
 use super::{
     ClientKind, claims, clocks, failover, folders, kinds, lifecycle, network, own_faults, programs,
+    service,
 };
 use records::values::exit::nearest;
 use records::values::settings_file::{line_of, toml_error};
@@ -100,8 +101,10 @@ fn check_misplaced(file: &DeTable<'_>) -> Result<(), FileError> {
         for (key, value) in table.get_ref().as_table().into_iter().flatten() {
             let (word, value) = (key.get_ref().as_ref(), value.get_ref());
             let is_misplaced = match name.split('.').next().unwrap_or_default() {
-                // Released files may have a variable of this name.
-                "variables" | "files" | "programs" => word != "kind" || value.is_table(),
+                // Released files may have a variable of these names.
+                "variables" | "files" | "programs" => {
+                    !["kind", "restart_on", "start_after"].contains(&word) || value.is_table()
+                }
                 // The user chooses the names in these tables.
                 "environment" | "needs" => !value.is_str() || is_missing(word) && word != "client",
                 "ports" => word != "client" || value.is_array() && is_missing(word),
@@ -187,4 +190,5 @@ fn all_keys() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
         .chain(programs::KEYS)
         .chain(kinds::KEYS)
         .chain(own_faults::KEYS)
+        .chain(service::KEYS)
 }

@@ -3,6 +3,7 @@
 
 use super::keys::{self, FileError};
 use super::lifecycle::{self, FileTemplate, Ready, ReadyValue};
+use super::service::{self, ExitCodes};
 use super::{Command, CommandReader, CommandText, Scope, SurvivesValue, ToleratedFailures};
 use crate::systems::Ports;
 use serde::Deserialize;
@@ -15,7 +16,7 @@ pub(super) const KEYS: &[(&str, &str)] = &[
     ("main_kind", r#"main_kind = "server", the name of the nodes that are not under `kind`"#),
 ];
 /// The keys of a table `[kind.NAME]`.
-const OWN_KEYS: [&str; 13] = [
+const OWN_KEYS: [&str; 15] = [
     "nodes",
     "start",
     "restart",
@@ -29,6 +30,8 @@ const OWN_KEYS: [&str; 13] = [
     "user",
     "files",
     "environment",
+    "restart_on",
+    "start_after",
 ];
 /// The number of nodes of a kind, if there are several kinds.
 const USUAL_COUNT: u16 = 3;
@@ -55,6 +58,10 @@ pub(in super::super) struct KindKeys {
     pub(in super::super) files: Vec<FileTemplate>,
     /// Those of the main kind apply to all commands of the file.
     pub(in super::super) environment: BTreeMap<String, String>,
+    /// The exit codes after which a node is started again.
+    pub(in super::super) restart_on: Vec<i32>,
+    /// The kinds that must be ready before a node starts.
+    pub(in super::super) start_after: Vec<Spanned<String>>,
 }
 
 impl KindKeys {
@@ -112,6 +119,9 @@ struct KindTable {
     files: BTreeMap<String, Spanned<String>>,
     #[serde(default)]
     environment: BTreeMap<String, Spanned<String>>,
+    restart_on: Option<ExitCodes>,
+    #[serde(default)]
+    start_after: Vec<Spanned<String>>,
 }
 
 #[derive(Deserialize)]
@@ -168,6 +178,7 @@ impl Tables {
             let why = format!("`ports`: there is no `client`; write it like {example}");
             return Err((ports_start, why));
         }
+        service::check_order(&kinds)?;
         Ok(kinds)
     }
 }
@@ -218,6 +229,8 @@ fn kind(
         survives_line,
         user: table.user.map(Spanned::into_inner),
         environment: super::environment(table.environment)?,
+        restart_on: table.restart_on.map(ExitCodes::into_list).unwrap_or_default(),
+        start_after: table.start_after,
     })
 }
 

@@ -232,3 +232,15 @@ fn what_so_few_nodes_cannot_be_is_told_with_its_line() {
     assert_eq!(said("survives = 0").check_nodes(1), Ok(()));
     assert_eq!(said("").check_nodes(1), Ok(()), "a minority of one is nobody");
 }
+
+#[test]
+fn kinds_must_be_able_to_start_in_some_order() {
+    let read_with = |awaited: &str| {
+        read(&format!(
+            "start_after = ['a']\nkind.a = {{ start = 'x', start_after = [{awaited}] }}\n{LEAST}"
+        ))
+    };
+    assert!(read_with("").is_ok());
+    assert!(read_with("'b'").unwrap_err().contains("there is no kind `b`; there are tiny, a"));
+    assert!(read_with("'tiny'").unwrap_err().contains("kinds wait for each other"));
+}

@@ -1,0 +1,164 @@
+//! Does what a service manager would: starts kinds in order, and starts a node again that has exited on purpose.
+//!
+//! Each node with `restart_on` has a thread. The thread leaves the node alone while a fault has taken it down. It gives
+//! up if the node does not stay up within the limit of a restart.
+
+use super::restart::{RESTART_PAUSE, Requester};
+use crate::deployment::launcher::OnWait;
+use crate::deployment::{DeployError, Deployment, Inner, NodeProcess};
+use history::NodeId;
+use records::ExitCause;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A node has stayed up if it was ready for so long.
+const STEADY: Duration = Duration::from_secs(5);
+const POLL: Duration = Duration::from_millis(20);
+
+/// The nodes that have exited on purpose, and have not stayed up since.
+#[derive(Default)]
+pub(in crate::deployment) struct Services {
+    restarted: BTreeMap<NodeId, Restarts>,
+    given_up: BTreeSet<NodeId>,
+}
+
+/// Restarts of one node in a row.
+#[derive(Clone, Copy)]
+struct Restarts {
+    began: Instant,
+    last_down: Instant,
+}
+
+impl Deployment {
+    /// Lets the nodes exit with the codes that their file names, from now on.
+    pub(super) fn manage_services(&self) {
+        for (node, codes) in self.restart_codes() {
+            self.inner.process_log.lock().restart_on(node, &codes);
+            let deployment = Arc::downgrade(&self.inner);
+            std::thread::spawn(move || {
+                while deployment.upgrade().inspect(|inner| inner.tend(node)).is_some() {
+                    sleep(RESTART_PAUSE);
+                }
+            });
+        }
+    }
+
+    /// Returns the nodes that have `restart_on`, with its exit codes.
+    #[doc(hidden)]
+    pub fn restart_codes(&self) -> BTreeMap<NodeId, Vec<i32>> {
+        let Some(lifecycle) = self.tested_system().lifecycle() else { return BTreeMap::new() };
+        let all =
+            self.nodes().into_iter().map(|node| (node, lifecycle.restart_codes(node).to_vec()));
+        all.filter(|(_, codes)| !codes.is_empty()).collect()
+    }
+
+    /// Completes when every node that has exited on purpose has stayed up or was given up.
+    #[doc(hidden)]
+    pub async fn await_services(&self) {
+        let deadline = Instant::now() + self.restart_limit() * 2 + STEADY;
+        let is_open = |node| {
+            let awaits_restart = self.inner.process_log.lock().awaits_restart(node);
+            let services = self.inner.services.lock();
+            let is_unsteady = awaits_restart || services.restarted.contains_key(&node);
+            is_unsteady && !services.given_up.contains(&node)
+        };
+        while self.nodes().into_iter().any(is_open) && Instant::now() < deadline {
+            tokio::time::sleep(POLL).await;
+        }
+    }
+}
+
+impl Inner {
+    /// Starts every node for the first time, each when those that it starts after are ready.
+    pub(super) fn spawn_in_order(
+        &self,
+        on_wait: OnWait<'_>,
+    ) -> Result<Vec<NodeProcess>, DeployError> {
+        let mut processes = Vec::new();
+        let mut waiting = Vec::from_iter(self.settings.nodes.keys().copied());
+        loop {
+            let next: Vec<NodeId>;
+            (next, waiting) =
+                waiting.into_iter().partition(|node| self.awaited_by(*node).is_none());
+            for node in next {
+                processes.push(self.spawn_first(node)?);
+            }
+            if waiting.is_empty() {
+                return Ok(processes);
+            }
+            self.connect_all(&processes, Instant::now() + self.ready_limit(), on_wait)?;
+        }
+    }
+
+    /// Returns a node that must become ready before `node` starts. A node that has failed is not awaited.
+    fn awaited_by(&self, node: NodeId) -> Option<NodeId> {
+        let lifecycle = self.settings.system.lifecycle()?;
+        let log = self.process_log.lock();
+        let has_failed = |other| {
+            matches!(log.last_cause(other), Some(ExitCause::Unexplained | ExitCause::NotReady))
+        };
+        let live = log.live();
+        self.settings.nodes.keys().copied().find(|other| {
+            lifecycle.starts_after(node, *other) && !live.contains(other) && !has_failed(*other)
+        })
+    }
+
+    /// Waits until the kinds that `node` starts after are ready. Returns whether that took any time.
+    pub(super) fn await_turn(&self, node: NodeId) -> Result<bool, DeployError> {
+        let deadline = Instant::now() + self.ready_limit();
+        let mut has_waited = false;
+        while let Some(other) = self.awaited_by(node) {
+            if Instant::now() >= deadline || self.active_faults.lock().is_stopping {
+                return Err(
+                    self.not_ready(node, format!("was not started, because {other} is not ready"))
+                );
+            }
+            has_waited = true;
+            sleep(POLL);
+        }
+        Ok(has_waited)
+    }
+
+    /// Starts a node if it has exited on purpose, and notes whether it stays up.
+    fn tend(&self, node: NodeId) {
+        let Some(lifecycle) = self.settings.system.lifecycle() else { return };
+        if self.active_faults.lock().holds(node) {
+            return;
+        }
+        let awaits_restart = self.process_log.lock().awaits_restart(node);
+        let mut services = self.services.lock();
+        if !awaits_restart {
+            services
+                .restarted
+                .retain(|other, restarts| *other != node || restarts.last_down.elapsed() < STEADY);
+            services.given_up.remove(&node);
+            return;
+        }
+        let now = Instant::now();
+        let first = Restarts { began: now, last_down: now };
+        let began = services.restarted.entry(node).or_insert(first).began;
+        drop(services);
+        if self.is_overdue(lifecycle, began) {
+            self.give_up(node, lifecycle);
+            self.services.lock().given_up.insert(node);
+            return;
+        }
+        // A start that fails is in the process log, by which the run is judged.
+        let _ = self.restart_slowly(node, lifecycle, Requester::ServiceManager);
+        self.services.lock().restarted.insert(node, Restarts { began, last_down: Instant::now() });
+    }
+
+    /// Returns the ID of a process that a signal has missed, if it has exited in order to be started again.
+    pub(in crate::deployment) fn exited_on_purpose(&self, node: NodeId) -> Option<i32> {
+        self.settings.system.lifecycle()?.restart_codes(node).first()?;
+        let running = self.process_log.lock().pid(node);
+        if let Some(pid) = running {
+            self.launcher.await_exit(NodeProcess { node, pid }, RESTART_PAUSE).ok()?;
+        }
+        let log = self.process_log.lock();
+        if log.awaits_restart(node) { log.ended_pid(node) } else { None }
+    }
+}

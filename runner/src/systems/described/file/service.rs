@@ -1,0 +1,59 @@
+//! The keys that say what a service manager does for the nodes of a kind.
+
+use super::keys::FileError;
+use super::kinds::KindKeys;
+use serde::Deserialize;
+use toml::Spanned;
+
+/// The keys of this module, each with an example.
+pub(super) const KEYS: &[(&str, &str)] = &[
+    ("restart_on", r#"restart_on = [3], a list of exit codes, or "failure" for all but 0"#),
+    ("start_after", r#"start_after = ["coordinator"], names of kinds"#),
+];
+
+/// The value of `restart_on`.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected exit codes from 0 to 255, or \"failure\"")]
+pub(super) enum ExitCodes {
+    Listed(Vec<u8>),
+    Named(ExitGroup),
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum ExitGroup {
+    Failure,
+}
+
+impl ExitCodes {
+    pub(super) fn into_list(self) -> Vec<i32> {
+        match self {
+            Self::Listed(codes) => codes.into_iter().map(i32::from).collect(),
+            Self::Named(ExitGroup::Failure) => (1..=255).collect(),
+        }
+    }
+}
+
+/// Checks that the kinds can be started in some order.
+pub(super) fn check_order(kinds: &[KindKeys]) -> Result<(), FileError> {
+    let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
+    let is_among =
+        |name: &Spanned<String>, names: &[&str]| names.contains(&name.get_ref().as_str());
+    let first_outside = |names: &[&str]| {
+        kinds.iter().flat_map(|kind| &kind.start_after).find(|name| !is_among(name, names))
+    };
+    if let Some(name) = first_outside(&names) {
+        let why =
+            format!("`start_after`: there is no kind `{name}`; there are {}", names.join(", "));
+        return Err((name.span().start, why));
+    }
+    let mut started = Vec::new();
+    for _ in kinds {
+        let can_start =
+            |kind: &&KindKeys| kind.start_after.iter().all(|name| is_among(name, &started));
+        started = kinds.iter().filter(can_start).map(|kind| kind.name.as_str()).collect();
+    }
+    let Some(name) = first_outside(&started) else { return Ok(()) };
+    let why = format!("`start_after`: `{name}` can never start, because kinds wait for each other");
+    Err((name.span().start, why))
+}
