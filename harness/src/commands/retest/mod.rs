@@ -1,21 +1,21 @@
 //! `harness retest`: replays a failed run in the current checkout, until it can say whether the failure is fixed.
 //!
-//! `tally` decides. The new runs go into the folder of the failed one, so `results/latest` stays put during a bisection.
+//! `counts` decides. The new runs go into the folder of the failed one, so `results/latest` stays put during a bisection.
 
-mod tally;
+mod counts;
 
 use crate::commands::batch::{FailureRate, RunCommand, RunPool, Symptom, failures, symptoms};
 use crate::commands::cli::RetestArgs;
 use crate::commands::nightly::journal::NightJournal;
 use crate::commands::{exact, run};
 use crate::engine::Signals;
+use counts::RunCounts;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, announce, status};
 use reader::verdicts::{Verdict, explanation, judging};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
 use std::path::Path;
-use tally::Tally;
 
 /// The exit code for an unknown answer. `git bisect run` skips such a commit, but would take 2 for a bad one.
 pub(super) const SKIP_COMMIT: u8 = 125;
@@ -37,33 +37,34 @@ pub(super) fn execute(args: &RetestArgs) -> Result<Exit, Failure> {
     let in_night = rate_in_night(&folder, &wanted).unwrap_or_default();
     let before = std::cmp::max_by_key(in_night, FailureRate::read(&folder), |rate| rate.failures);
     let count = args.count.map(|count| count as usize);
-    let mut tally = Tally { before, count, ..Tally::default() };
+    let mut counts = RunCounts { before, count, ..RunCounts::default() };
     let signals = Signals::listen()?;
-    let mut pool = RunPool::new(&folder.retests(), args.jobs, &signals)?;
+    let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string();
+    let mut pool = RunPool::new(&folder.retests().join(&stamp), args.jobs, &signals)?;
     // Every run that has started is awaited, because failing runs may be slower or faster than the others.
     for number in 1_u64.. {
-        while pool.has_room() && tally.wants_run(pool.running()) {
+        while pool.has_room() && counts.wants_run(pool.running()) {
             // Another failure must not keep ending the runs before the wanted one appears.
-            let command = command.clone().with_switch("fail-fast", tally.other_failures == 0);
+            let command = command.clone().with_switch("fail-fast", counts.other_failures == 0);
             pool.add((), command, plan.time);
         }
         let Some(((), document)) = pool.wait() else { break };
         let found = failures(&document, &plan.workload);
         let is_same = found.iter().any(|(seen, _)| seen.is_same(&wanted));
         let (counter, outcome) = match document.verdict {
-            Verdict::Valid => (&mut tally.passes, "passed"),
-            Verdict::Invalid if is_same => (&mut tally.failures, "failed"),
-            Verdict::Invalid => (&mut tally.other_failures, "failed in another way"),
-            Verdict::Unknown | Verdict::Error => (&mut tally.undecided, "undecided"),
+            Verdict::Valid => (&mut counts.passes, "passed"),
+            Verdict::Invalid if is_same => (&mut counts.failures, "failed"),
+            Verdict::Invalid => (&mut counts.other_failures, "failed in another way"),
+            Verdict::Unknown | Verdict::Error => (&mut counts.undecided, "undecided"),
         };
         *counter += 1;
         let line = format!("{outcome}: {}", explanation::headline(&document));
         announce(false, &format!("Run {number}"), &line);
     }
-    tally.now().record(&folder);
-    let exit = if signals.any() { Exit::Interrupted } else { tally.exit() };
-    let runs = RunFolder::at(&path).retests();
-    Ok(terminal::print(&summary(&tally, &runs, &Style::stdout()), exit))
+    counts.now().record(&folder);
+    let exit = if signals.any() { Exit::Interrupted } else { counts.exit() };
+    let runs = RunFolder::at(&path).retests().join(stamp);
+    Ok(terminal::print(&summary(&counts, &runs, &Style::stdout()), exit))
 }
 
 /// Returns the first symptom of an invalid run. Its other symptoms may follow from many bugs.
@@ -81,26 +82,26 @@ fn rate_in_night(folder: &RunFolder, wanted: &Symptom) -> Option<FailureRate> {
     Some(FailureRate { failures: failed.count(), runs: runs.len() })
 }
 
-fn summary(tally: &Tally, folder: &Path, style: &Style) -> String {
-    let before = match tally.before {
+fn summary(counts: &RunCounts, folder: &Path, style: &Style) -> String {
+    let before = match counts.before {
         FailureRate { failures: 0, .. } => "once".to_owned(),
         FailureRate { failures, runs } => format!("{failures} of {runs}"),
     };
     let mut text =
-        format!("failed {before} before, {} of {} now", tally.failures, tally.now().runs);
-    let rest = [(tally.other_failures, "failed in another way"), (tally.undecided, "undecided")];
+        format!("failed {before} before, {} of {} now", counts.failures, counts.now().runs);
+    let rest = [(counts.other_failures, "failed in another way"), (counts.undecided, "undecided")];
     for (runs, outcome) in rest.into_iter().filter(|(runs, _)| *runs > 0) {
         text += &format!("; {} {outcome}", status::count(runs as u64, "more run"));
     }
-    let word = match tally.exit() {
+    let word = match counts.exit() {
         Exit::Valid => "FIXED",
         Exit::Invalid => "NOT FIXED",
         _ => "UNKNOWN",
     };
     let mut lines = vec![style.labelled(word, &text)];
     lines.push(style.labelled("Runs", &style.path(&folder.to_string_lossy())));
-    if tally.exit() == Exit::Unknown && tally.other_failures == 0 && tally.passes > 0 {
-        let hint = match tally.needed_passes() {
+    if counts.exit() == Exit::Unknown && counts.other_failures == 0 && counts.passes > 0 {
+        let hint = match counts.needed_passes() {
             Some(runs) => format!("at this rate, a fix takes {runs} passes (`--count {runs}`)"),
             None => "retest the code without the fix first, to measure how often it fails; \
                 a rare failure needs a larger `--count`"

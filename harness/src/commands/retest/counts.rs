@@ -15,7 +15,7 @@ const FAILURES_FOR_RATE: usize = 5;
 const MAX_WASTED: usize = 3;
 
 #[derive(Default)]
-pub(super) struct Tally {
+pub(super) struct RunCounts {
     pub(super) before: FailureRate,
     /// The value of `--count`.
     pub(super) count: Option<usize>,
@@ -26,7 +26,7 @@ pub(super) struct Tally {
     pub(super) undecided: usize,
 }
 
-impl Tally {
+impl RunCounts {
     pub(super) fn now(&self) -> FailureRate {
         FailureRate { failures: self.failures, runs: self.failures + self.passes }
     }
@@ -80,19 +80,20 @@ mod tests {
             (5, 5, "unknown", (Exit::Unknown, 3)),
             (5, 5, "other pass", (Exit::Unknown, 16)),
         ] {
-            let mut tally = Tally { before: FailureRate { failures, runs }, ..Tally::default() };
+            let mut counts =
+                RunCounts { before: FailureRate { failures, runs }, ..RunCounts::default() };
             let mut next = outcomes.split(' ').cycle();
             let mut started = 0;
-            while tally.wants_run(0) {
+            while counts.wants_run(0) {
                 started += 1;
                 match next.next().unwrap() {
-                    "pass" => tally.passes += 1,
-                    "same" => tally.failures += 1,
-                    "other" => tally.other_failures += 1,
-                    _ => tally.undecided += 1,
+                    "pass" => counts.passes += 1,
+                    "same" => counts.failures += 1,
+                    "other" => counts.other_failures += 1,
+                    _ => counts.undecided += 1,
                 }
             }
-            assert_eq!((tally.exit(), started), expected, "{failures} of {runs}, {outcomes}");
+            assert_eq!((counts.exit(), started), expected, "{failures} of {runs}, {outcomes}");
         }
     }
 }
