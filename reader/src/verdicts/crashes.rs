@@ -6,8 +6,10 @@ use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
 use records::fatal_error;
 use records::recovery::Wait;
+use records::values::exit_status::TO_BE_RESTARTED;
 use records::values::text::first_of;
 use records::{ExitCause, Observed};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long a node of a built-in system may take to become ready after a restart.
@@ -44,6 +46,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let (mut unexplained, mut doubtful) = (Vec::new(), Vec::new());
     let (mut ready, mut by_fault) = (0_u64, 0_u64);
     let (mut permitted, mut errors) = (Vec::new(), Vec::<String>::new());
+    let mut restarts = 0_u64;
     for observation in facts.observations {
         match &observation.what {
             Observed::Ready { .. } => ready += 1,
@@ -53,6 +56,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                 match cause {
                     ExitCause::Stop => {}
                     ExitCause::Fault => by_fault += 1,
+                    ExitCause::Permitted if status.ends_with(TO_BE_RESTARTED) => restarts += 1,
                     ExitCause::Permitted => match uncaught_error(log) {
                         Some(error) if !is_related(facts, *node, observation.time, &error) => {
                             doubtful.push(format!("{exit}: {error}; {UNRELATED}"));
@@ -63,8 +67,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                         }
                     },
                     ExitCause::NotReady => {
-                        let late =
-                            format!("{node} did not become ready after a restart, at {at:.1} s");
+                        let late = late_start(*node, status, at);
                         if is_excused(facts, observation.time) {
                             doubtful.push(format!("{late}; but a machine of the run was starved"));
                         } else {
@@ -81,6 +84,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
             _ => {}
         }
     }
+    doubtful.extend(left_down(facts));
     let (mut nodes, unexplained): (Vec<_>, Vec<_>) = unexplained.into_iter().unzip();
     nodes.truncate(1);
     let (ruling, message) = if let Some(message) = first_of(&unexplained) {
@@ -89,17 +93,11 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         (Verdict::Unknown, first.clone())
     } else if ready == 0 {
         (Verdict::Unknown, "nothing was recorded of the nodes".to_owned())
-    } else if !permitted.is_empty() {
-        let count = permitted.len();
-        let message =
-            format!("every exit was injected ({by_fault}) or permitted by a fault ({count})");
-        (Verdict::Valid, message)
-    } else if by_fault == 0 {
-        (Verdict::Valid, "no node ended before it was stopped".to_owned())
     } else {
-        (Verdict::Valid, format!("every exit was injected ({by_fault})"))
+        (Verdict::Valid, explained_exits(by_fault, permitted.len(), restarts))
     };
-    Check {
+    let check = Check {
+        hints: Vec::from_iter(restart_hint(facts)),
         warnings: Vec::from_iter(first_of(&errors)),
         ..Check::of(CheckName::Crashes, ruling, message)
     }
@@ -107,7 +105,69 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .with_symptom(unexplained.first().cloned())
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
-    .fact("unexplained", unexplained)
+    .fact("unexplained", unexplained);
+    if restarts > 0 { check.fact("restarts", restarts) } else { check }
+}
+
+/// Describes a node that has exited in order to be started again, and never became ready.
+fn left_down(facts: &Facts<'_>) -> Option<String> {
+    let mut awaited = BTreeSet::new();
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Exit { node, status, .. } if status.ends_with(TO_BE_RESTARTED) => {
+                awaited.insert(*node)
+            }
+            Observed::Ready { node } => awaited.remove(node),
+            _ => continue,
+        };
+    }
+    awaited
+        .first()
+        .map(|node| format!("{node} did not return after an exit that `restart_on` allows"))
+}
+
+fn late_start(node: NodeId, status: &str, seconds: f64) -> String {
+    match status.strip_suffix(TO_BE_RESTARTED) {
+        Some(status) => format!(
+            "{node} did not stay up: it ended again and again ({status}) until {seconds:.1} s"
+        ),
+        None => format!("{node} did not become ready after a restart, at {seconds:.1} s"),
+    }
+}
+
+fn explained_exits(by_fault: u64, permitted: usize, restarts: u64) -> String {
+    if by_fault == 0 && permitted == 0 && restarts == 0 {
+        return "no node ended before it was stopped".to_owned();
+    }
+    let mut message = format!("every exit was injected ({by_fault})");
+    if permitted > 0 {
+        message += &format!(" or permitted by a fault ({permitted})");
+    }
+    if restarts > 0 {
+        message += &format!(" or allowed by `restart_on` ({restarts})");
+    }
+    message
+}
+
+/// Names the key that would allow the first unexplained exit, unless that exit was a panic.
+fn restart_hint(facts: &Facts<'_>) -> Option<String> {
+    let (status, log) =
+        facts.observations.iter().find_map(|observation| match &observation.what {
+            Observed::Exit { status, log, cause: ExitCause::Unexplained, .. } => {
+                Some((status, log))
+            }
+            _ => None,
+        })?;
+    let code: u8 = status.strip_prefix("exit code ")?.parse().ok()?;
+    // A Rust program that panics ends with 101, and a shell reports a signal by a code above 128.
+    let is_panic = matches!(code, 101 | 129..160)
+        || fatal_error::uncaught(log) == Some(fatal_error::Uncaught::Panic);
+    if facts.own_clients || is_panic {
+        return None;
+    }
+    Some(format!(
+        "if the server exits on purpose, for a service manager to start it again, write `restart_on = [{code}]` in its system file"
+    ))
 }
 
 /// Returns whether the first failure of the check `crashes` is the report of a sanitizer.

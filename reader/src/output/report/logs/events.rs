@@ -3,6 +3,7 @@
 use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
 use crate::output::report::{Inputs, describe};
 use history::{History, Nanos, NodeId, Operation, Outcome};
+use records::values::exit_status::TO_BE_RESTARTED;
 use records::values::text::{duration, printable};
 use records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
 use serde::de::IgnoredAny;
@@ -120,6 +121,9 @@ fn of_observation(time: Nanos, what: &Observed) -> Option<RunEvent> {
                 ExitCause::Fault => "by a fault",
                 ExitCause::Stop => "at the end of the run",
                 ExitCause::NotReady => "because it did not become ready",
+                ExitCause::Permitted if status.ends_with(TO_BE_RESTARTED) => {
+                    "as `restart_on` allows"
+                }
                 ExitCause::Permitted => "which a fault permits",
                 ExitCause::Unexplained => "unexpectedly",
             };

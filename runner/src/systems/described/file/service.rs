@@ -29,7 +29,8 @@ impl ExitCodes {
     pub(super) fn into_list(self) -> Vec<i32> {
         match self {
             Self::Listed(codes) => codes.into_iter().map(i32::from).collect(),
-            Self::Named(ExitGroup::Failure) => (1..=255).collect(),
+            // A shell reports the signal that ended its server by one of the codes in between.
+            Self::Named(ExitGroup::Failure) => (1..=128).chain(160..=255).collect(),
         }
     }
 }
