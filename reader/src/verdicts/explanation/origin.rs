@@ -193,10 +193,13 @@ impl Origin {
         }));
         self.rank(&mut named, check, &leaders_between(from, to, facts.observations), receipts);
         promote_partition(&mut named, from);
-        let turning_point = self.turning_point(check, &named, to, facts);
+        let restart = self.last_restart(check, &named);
         named.truncate(if rows.is_empty() { 1 } else { NAMED_LIMIT });
-        if let Some(fault) = turning_point.filter(|fault| !named.contains(fault)) {
+        if let Some(fault) = restart.filter(|fault| !named.contains(fault)) {
             named.insert(if self.is_loss { named.len() } else { 0 }, fault);
+        }
+        if check.is(CheckName::Recovery) {
+            named = since_last_answer(&own, &suspects, facts).unwrap_or(named);
         }
         let describe = |fault: &&Injection| self.describe(fault, receipts, to, facts);
         let mut text = Vec::from_iter(named.iter().map(describe)).join(". Also: ");
@@ -260,15 +263,9 @@ impl Origin {
         Vec::from_iter(self.failing_node(check.violations.first()))
     }
 
-    /// Returns a fault that is named whatever its rank: the last restart of a node whose state is wrong, the fault since
-    /// which a node has not served, or the last crash before a write was missed.
-    fn turning_point<'a>(
-        &self,
-        check: &Check,
-        faults: &[&'a Injection],
-        to: Nanos,
-        facts: &Facts<'_>,
-    ) -> Option<&'a Injection> {
+    /// Returns the last restart of a node whose state is wrong, or the last crash before a write was missed. It is named
+    /// whatever its rank.
+    fn last_restart<'a>(&self, check: &Check, faults: &[&'a Injection]) -> Option<&'a Injection> {
         // Either node of two contradicting revisions may be the wrong one.
         let nodes =
             if check.is(CheckName::Revisions) { self.nodes.clone() } else { self.suspects(check) };
@@ -276,13 +273,6 @@ impl Origin {
         match check.known_name()? {
             CheckName::Revisions | CheckName::Replicas | CheckName::Crashes => {
                 own.filter(|fault| fault.ends_processes()).max_by_key(|fault| fault.start)
-            }
-            CheckName::Recovery => {
-                let served = facts.history.operations.iter().rfind(|operation| {
-                    operation.node == nodes.first().copied() && answer(operation).is_some()
-                })?;
-                let since = own.filter(|fault| (served.invoked..=to).contains(&fault.start));
-                since.min_by_key(|fault| fault.start)
             }
             _ if self.is_loss => faults
                 .iter()
@@ -375,6 +365,20 @@ fn promote_partition(named: &mut [&Injection], written: Nanos) {
     {
         named[..=place].rotate_right(1);
     }
+}
+
+/// Returns the first faults after the last answer of a stuck node. Later ones may have found it stuck already.
+fn since_last_answer<'a>(
+    faults: &[&'a Injection],
+    nodes: &[NodeId],
+    facts: &Facts<'_>,
+) -> Option<Vec<&'a Injection>> {
+    let mut operations = facts.history.operations.iter();
+    let served = operations.rfind(|operation| {
+        operation.node == nodes.first().copied() && answer(operation).is_some()
+    })?;
+    let first = faults.iter().position(|fault| fault.start >= served.invoked)?;
+    Some(faults[first..].iter().copied().take(NAMED_LIMIT).collect())
 }
 
 fn hits(fault: &Injection, nodes: &[NodeId]) -> bool {
