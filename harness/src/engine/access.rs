@@ -13,7 +13,7 @@ pub(super) const NO_CONNECTION: &str = "no-connection";
 const NOT_UNDERSTOOD: [&str; 3] = ["connection", NO_CONNECTION, "status-400"];
 /// The errors of a refused login, and how long they may last. A cluster may create its users after it has formed.
 const UNAUTHORIZED: [&str; 2] = ["status-401", "status-403"];
-const UNAUTHORIZED_LIMIT: Duration = Duration::from_secs(7);
+const UNAUTHORIZED_LIMIT: Duration = Duration::from_secs(6);
 
 /// Completes when waiting has become useless. `last_error` returns the last error, and for how long it has recurred.
 pub(super) async fn denied(

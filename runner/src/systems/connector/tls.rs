@@ -26,6 +26,7 @@ pub(crate) struct TlsSettings {
 impl TlsSettings {
     /// Reads the files. Each connection does so, because a command of the run may write or replace them.
     pub(super) fn load(&self) -> Result<ClientConfig, String> {
+        #[allow(deprecated, reason = "the traffic of a test needs no post-quantum key exchange")]
         let provider = Arc::new(crypto::ring::default_provider());
         let verifier = Verifier {
             trusted: self.authority.as_ref().map(|path| read(path, "certificate")).transpose()?,
