@@ -10,6 +10,10 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use workloads::Rule;
 
+/// The extensions that tell `file.go:12` from `host.name:80`.
+const SOURCE_EXTENSIONS: &str =
+    "c cc cjs clj cpp cs cxx erl ex go h hpp java js kt mjs py rb rs scala swift ts zig";
+
 /// One way in which a check did not pass.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Symptom {
@@ -25,6 +29,9 @@ pub(crate) struct Symptom {
     /// The `kind` that the journals and verdicts of earlier releases have for this failure, if it differs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     released_kind: Option<String>,
+    /// The name of the source file in which a node crashed. Old journals have no files, and match any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) file: Option<String>,
 }
 
 impl Symptom {
@@ -35,7 +42,8 @@ impl Symptom {
         };
         let reason = if check.verdict == Verdict::Invalid { check.code() } else { None };
         let reason = reason.map(str::to_owned);
-        Self { check: check.name.clone(), promise, kind, reason, released_kind }
+        let file = if check.is(CheckName::Crashes) { source_file(check.symptom()) } else { None };
+        Self { check: check.name.clone(), promise, kind, reason, released_kind, file }
     }
 
     /// Returns what tells this symptom from others of its check. The ids of causes hash it, so it must never change.
@@ -54,6 +62,7 @@ impl Symptom {
         let has_same_promise = self.promise == other.promise || self.check == "crashes";
         self.check == other.check
             && has_same_promise
+            && (self.file == other.file || self.file.is_none() || other.file.is_none())
             && (has_same_reason || self.kind == other.kind || was(self, other) || was(other, self))
     }
 }
@@ -75,7 +84,7 @@ pub(crate) fn failures(document: &VerdictDocument, workload: &str) -> Vec<(Sympt
         let mut seen = BTreeSet::new();
         for check in std::iter::once(first.clone()).chain(later_failures(first)) {
             let symptom = Symptom::new(&check, workload);
-            if seen.insert(symptom.identity().to_owned()) {
+            if seen.insert((symptom.identity().to_owned(), symptom.file.clone())) {
                 failures.push((symptom, check));
             }
         }
@@ -145,6 +154,16 @@ fn lasting_kind(check: &Check) -> Option<&str> {
         // Digits are a part of the name of an assertion or a program.
         (Some(Assertions | Programs), _) => check.symptom(),
         _ => return None,
+    })
+}
+
+/// Returns the file of the first source location, without the folder and the line, which differ between builds.
+fn source_file(message: &str) -> Option<String> {
+    message.split([' ', '/', '(', '[', '"', '=']).find_map(|word| {
+        let (file, line) = word.split_once(':')?;
+        let (_, extension) = file.rsplit_once('.')?;
+        let is_source = SOURCE_EXTENSIONS.split(' ').any(|known| known == extension);
+        (is_source && line.starts_with(|c: char| c.is_ascii_digit())).then(|| file.to_owned())
     })
 }
 

@@ -53,7 +53,8 @@ impl<'a> Cause<'a> {
 
     /// Returns a line such as `etcd: a node did not catch up · fault: kill`.
     pub(super) fn title(&self) -> String {
-        let title = format!("{}: {}", self.system, self.symptom.kind);
+        let mut title = format!("{}: {}", self.system, self.symptom.kind);
+        title.extend(self.symptom.file.iter().map(|file| format!(" · in {file}")));
         match self.verdict {
             Verdict::Invalid => format!("{title} · fault: {}", self.fault.unwrap_or("none needed")),
             _ => title,
@@ -78,6 +79,7 @@ fn distance(run: &RunRecord, fault: Option<&str>) -> Option<usize> {
 fn hash(run: &RunRecord, symptom: &Symptom, command: &RunCommand) -> String {
     let verdict = run.verdict.to_string();
     let mut parts: Vec<&str> = vec![&verdict, &run.system, &symptom.check, symptom.identity()];
+    parts.extend(symptom.file.as_deref());
     // A crash is the same under every workload, but a wrong answer is not.
     let workload = command.value("workload").unwrap_or("kv");
     if workloads::all().iter().any(|workload| workload.check() == symptom.check) {

@@ -8,7 +8,7 @@ use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, explanation};
 use records::RunFolder;
 use records::values::text::label;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// How many lines of a proof are kept, and how many characters of each.
@@ -34,6 +34,9 @@ pub(crate) struct RunRecord {
     /// The message of the first check that came to no decision, which an invalid verdict would hide.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) undecided: Option<String>,
+    /// The verdicts of all such checks, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) undecided_checks: BTreeMap<String, Verdict>,
     /// The classes of the faults before the violation, the most recent first.
     pub(crate) suspects: Vec<String>,
     /// The time from the start of the nodes to the last event.
@@ -72,7 +75,7 @@ impl RunRecord {
         let (symptoms, checks): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
         let is_undecided =
             |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
-        let undecided = document.checks.iter().find(is_undecided);
+        let undecided = document.checks.iter().filter(is_undecided);
         Self {
             id,
             seed: command.value("seed").unwrap_or_default().to_owned(),
@@ -82,7 +85,8 @@ impl RunRecord {
             headline: explanation::headline(document),
             symptoms,
             proofs: checks.into_iter().map(short_proof).collect(),
-            undecided: undecided.map(|check| label(&check.message, LINE_LIMIT)),
+            undecided: undecided.clone().next().map(|check| label(&check.message, LINE_LIMIT)),
+            undecided_checks: undecided.map(|check| (check.name.clone(), check.verdict)).collect(),
             suspects: invalid.map(|folder| suspects(&folder, document)).unwrap_or_default(),
             seconds: document.seconds.run,
             recovery_seconds: recovery.and_then(|check| check.facts.get("seconds")?.as_f64()),
@@ -137,6 +141,8 @@ fn suspects(folder: &RunFolder, document: &VerdictDocument) -> Vec<String> {
     let (mut receipts, observations) = read_cluster_events(folder);
     let failed = failure_time(document, &observations);
     receipts.retain(|receipt| failed.is_none_or(|failed| receipt.injected <= failed));
+    // A skipped fault has no nodes. One that failed halfway may have done harm.
+    receipts.retain(|receipt| receipt.in_effect.is_some() || !receipt.nodes.is_empty());
     receipts.sort_by_key(|receipt| receipt.injected);
     let mut seen = BTreeSet::new();
     let classes = receipts.into_iter().rev().map(|receipt| receipt.fault);
@@ -151,5 +157,16 @@ mod tests {
     fn a_cluster_with_shards_is_another_system() {
         assert_eq!(system(&RunCommand::default()), "reference");
         assert_eq!(system(&RunCommand::default().with("shards", 4)), "reference shards");
+    }
+
+    #[test]
+    fn a_skipped_fault_is_no_suspect() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = RunFolder::at(root.path());
+        let kill = serde_json::json!({"id": 1, "fault": "kill", "target": "one", "nodes": ["n1"],
+            "injected": 1, "evidence": null, "effective": false, "reason": ""});
+        let skipped = kill.to_string().replace("kill", "pause").replace("\"n1\"", "");
+        std::fs::write(folder.faults(), format!("{{\"faults\":1}}\n{kill}\n{skipped}\n")).unwrap();
+        assert_eq!(suspects(&folder, &VerdictDocument::of("run", Vec::new())), ["kill"]);
     }
 }

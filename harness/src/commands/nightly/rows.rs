@@ -77,6 +77,8 @@ pub(super) struct CauseRow<'a> {
     first_bad: NightCounts<'a>,
     #[serde(skip)]
     episode: Episode,
+    #[serde(skip)]
+    pub(super) has_changed_fault: bool,
 }
 
 /// The nights from the appearance or return of a cause to its last occurrence, as indexes.
@@ -157,6 +159,7 @@ impl<'a> CauseRow<'a> {
             first_bad: nights[episode.first],
             nights,
             episode,
+            has_changed_fault: has_changed_fault(&cause.id, causes),
         }
     }
 
@@ -164,7 +167,7 @@ impl<'a> CauseRow<'a> {
         self.status < CauseStatus::Gone
     }
 
-    pub(super) fn has_just_gone(&self) -> bool {
+    fn has_just_gone(&self) -> bool {
         self.episode.gone == Some(self.nights.len() - 1)
     }
 
@@ -236,6 +239,21 @@ impl<'a> CauseRow<'a> {
         let doubt = if self.episode.gone.is_some() { "" } else { ", too few to call it gone" };
         format!("{failures} of {runs} failed until {}; {since} passed since{doubt}", last.label())
     }
+}
+
+/// Returns whether the failures no longer come directly after their fault, and chance is unlikely to explain that.
+/// Doubtful runs alone prove nothing, because many bugs show only after further faults.
+fn has_changed_fault(id: &str, causes: &[Causes<'_>]) -> bool {
+    let mut direct = FailureRate { failures: 0, runs: 0 };
+    let mut runs_since = 0;
+    for cause in causes.iter().filter_map(|night| night.get(id)) {
+        runs_since += cause.runs.len();
+        if cause.doubtful_runs() < cause.runs.len() {
+            direct.failures += cause.runs.len() - cause.doubtful_runs();
+            direct.runs += std::mem::take(&mut runs_since);
+        }
+    }
+    direct.chance_of_passes(runs_since) <= GONE_CHANCE
 }
 
 fn count_runs<'a>(

@@ -25,7 +25,7 @@ pub(super) struct NightSummary<'a> {
     /// A sentence for each seeded bug whose runs found no violation.
     pub(super) missed_bugs: Vec<String>,
     pub(super) causes: Vec<CauseRow<'a>>,
-    /// The violations that this night has shown to be gone.
+    /// The violations of the previous night that did not recur. Their `status` says whether that may be chance.
     gone: Vec<CauseRow<'a>>,
     /// The other recent or listed violations that did not recur.
     absent: Vec<CauseRow<'a>>,
@@ -126,9 +126,16 @@ impl<'a> NightSummary<'a> {
             |id: &&String| !rows.iter().any(|row| row.known.is_some() && row.cause.id == **id);
         let unseen_known = plan.known.keys().filter(is_unseen).collect();
         let (causes, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(CauseRow::occurs);
-        let (gone, absent) = others.into_iter().partition(CauseRow::has_just_gone);
+        let (gone, absent) = others.into_iter().partition(|row| {
+            let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
+            let is_tested = gaps.is_empty() && judged.any(|run| run.system == row.cause.system);
+            is_tested && matches!(row.nights[..], [.., previous, _] if previous.failed > 0)
+        });
         // The worst cause comes first.
         let are_all_known = causes.first().is_some_and(|row| row.status == CauseStatus::Known);
+        if are_all_known {
+            gaps.extend(hidden_gaps(&causes, &combinations));
+        }
         Self {
             format: FORMAT,
             name: match shard {
@@ -267,6 +274,28 @@ impl<'a> NightSummary<'a> {
         };
         std::iter::once(&self.totals).chain(&self.earlier).map(row).collect()
     }
+}
+
+/// Returns what the known failures of a night would otherwise turn into a pass.
+fn hidden_gaps(causes: &[CauseRow<'_>], combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
+    let mut gaps = BTreeSet::new();
+    for row in causes.iter().filter(|row| row.has_changed_fault) {
+        let id = &row.cause.id;
+        gaps.insert(format!("{id} now follows other faults, and may be another bug; shrink a run"));
+    }
+    for CombinationRuns { command, runs } in combinations {
+        let failed = runs.iter().filter(|run| run.verdict == Verdict::Invalid);
+        for (check, verdict) in BTreeSet::from_iter(failed.flat_map(|run| &run.undecided_checks)) {
+            let is_workload = workloads::all().iter().any(|workload| workload.check() == *check);
+            let is_untested = runs.iter().all(|run| run.undecided_checks.contains_key(check));
+            if *verdict == Verdict::Error {
+                gaps.insert(format!("the check {check} had an error in a run of `{command}`"));
+            } else if is_workload && is_untested {
+                gaps.insert(format!("the check {check} decided no run of `{command}`"));
+            }
+        }
+    }
+    gaps
 }
 
 fn missed_bugs(journal: &NightJournal) -> Vec<String> {

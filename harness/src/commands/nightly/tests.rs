@@ -105,7 +105,7 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
 
 #[test]
 fn a_known_cause_hides_no_other_result() {
-    use Verdict::{Invalid, Unknown, Valid};
+    use Verdict::{Error, Invalid, Unknown, Valid};
     let crash = || Check::new("crashes", Invalid, "lost");
     let beside =
         |name, verdict| checked(vec![crash(), Check::new(name, verdict, "other")], &["kill"]);
@@ -116,6 +116,7 @@ fn a_known_cause_hides_no_other_result() {
         (beside("replicas", Invalid), Invalid, "Example: Other"),
         (twice, Invalid, "Example: Other"),
         (record(Unknown, "slow", &[]), Unknown, "not everything was tested"),
+        (beside("linearizable", Unknown), Valid, "may have missed"),
         (beside("coverage", Unknown), Valid, "1 run may have missed another failure: other"),
         (failed("lost", &["pause", "kill"]), Valid, "1 run failed after another fault"),
     ] {
@@ -125,6 +126,27 @@ fn a_known_cause_hides_no_other_result() {
         assert!(summary.verdict == verdict && text.contains(part), "{text}");
         assert_eq!(formats::junit(&summary).contains("<skipped"), verdict == Valid, "{text}");
     }
+    let indirect = failed("lost", &["pause", "kill"]);
+    for (before, run, verdict) in [
+        (&indirect, beside("linearizable", Unknown), Unknown),
+        (&indirect, beside("programs", Error), Unknown),
+        (&indirect, beside("coverage", Unknown), Valid),
+        (&indirect, indirect.clone(), Valid),
+        (&failed("lost", &["kill"]), indirect.clone(), Unknown),
+    ] {
+        let earlier = [listed(1, vec![before.clone(); 4])];
+        assert_eq!(NightSummary::new(&listed(2, vec![run; 12]), &earlier).verdict, verdict);
+    }
+}
+
+#[test]
+fn a_crash_in_another_file_is_another_cause() {
+    let places = ["/x/a.go:1", "/y/a.go:2", "/x/b.go:1"];
+    let runs = places.map(|place| failed(&format!("nil ({place})"), &[]));
+    let mut old = runs[0].clone();
+    old.symptoms[0].file = None;
+    let found = rows(&NightSummary::new(&night(2, runs.to_vec()), &[night(1, vec![old])]));
+    assert_eq!(found, ["nil, none needed, 1, new", "nil, none needed, 2, old"]);
 }
 
 #[test]
@@ -221,6 +243,8 @@ fn new_causes_come_first_and_old_ones_are_missed() {
     let summary = NightSummary::new(&today, &earlier);
     assert_eq!(rows(&summary)[..2], ["stuck, kill, 1, new", "lost, kill, 1, old"]);
     assert_eq!(rows(&summary)[2..], ["rare, none needed, 1, absent", "stuck, clock, 1, absent"]);
+    let gone = &serde_json::json!(summary)["gone"];
+    assert!(gone[0]["kind"] == "rare" && gone[0]["status"] == "absent" && gone[1].is_null());
 }
 
 #[test]

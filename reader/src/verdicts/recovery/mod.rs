@@ -49,11 +49,16 @@ pub(super) fn recovery_of(
     last.extend(given_up.map(|(service, streak)| streak.delay(Duty::Serve(service))));
     let last = (machine.period(), last);
     let periods = machine.earlier_delays().iter().chain([&last]);
-    let late =
-        periods.filter_map(|(period, delays)| proof::judge(facts, *period, delays, &required));
-    late.reduce(|first, next| if next.verdict > first.verdict { next } else { first })
-        .unwrap_or_else(|| last_period(facts, &machine, &required))
-        .fact("limit_seconds", facts.recovery_limit.as_secs_f64())
+    let late = periods
+        .clone()
+        .filter_map(|(period, delays)| proof::judge(facts, *period, delays, &required));
+    let mut check = late
+        .reduce(|first, next| if next.verdict > first.verdict { next } else { first })
+        .unwrap_or_else(|| last_period(facts, &machine, &required));
+    for (period, delays) in periods {
+        proof::add_reasons(&mut check, facts, *period, delays);
+    }
+    check.fact("limit_seconds", facts.recovery_limit.as_secs_f64())
 }
 
 fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> Claim {

@@ -66,6 +66,23 @@ pub(super) fn judge(
     Some(check.at_nodes(&nodes))
 }
 
+/// Records the reason of each delay that is a violation, so that a known failure hides no other.
+pub(super) fn add_reasons(
+    check: &mut Check,
+    facts: &Facts<'_>,
+    period: CalmPeriod,
+    delays: &[Delay],
+) {
+    let judged = delays.chunks(1).filter_map(|delay| judge(facts, period, delay, &[]));
+    let proven = judged.filter(|late| late.verdict == Verdict::Invalid);
+    let mut reasons = Vec::from_iter(proven.filter_map(|late| late.reason()));
+    // An outage also stops the keys.
+    if reasons.contains(&Reason::NotServed) {
+        reasons.retain(|reason| *reason != Reason::StuckKey);
+    }
+    reasons.into_iter().for_each(|reason| check.add_reason(reason));
+}
+
 fn when(facts: &Facts<'_>, period: CalmPeriod) -> String {
     let from = period.from.as_seconds();
     let Some(to) = period.to else { return format!("after {from:.1} s") };

@@ -234,6 +234,14 @@ fn two_faults() -> Run {
 }
 
 #[test]
+fn the_first_delay_hides_no_later_one() {
+    let end = ShardEvent::End { unfinished: Some("no leader".to_owned()), is_stuck: true };
+    let check = two_faults().with(10..50, "write a fail busy").line(70, end).check();
+    assert_eq!(check.code(), Some("not-served"));
+    assert_eq!(check.facts["other_failures"], json!(["stuck-shard"]));
+}
+
+#[test]
 fn a_later_fault_does_not_undo_a_missed_limit() {
     let late = two_faults().with(10..25, "write b fail loading").with(25..26, "write b ok").check();
     assert_eq!(
