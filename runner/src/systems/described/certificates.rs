@@ -27,7 +27,7 @@ impl Authority {
     }
 
     fn new() -> Result<Self, Error> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = params("harness test authority", Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages.push(KeyCertSign);
@@ -41,7 +41,7 @@ impl Authority {
         if let Some(key) = keys.get(owner) {
             return Ok(Arc::clone(key));
         }
-        let key = KeyPair::generate().map_err(|error| format!("cannot make a key: {error}"))?;
+        let key = new_key().map_err(|error| format!("cannot make a key: {error}"))?;
         let text = key.serialize_pem();
         let lines = text.lines().filter(|line| !line.starts_with('-'));
         let secret = |line: &str| Secret { name: "private_key".to_owned(), value: line.to_owned() };
@@ -65,6 +65,11 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         Ok(params.signed_by(key, &self.issuer).map_err(failed)?.pem())
     }
+}
+
+/// Returns a key of the curve that most servers support. The default of the library is another, slower one.
+fn new_key() -> Result<KeyPair, Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 fn params(name: &str, hosts: Vec<String>) -> Result<CertificateParams, Error> {
