@@ -64,7 +64,8 @@ fn nodes(list: &MemberListResponse, hosts: Option<&Hosts>) -> BTreeMap<u64, Node
 /// Returns the node with this peer URL. Accepts both the address in the node's namespace and the
 /// address of its proxy.
 pub(super) fn node_at(url: &str) -> Option<NodeId> {
-    let address = *url.split_once("://")?.1.parse::<SocketAddrV4>().ok()?.ip();
+    let address = url.strip_prefix("http://").or(url.strip_prefix("https://"))?;
+    let address = *address.parse::<SocketAddrV4>().ok()?.ip();
     let [_, _, high, low] = address.octets();
     let apart = NodeId(u16::from_be_bytes([high, low]));
     let apart = Some(apart).filter(|node| netns::address(*node) == address);
@@ -222,7 +223,7 @@ mod tests {
         let list = MemberListResponse {
             members: vec![
                 member(u64::MAX, "http://10.77.0.1:2380"),
-                member(5, "http://10.77.1.44:2380"),
+                member(5, "https://10.77.1.44:2380"),
                 member(6, "http://10.78.0.3:2380"),
                 member(7, "unix://10.77.0.3:2380"),
                 member(8, "http://127.130.4.2:2380"),

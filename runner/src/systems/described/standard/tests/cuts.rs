@@ -58,6 +58,8 @@ struct Case {
     value: Value,
     /// The start of the request that makes the operation happen.
     effect: &'static str,
+    /// The distance between two cuts, in bytes.
+    step: usize,
 }
 
 impl Case {
@@ -70,6 +72,7 @@ impl Case {
             f: "write",
             value: json!(7),
             effect,
+            step: 1,
         }
     }
 
@@ -120,7 +123,7 @@ impl Case {
             self.play(Cut { budgets: [usize::MAX; 2], is_silent: false }).await;
         assert!(whole.starts_with("ok") && count == 1, "{whole}, {count} times");
         let mut outcomes = BTreeSet::new();
-        for (is_silent, step) in [(false, 1), (true, SILENT_STEP)] {
+        for (is_silent, step) in [(false, self.step), (true, self.step * SILENT_STEP)] {
             let requests = (0..=lengths[0]).step_by(step).map(|bytes| [bytes, usize::MAX]);
             let answers = (0..=lengths[1]).step_by(step).map(|bytes| [usize::MAX, bytes]);
             for cut in requests.chain(answers).map(|budgets| Cut { budgets, is_silent }) {
@@ -186,10 +189,12 @@ async fn a_cut_read_over_http_never_returns_the_start_of_a_value() {
 #[tokio::test]
 async fn a_cut_write_with_tls_never_fails_wrongly_and_is_sent_once() {
     let identity = Identity::new("n1", 4000);
+    // Each cut needs a handshake. No encrypted record is shorter than this step.
+    let step = if std::env::var_os("EXHAUSTIVE").is_some() { 1 } else { 22 };
     let case = |keys: &str, server: fn() -> Server, effect| {
         let acceptor = identity.acceptor();
         let keys = format!("{keys}\n{}", identity.keys(&identity));
-        Case::write(&keys, move || server().behind(acceptor.clone()), effect)
+        Case { step, ..Case::write(&keys, move || server().behind(acceptor.clone()), effect) }
     };
     case("[client]\nprotocol = 'redis'", || Server::redis(&[]), "SET k").check().await;
     case("[client]\nprotocol = 'etcd'", Server::etcd, "Put").check().await;

@@ -29,6 +29,7 @@ impl Identity {
     }
 
     /// Returns a server with this identity, which demands the same of its clients.
+    #[allow(deprecated, reason = "the build has only one provider of cryptography")]
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         let certificate = CertificateDer::from_pem_file(&self.0).unwrap();
         let mut roots = rustls::RootCertStore::empty();
