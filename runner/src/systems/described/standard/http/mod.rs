@@ -218,10 +218,12 @@ impl Transport for Operations {
             return not_sent("unsupported", "the file does not describe it".to_owned());
         };
         let version = match &self.versions {
-            Some(versions) if call.f == "cas" => versions.expected_by(call),
-            _ => Some(Version::new()),
+            Some(versions) if call.f == "cas" => match versions.expected_by(call) {
+                Ok(version) => version,
+                Err(reply) => return Ok(reply),
+            },
+            _ => Version::new(),
         };
-        let Some(version) = version else { return Ok(Reply::Conflict) };
         let answer = match template.fill(call, &version) {
             Ok(request) => connection.ask(request).await?,
             Err(why) => return not_sent("not-sent", why),

@@ -5,7 +5,7 @@
 
 use super::super::super::file::client::ClientKey;
 use super::super::results;
-use super::super::routing::Call;
+use super::super::routing::{Call, Reply};
 use super::response::Answer;
 use hyper::header::HeaderName;
 use parking_lot::Mutex;
@@ -32,8 +32,10 @@ struct Entry {
 pub(super) struct Versions {
     /// The name of each part, with its JSON pointer or its header.
     places: Vec<(String, String)>,
-    /// Oldest first. Within a key, no two entries have the same value or the same version.
+    /// Oldest first. Within a key, no two entries have the same value.
     entries: Mutex<VecDeque<Entry>>,
+    /// Set once a version has stood for two values. The store could then rightly accept a `cas` from another value.
+    reuse: Mutex<Option<ClientError>>,
 }
 
 impl Versions {
@@ -56,7 +58,7 @@ impl Versions {
             }
             places.push((part.name.clone(), place.to_owned()));
         }
-        Ok(Some(Self { places, entries: Mutex::default() }))
+        Ok(Some(Self { places, entries: Mutex::default(), reuse: Mutex::default() }))
     }
 
     /// Remembers the version in the answer to a read that has returned `value`.
@@ -80,7 +82,11 @@ impl Versions {
         }
         let key = read.key.map(str::to_owned);
         let mut entries = self.entries.lock();
-        entries.retain(|old| old.key != key || (old.value != value && old.version != version));
+        entries.retain(|old| old.key != key || old.value != value);
+        if entries.iter().any(|old| old.key == key && old.version == version) {
+            let why = "two values of a key had one version; correct `cas.version`, or remove `delete` if it resets versions";
+            *self.reuse.lock() = Some(ClientError::wrong_answer(why));
+        }
         if entries.len() == CAPACITY {
             entries.pop_front();
         }
@@ -90,14 +96,18 @@ impl Versions {
 
     pub(super) fn clear(&self) {
         self.entries.lock().clear();
+        *self.reuse.lock() = None;
     }
 
-    /// Returns the version with which the value that `cas` expects was last read.
-    pub(super) fn expected_by(&self, cas: &Call<'_>) -> Option<Version> {
-        let expected = cas.expected()?;
+    /// Returns the version with which the value that `cas` expects was last read, or why `cas` is not sent.
+    pub(super) fn expected_by(&self, cas: &Call<'_>) -> Result<Version, Reply> {
+        if let Some(error) = self.reuse.lock().clone() {
+            return Err(Reply::Error(error));
+        }
         let entries = self.entries.lock();
         let mut of_key = entries.iter().filter(|entry| entry.key.as_deref() == cas.key);
-        of_key.find(|entry| entry.value == *expected).map(|entry| entry.version.clone())
+        let found = of_key.find(|entry| Some(&entry.value) == cas.expected());
+        found.map(|entry| entry.version.clone()).ok_or(Reply::Conflict)
     }
 }
 

@@ -31,7 +31,7 @@ async fn a_mismatch_needs_both_another_value_and_a_refusal_by_the_store() {
         ("the value changed", answer(2, 6, "refused"), "fail mismatch", Some(5)),
         ("the read is lost", String::new(), "fail connection", None),
         ("the read has no version", without_tag, "info protocol: no `ETag`", None),
-        ("another value has the version", answer(2, 5, "done"), "fail conflict", None),
+        ("a version is reused", answer(2, 5, "done"), "info protocol: two values", None),
     ] {
         let server = Server::http(&answer);
         let mut client = TestClient::new(&system, "kv", &[server.address]);
