@@ -17,8 +17,7 @@ use std::panic::UnwindSafe;
 use std::path::PathBuf;
 
 /// The commands of the whole program that this one lacks.
-const ABSENT: &str =
-    "run init list shrink retest nightly merge hunt simulate serve clean generate node client backup";
+const ABSENT: &str = "run init list shrink retest nightly merge hunt simulate serve clean generate node client backup";
 
 #[derive(Debug, Parser)]
 #[command(
