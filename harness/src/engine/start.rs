@@ -8,7 +8,7 @@ use super::nemesis_hooks::NemesisHooks;
 use super::observer::groups::{Groups, OneGroup};
 use super::observer::shards::ShardObserver;
 use super::opening::show_wait;
-use super::sampler::Sampler;
+use super::sampler::{Sampler, note_starvation};
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
 use crate::engine::observer::{ClusterView, Nodes, Observer};
@@ -87,8 +87,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let collector =
         super::promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
     let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await;
-    let deployment = deployment
-        .map_err(|failure| super::sampler::note_starvation(sampler.as_deref(), failure))?;
+    let deployment = deployment.map_err(|error| note_starvation(sampler.as_deref(), error))?;
     sampler.iter().for_each(|sampler| sampler.include(deployment.clone()));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;

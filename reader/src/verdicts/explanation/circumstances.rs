@@ -168,7 +168,7 @@ pub(in crate::verdicts) fn fault_sentence(
 ) -> Option<String> {
     check.violations.first()?;
     let all = effects(facts.injections, facts.observations);
-    let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.into_of(time)));
+    let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(time)));
     let active = earlier.iter().filter(|fault| fault.overlaps(time, time)).take(FAULTS_LIMIT);
     let active = Vec::from_iter(active.map(|fault| fault.sentence(None, time))).join("; ");
     Some(match earlier.iter().max_by_key(|fault| fault.end) {

@@ -83,7 +83,7 @@ impl Injection {
     }
 
     /// Returns what the fault had done by `time`. Until the power fails, a power loss only slows down syncs.
-    pub(super) fn into_of(self, time: Nanos) -> Option<Self> {
+    pub(super) fn seen_at(self, time: Nanos) -> Option<Self> {
         if self.start <= time {
             return Some(self);
         }

@@ -182,7 +182,7 @@ impl Origin {
             );
         }
         let all = effects(facts.injections, facts.observations);
-        let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.into_of(to)));
+        let earlier = Vec::from_iter(all.into_iter().filter_map(|fault| fault.seen_at(to)));
         let suspects = self.suspects(check);
         let own = Vec::from_iter(earlier.iter().filter(|fault| hits(fault, &suspects)));
         // A replica keeps its damage, and a system that is stuck stays so.
