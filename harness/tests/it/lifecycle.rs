@@ -238,7 +238,7 @@ ready = "test -e $HARNESS_SHARED/up"
 fn kinds_start_in_order_and_a_node_that_exits_on_purpose_is_started_again() {
     let Some(place) = place_with(SERVICES) else { return };
     place.valid(&format!("{RUN} --rate 40 --schedule kill.toml --min-time 3s"));
-    assert_eq!(check(&place, "crashes")["facts"]["restarts"], 2);
+    assert_eq!(check(&place, "crashes")["restarts"], 2);
 }
 
 #[test]
