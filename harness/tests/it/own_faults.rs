@@ -47,7 +47,10 @@ fn a_command_may_stop_its_node_and_one_that_hangs_is_no_effect() {
     place.file("my.toml", schedule(&[(200, "stop", "n2"), (200, "hang", "n3")]));
     let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml"));
     assert_eq!(left.code, 2, "`hang` was not tested: {} {}", left.stdout, left.stderr);
-    assert_eq!(receipt(&place, 1)["reason"], "n2 gave evidence: n2 said to 10.77.0.1");
+    // A command that is repeated gets the next peer.
+    let reason = receipt(&place, 1)["reason"].as_str().unwrap().to_owned();
+    let peer = reason.strip_prefix("n2 gave evidence: n2 said to ");
+    assert!(matches!(peer, Some("10.77.0.1" | "10.77.0.3")), "{reason}");
     let why = "could not be injected: `inject` for n3 did not end within 1s";
     assert_eq!(receipt(&place, 2)["reason"], why);
     assert_eq!(place.read("system/n3"), "prepare\nheal\n");
