@@ -1,4 +1,4 @@
-//! Decides whose files a replay runs: those of the current checkout, or those of the original run.
+//! Decides whether a replay takes its files from the current checkout or from the original run.
 
 use super::Plan;
 use crate::systems::{Lifecycle, OWN_PROGRAM, is_file};

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Into how many intervals the tables divide a stall.
 const INTERVALS: u64 = 4;
 const OPERATION_ROWS: usize = 8;
-/// How many lines are quoted besides those that repeat.
+/// How many lines are quoted in addition to the repeating lines.
 const RARE_LINES: usize = 4;
 
 pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> Vec<Exhibit> {

@@ -263,7 +263,7 @@ impl Origin {
         Vec::from_iter(self.failing_node(check.violations.first()))
     }
 
-    /// Returns the last restart of a node whose state is wrong, or the last crash before a write was missed. It is named
+    /// Returns the last restart of a node with a wrong state, or the last crash before a write was missed. It is named
     /// whatever its rank.
     fn last_restart<'a>(&self, check: &Check, faults: &[&'a Injection]) -> Option<&'a Injection> {
         // Either node of two contradicting revisions may be the wrong one.

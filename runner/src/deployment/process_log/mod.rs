@@ -331,7 +331,7 @@ impl ProcessLog {
         codes.any(|code| status == ExitStatus::Code(*code))
     }
 
-    /// Returns whether a node has exited in order to be started again. One that was told to leave, or that may refuse
+    /// Returns whether a node has exited in order to be started again. A node that was told to leave, or that may refuse
     /// damaged files, is left to its fault.
     pub(super) fn awaits_restart(&self, node: NodeId) -> bool {
         if self.pid(node).is_some() || self.may_exit(node) || self.damaged.contains(&node) {

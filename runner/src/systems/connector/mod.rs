@@ -40,7 +40,7 @@ pub(crate) struct Preamble {
 /// Opens connections to the nodes. The default has no TLS.
 #[derive(Clone, Default)]
 pub struct Connector {
-    /// Returns the settings of the current run, whose paths and addresses differ from those of other runs.
+    /// Returns the settings of the current run. Paths and addresses differ from run to run.
     pub(crate) tls: Option<Arc<dyn Fn() -> TlsSettings + Send + Sync>>,
     pub(crate) preamble: Preamble,
 }

@@ -127,7 +127,7 @@ impl Lifecycle {
         unset
     }
 
-    /// Checks that no command reads a variable of `environment` whose placeholders it cannot have.
+    /// Checks that each command has the placeholders of the `environment` variables that it reads.
     pub(in super::super) fn check_environment(&self) -> Result<(), String> {
         let file = &self.description;
         for (key, command, scope) in [

@@ -1,4 +1,4 @@
-//! The versions that reads have shown, for a `cas` whose store compares versions instead of values.
+//! The versions that reads have shown. A `cas` needs them if the store compares versions instead of values.
 //!
 //! A `cas` sends the version with which its expected value was last read, even if the key has changed since. So the
 //! store itself must refuse it. If the client refused it, a store that ignores the condition would pass.
