@@ -101,7 +101,8 @@ impl Cluster {
         let others = self.addresses.iter().filter(|(other, _)| **other != id);
         let peers = child::encode_peers(others.map(|(other, (peer, _))| (other, *peer)));
         let (peer, client) = self.addresses[&id];
-        let (data, bytes) = (data.display(), self.snapshot_bytes);
+        let data = data.display();
+        let bytes = self.snapshot_bytes;
         let settings = format!("{id}|{data}|{peer}|{client}|{bytes}|{peers}");
         self.running.insert(id, child::start(&[], SETTINGS, &settings));
     }
@@ -179,11 +180,13 @@ async fn write(client: &mut KvClient<Channel>, key: u64, size: usize) -> bool {
 
 /// Writes this many keys at least once, and returns how long that took.
 async fn load(cluster: &Cluster, keys: u64, size: usize) -> Duration {
-    let (start, next) = (Instant::now(), Arc::new(AtomicU64::new(0)));
+    let start = Instant::now();
+    let next = Arc::new(AtomicU64::new(0));
     let client = cluster.client(cluster.leader().await).await;
     let mut tasks = tokio::task::JoinSet::new();
     for _ in 0..LOADERS {
-        let (mut client, next) = (client.clone(), Arc::clone(&next));
+        let mut client = client.clone();
+        let next = Arc::clone(&next);
         tasks.spawn(async move {
             loop {
                 let key = next.fetch_add(1, Relaxed);
@@ -209,9 +212,11 @@ async fn measure(
 ) -> Vec<(Instant, Duration)> {
     let mut tasks = tokio::task::JoinSet::new();
     for writer in 0..WRITERS {
-        let (mut client, stop) = (client.clone(), Arc::clone(&stop));
+        let mut client = client.clone();
+        let stop = Arc::clone(&stop);
         tasks.spawn(async move {
-            let (mut samples, mut key) = (Vec::new(), writer * 7919);
+            let mut samples = Vec::new();
+            let mut key = writer * 7919;
             while !stop.load(Relaxed) {
                 key = (key * 6_364_136_223 + 1_442_695) % keys;
                 let start = Instant::now();
@@ -259,9 +264,11 @@ async fn snapshot(mebibytes: u64) {
     let took = load(&cluster, keys, 4 << 10).await;
     println!("{mebibytes} MiB in {keys} keys of 4 KiB, written in {:.1} s", took.as_secs_f64());
     let leader = cluster.leader().await;
-    let (stop, client) = (Arc::new(AtomicBool::new(false)), cluster.client(leader).await);
+    let stop = Arc::new(AtomicBool::new(false));
+    let client = cluster.client(leader).await;
     let writers = tokio::spawn(measure(client, keys, Arc::clone(&stop)));
-    let (mut periods, start) = (SnapshotPeriods::default(), Instant::now());
+    let mut periods = SnapshotPeriods::default();
+    let start = Instant::now();
     while !periods.is_enough() {
         assert!(
             start.elapsed() < MEASURE_TIMEOUT,
@@ -285,7 +292,8 @@ async fn snapshot(mebibytes: u64) {
         let chosen = samples.iter().filter(|(at, took)| whole(*at, *took));
         Quantiles::of(chosen.map(|(_, took)| *took).collect())
     };
-    let (without, with) = (when(false), when(true));
+    let without = when(false);
+    let with = when(true);
     println!("{:>23} no snapshot: {without}", format!("{:.0} s", periods.spans.1.as_secs_f64()));
     println!(
         "{:>9} a snapshot on some node: {with}",
@@ -299,7 +307,8 @@ async fn snapshot(mebibytes: u64) {
     );
     for id in 1..=3 {
         let status = cluster.status(id).await.unwrap();
-        let (snapshot, wal) = (status.snapshot.unwrap(), status.wal.unwrap());
+        let snapshot = status.snapshot.unwrap();
+        let wal = status.wal.unwrap();
         println!(
             "node {id}{}: {} snapshots, the last of {} MiB, slowest {} ms; slowest sync {} ms; {} MiB resident",
             if id == leader { " (leader)" } else { "" },

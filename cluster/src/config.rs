@@ -38,7 +38,8 @@ pub struct Lease {
 impl Config {
     /// Returns the settings of a correct node with default limits.
     pub fn new(id: NodeId, configuration: Configuration) -> Config {
-        let (limits, bugs) = (Limits::default(), Bugs::NONE);
+        let limits = Limits::default();
+        let bugs = Bugs::NONE;
         Config { id, configuration, limits, election_beats: 3, lease: None, bugs }
     }
 

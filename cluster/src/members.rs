@@ -27,9 +27,13 @@ pub(crate) fn encode(configuration: &Configuration) -> Vec<u8> {
 /// Decodes a configuration. Returns `None` if `bytes` contains anything else.
 pub(crate) fn decode(mut bytes: &[u8]) -> Option<Configuration> {
     let mut set = || Some(take_list(&mut bytes, take_number)?.into_iter().collect());
-    let [voters, outgoing, learners] = [set()?, set()?, set()?];
+    let voters = set()?;
+    let outgoing = set()?;
+    let learners = set()?;
     let address = |input: &mut &[u8]| {
-        Some((take_number(input)?, str::from_utf8(take_slice(input)?).ok()?.into()))
+        let id = take_number(input)?;
+        let text = str::from_utf8(take_slice(input)?).ok()?;
+        Some((id, text.into()))
     };
     let addresses = take_list(&mut bytes, address)?.into_iter().collect();
     bytes.is_empty().then_some(Configuration { voters, outgoing, learners, addresses })

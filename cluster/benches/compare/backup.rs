@@ -30,11 +30,14 @@ pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
     print_line("writing 1 GiB")?;
     fill_gibibyte(&cluster).await?;
     fill(&cluster).await?;
-    let (mut without, mut with) = (Vec::new(), Vec::new());
-    let (mut growth, mut seconds) = (Vec::new(), Vec::new());
+    let mut without = Vec::new();
+    let mut with = Vec::new();
+    let mut growth = Vec::new();
+    let mut seconds = Vec::new();
     for _ in 0..options.rounds {
         let leader = &cluster.members[cluster.leader().await?];
-        let (pid, address) = (leader.pid().ok_or("the leader has ended")?, leader.client);
+        let pid = leader.pid().ok_or("the leader has ended")?;
+        let address = leader.client;
         let (seen, before) = with_peak_memory(pid, window(&cluster, None, LOAD, WINDOW)).await?;
         print_window("without", LOAD, &seen)?;
         without.push(seen);
@@ -43,7 +46,9 @@ pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
         let (seen, during) = with_peak_memory(pid, window(&cluster, None, LOAD, WINDOW)).await?;
         let (summary, took) = copying.await??;
         print_window("backup ", LOAD, &seen)?;
-        let (keys, size, took) = (summary.keys, summary.bytes >> 20, took.as_secs_f64());
+        let keys = summary.keys;
+        let size = summary.bytes >> 20;
+        let took = took.as_secs_f64();
         print_line(&format!(
             "  {keys} keys, {size} MiB in {took:.1} s; the leader's peak memory was {before:.0} MiB \
              before and {during:.0} MiB meanwhile"
@@ -88,7 +93,9 @@ async fn fill_gibibyte(cluster: &Cluster) -> Result<()> {
 /// Takes a backup into a temporary file, and returns how long that took.
 fn take(node: SocketAddr) -> Result<(Summary, Duration)> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (folder, source, start) = (tempfile::tempdir()?, Source::new(vec![node]), Instant::now());
+    let folder = tempfile::tempdir()?;
+    let source = Source::new(vec![node]);
+    let start = Instant::now();
     let file = folder.path().join("backup");
     let summary = runtime.block_on(backup::take(&source, &file, std::future::pending(), |_| {}))?;
     Ok((summary, start.elapsed()))
@@ -96,7 +103,8 @@ fn take(node: SocketAddr) -> Result<(Summary, Duration)> {
 
 /// Returns the result of `work`, and the most resident memory that a process had meanwhile, in MiB.
 async fn with_peak_memory<T>(pid: u32, work: impl Future<Output = Result<T>>) -> Result<(T, f64)> {
-    let (mut work, mut peak) = (std::pin::pin!(work), 0.0_f64);
+    let mut work = std::pin::pin!(work);
+    let mut peak = 0.0_f64;
     loop {
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
         let field = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));

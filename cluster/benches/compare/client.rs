@@ -86,7 +86,8 @@ impl Client {
             Client::Etcd(etcd) => {
                 let status = etcd.status().await?;
                 let member = status.header.map_or(0, |header| header.member);
-                let (leads, has_leader) = (status.leader == member, status.leader != 0);
+                let leads = status.leader == member;
+                let has_leader = status.leader != 0;
                 MemberStatus { leads, has_leader, syncs: None }
             }
         })

@@ -43,11 +43,13 @@ impl CpuSample {
     /// Returns the CPU time used since an earlier sample.
     pub(crate) fn since(&self, earlier: &CpuSample) -> CpuUsage {
         let seconds = (self.at - earlier.at).as_secs_f64();
-        let (servers, client) = (self.servers - earlier.servers, self.client - earlier.client);
+        let servers = self.servers - earlier.servers;
+        let client = self.client - earlier.client;
         let own = servers + client + (self.idle - earlier.idle);
         let others = (self.everyone - earlier.everyone).saturating_sub(own);
         let cores = |micros: u64| micros as f64 / 1e6 / seconds;
-        let (client_cores, others_cores) = (cores(client), cores(others));
+        let client_cores = cores(client);
+        let others_cores = cores(others);
         CpuUsage { seconds, servers_us: servers, client_cores, others_cores }
     }
 }

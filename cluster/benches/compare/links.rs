@@ -58,7 +58,8 @@ impl SharedNetwork {
     fn send(&self, from: usize, bytes: usize) -> Option<Instant> {
         let uplink = &mut self.lock().uplinks[from];
         uplink.bytes += bytes as u64;
-        let (takes, now) = (bytes as f64 / uplink.rate? as f64, Instant::now());
+        let takes = bytes as f64 / uplink.rate? as f64;
+        let now = Instant::now();
         uplink.busy_until = uplink.busy_until.max(now) + Duration::from_secs_f64(takes);
         (uplink.busy_until > now + BURST).then(|| uplink.busy_until - BURST)
     }
@@ -73,7 +74,8 @@ impl Links {
         let uplink = Uplink { bytes: 0, rate: None, busy_until: Instant::now() };
         let network = Network { uplinks: vec![uplink; peers.len()], cut: BTreeSet::new() };
         let network = SharedNetwork(Arc::new(Mutex::new(network)));
-        let (mut addresses, mut proxies) = (BTreeMap::new(), JoinSet::new());
+        let mut addresses = BTreeMap::new();
+        let mut proxies = JoinSet::new();
         for from in 0..peers.len() {
             for (to, peer) in peers.iter().enumerate().filter(|(to, _)| *to != from) {
                 let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -100,8 +102,8 @@ impl Links {
     }
 
     /// Holds back all bytes between two nodes. The connections stay open, as in a real partition.
-    pub(crate) fn cut(&self, one: usize, other: usize) {
-        self.network.lock().cut.extend([(one, other), (other, one)]);
+    pub(crate) fn cut(&self, a: usize, b: usize) {
+        self.network.lock().cut.extend([(a, b), (b, a)]);
     }
 
     pub(crate) fn heal(&self) {
@@ -117,13 +119,15 @@ async fn proxy(
 ) -> io::Result<()> {
     let mut connections = JoinSet::new();
     loop {
-        let ((mut caller, _), network) = (listener.accept().await?, network.clone());
+        let (mut caller, _) = listener.accept().await?;
+        let network = network.clone();
         while connections.try_join_next().is_some() {}
         connections.spawn(async move {
             let mut called = TcpStream::connect(peer).await?;
             caller.set_nodelay(true)?;
             called.set_nodelay(true)?;
-            let (caller, called) = (caller.split(), called.split());
+            let caller = caller.split();
+            let called = called.split();
             tokio::select! {
                 ended = copy(caller.0, called.1, (from, to), &network) => ended,
                 ended = copy(called.0, caller.1, (to, from), &network) => ended,

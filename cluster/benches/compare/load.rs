@@ -163,7 +163,8 @@ pub(crate) async fn window(
     length: Duration,
 ) -> Result<Window> {
     let leader = &cluster.members[cluster.leader().await?];
-    let (servers, idle) = (cluster.pids(), idle.map(Cluster::pids).unwrap_or_default());
+    let servers = cluster.pids();
+    let idle = idle.map(Cluster::pids).unwrap_or_default();
     let syncs = cluster.syncs().await?;
     let meter = Arc::new(Meter::default());
     let mut clients = JoinSet::new();
@@ -181,7 +182,8 @@ pub(crate) async fn window(
         Load::WriteStream(streams, outstanding) | Load::ReadStream(streams, outstanding) => {
             for number in 0..streams {
                 let client = leader.connect(cluster.system).await?;
-                let (keys, meter) = (Keys(number as u64), Arc::clone(&meter));
+                let keys = Keys(number as u64);
+                let meter = Arc::clone(&meter);
                 clients.spawn(async move {
                     if let Err(error) = session(client, load, outstanding, keys, &meter).await {
                         meter.results().complaints.insert(error.to_string(), 1);
@@ -215,7 +217,8 @@ pub(crate) async fn window(
 /// Runs a closed-loop client with one outstanding operation.
 async fn unary(mut client: Client, load: Load, mut keys: Keys, meter: Arc<Meter>) {
     loop {
-        let (key, began) = (keys.next(), Instant::now());
+        let key = keys.next();
+        let began = Instant::now();
         let result = match load {
             Load::Read(_) => client.get(key).await,
             _ => client.put(key, value()).await,

@@ -99,7 +99,9 @@ async fn until_stopped(work: impl Future<Output = Result<()>>) -> Result<()> {
 }
 
 fn parse_arguments(arguments: &[String]) -> Result<Options> {
-    let (window, rounds, kills) = (Duration::from_secs(5), 3, 20);
+    let window = Duration::from_secs(5);
+    let rounds = 3;
+    let kills = 20;
     let mut options = Options { rows: Vec::new(), window, rounds, kills, write: None };
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
@@ -128,7 +130,8 @@ fn parse_arguments(arguments: &[String]) -> Result<Options> {
 async fn compare(options: &Options) -> Result<()> {
     let version = processes::etcd_version();
     let ours = env!("CARGO_PKG_VERSION");
-    let (window, rounds) = (options.window.as_secs(), options.rounds);
+    let window = options.window.as_secs();
+    let rounds = options.rounds;
     let etcd = version.as_ref().map_or("no etcd here".to_owned(), |v| format!("etcd {v}"));
     let setting = format!(
         "cluster {ours}, {etcd}; 3 nodes each on one disk, every write synced, heartbeat {} ms, election timeout \

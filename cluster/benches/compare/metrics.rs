@@ -21,14 +21,15 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Measures two new clusters, because one that has served other rows has a longer log.
 pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
-    let (with, without) =
-        (Cluster::start_with_metrics().await?, Cluster::start(System::Ours).await?);
+    let with = Cluster::start_with_metrics().await?;
+    let without = Cluster::start(System::Ours).await?;
     let mut lines = Vec::new();
     for (load, how) in [
         (Load::Write(256), "256 clients, unary"),
         (Load::WriteStream(4, 64), "4 session streams of 64"),
     ] {
-        let (mut scraped, mut plain) = (Vec::new(), Vec::new());
+        let mut scraped = Vec::new();
+        let mut plain = Vec::new();
         // The order is ABBA, so that a machine that slows down favours neither cluster.
         for turn in 0..2 * options.rounds {
             if matches!(turn % 4, 0 | 3) {

@@ -227,7 +227,8 @@ impl Cluster {
     pub(crate) async fn leader(&self) -> Result<usize> {
         let end = Instant::now() + START_TIMEOUT;
         loop {
-            let (mut leader, mut knowing) = (None, 0);
+            let mut leader = None;
+            let mut knowing = 0;
             for (place, member) in self.members.iter().enumerate() {
                 let Ok(mut client) = member.connect(self.system).await else { continue };
                 let Ok(status) = client.status().await else { continue };
@@ -290,8 +291,10 @@ pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
         );
     };
     let mut config = Config::new(id.parse()?, PathBuf::from(data));
-    (config.listen_peer, config.listen_client) = (peer.parse()?, client.parse()?);
-    (config.heartbeat, config.election) = (HEARTBEAT, Duration::from_millis(election_ms.parse()?));
+    config.listen_peer = peer.parse()?;
+    config.listen_client = client.parse()?;
+    config.heartbeat = HEARTBEAT;
+    config.election = Duration::from_millis(election_ms.parse()?);
     config.parent_death_signal = true;
     for peer in peers {
         let (id, address) = peer.split_once('=').ok_or("a peer is ID=ADDRESS")?;
@@ -299,7 +302,8 @@ pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
     }
     let mut options = node::Options::default();
     options.listen_metrics = (!metrics.is_empty()).then(|| metrics.parse()).transpose()?;
-    (options.relays, options.shards) = (relays.parse()?, shards.parse()?);
+    options.relays = relays.parse()?;
+    options.shards = shards.parse()?;
     Ok(node::run_with(config, options)?)
 }
 

@@ -67,7 +67,8 @@ async fn savings(options: &Options) -> Result<Vec<Line>> {
         let mut figures = [Vec::new(), Vec::new()];
         for _ in 0..options.rounds {
             for ((cluster, figures), relays) in clusters.iter().zip(&mut figures).zip([0, RELAYS]) {
-                let (leader, links) = (cluster.leader().await?, cluster.links()?);
+                let leader = cluster.leader().await?;
+                let links = cluster.links()?;
                 links.limit(leader, limit);
                 let mut writers = Writers::default();
                 writers.add(&cluster.members[leader], WRITERS, b"").await?;

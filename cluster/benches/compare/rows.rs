@@ -54,7 +54,8 @@ impl Pair {
 pub(crate) fn print_window(system: &str, load: Load, window: &Window) -> Result<()> {
     let load = format!("{load:?}");
     let syncs = window.syncs.map_or(String::new(), |syncs| format!(", {syncs} syncs"));
-    let (others, failures) = (window.used.others_cores, window.failures);
+    let others = window.used.others_cores;
+    let failures = window.failures;
     let failed = if failures > 0 { format!(", {failures} FAILED") } else { String::new() };
     let mark = if others > OTHER_CORES_MAX { " (disturbed)" } else { "" };
     Ok(print_line(&format!(
@@ -172,7 +173,8 @@ async fn reads(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
 }
 
 async fn failover(pair: &mut Pair, options: &Options) -> Result<Vec<Line>> {
-    let (mut ours, mut etcd) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut etcd = Vec::new();
     for _ in 0..options.kills {
         ours.push(print_downtime("ours", kill_leader(&mut pair.ours).await?)?);
         if let Some(cluster) = &mut pair.etcd {

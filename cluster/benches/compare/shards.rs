@@ -34,10 +34,10 @@ pub(crate) async fn measure(options: &Options) -> Result<Vec<Line>> {
 }
 
 async fn writes(options: &Options) -> Result<Vec<Line>> {
-    let one = Layout { has_links: true, ..Layout::default() };
-    let many = Layout { nodes: 3 * SHARDS as usize, shards: SHARDS, ..one };
+    let single = Layout { has_links: true, ..Layout::default() };
+    let many = Layout { nodes: 3 * SHARDS as usize, shards: SHARDS, ..single };
     let clusters =
-        [(Cluster::start_with(one).await?, 1), (Cluster::start_with(many).await?, SHARDS)];
+        [(Cluster::start_with(single).await?, 1), (Cluster::start_with(many).await?, SHARDS)];
     let mut rates = [Vec::new(), Vec::new()];
     for _ in 0..options.rounds {
         for ((cluster, groups), rates) in clusters.iter().zip(&mut rates) {
@@ -57,13 +57,13 @@ async fn writes(options: &Options) -> Result<Vec<Line>> {
             rates.push(rate);
         }
     }
-    let [one, many] = rates.map(|rates| median(rates.into_iter()));
+    let [single, many] = rates.map(|rates| median(rates.into_iter()));
     let what =
         format!("writes with {} kB/s at each node, {WRITERS} clients a group", NODE_RATE / 1000);
     Ok(vec![
-        Line::alone(format!("{what}: 1 group of 3 nodes"), one, "/s"),
+        Line::alone(format!("{what}: 1 group of 3 nodes"), single, "/s"),
         Line::alone(format!("{what}: {SHARDS} shards on {} nodes", 3 * SHARDS), many, "/s"),
-        Line::alone(format!("{what}: {SHARDS} shards beside 1 group"), many / one, "×"),
+        Line::alone(format!("{what}: {SHARDS} shards beside 1 group"), many / single, "×"),
     ])
 }
 
@@ -74,7 +74,8 @@ async fn idle(options: &Options) -> Result<Vec<Line>> {
     let sample = || cluster.pids().iter().map(|pid| cpu::sample(&[*pid], &[])).collect();
     let before: Result<Vec<_>> = sample();
     sleep(options.window).await;
-    let (after, mut lines): (Result<Vec<_>>, _) = (sample(), Vec::new());
+    let after: Result<Vec<_>> = sample();
+    let mut lines = Vec::new();
     let leaders = leaders(&cluster, IDLE_SHARDS).await?;
     for (node, (before, after)) in before?.iter().zip(after?).enumerate() {
         let used = after.since(before);
@@ -89,12 +90,17 @@ async fn idle(options: &Options) -> Result<Vec<Line>> {
 async fn leaders(cluster: &Cluster, shards: u32) -> Result<Vec<usize>> {
     let end = Instant::now() + START_TIMEOUT;
     while Instant::now() < end {
-        let (mut map, mut leaders) = (Vec::new(), BTreeMap::new());
+        let mut map = Vec::new();
+        let mut leaders = BTreeMap::new();
         for (node, member) in cluster.members.iter().enumerate() {
             let mut client = ShardsClient::new(connect(member.client).await?);
             let list = client.list(ListShardsRequest::default()).await?.into_inner();
-            leaders
-                .extend(list.replicas.iter().filter(|one| one.leads).map(|one| (one.group, node)));
+            leaders.extend(
+                list.replicas
+                    .iter()
+                    .filter(|replica| replica.leads)
+                    .map(|replica| (replica.group, node)),
+            );
             map = list.shards;
         }
         let found: Vec<_> = map.iter().filter_map(|shard| leaders.remove(&shard.group)).collect();

@@ -70,6 +70,7 @@ fn count(number: u64) -> String {
 pub(crate) fn median(figures: impl Iterator<Item = f64>) -> f64 {
     let mut figures: Vec<f64> = figures.collect();
     figures.sort_by(f64::total_cmp);
-    let (low, high) = (figures[(figures.len() - 1) / 2], figures[figures.len() / 2]);
+    let low = figures[(figures.len() - 1) / 2];
+    let high = figures[figures.len() / 2];
     f64::midpoint(low, high)
 }

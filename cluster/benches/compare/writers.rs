@@ -33,8 +33,10 @@ impl Writers {
     pub(crate) async fn add(&mut self, node: &Member, count: u64, prefix: &[u8]) -> Result<()> {
         let client = node.connect(System::Ours).await?;
         for number in 0..count {
-            let (mut client, results) = (client.clone(), Arc::clone(&self.results));
-            let (mut keys, prefix) = (Keys(number), prefix.to_vec());
+            let mut client = client.clone();
+            let results = Arc::clone(&self.results);
+            let mut keys = Keys(number);
+            let prefix = prefix.to_vec();
             self.tasks.spawn(async move {
                 loop {
                     let key = [&prefix[..], &keys.next()].concat();
@@ -58,7 +60,8 @@ impl Writers {
         counter: impl Fn() -> u64,
     ) -> Result<(f64, f64)> {
         sleep(WARM_UP).await;
-        let (start, before) = (Instant::now(), counter());
+        let start = Instant::now();
+        let before = counter();
         *lock(&self.results) = Results::default();
         sleep(window).await;
         let Results { acknowledged, last_error } = std::mem::take(&mut *lock(&self.results));

@@ -122,7 +122,9 @@ impl Writer {
         // Another writer may have given the locked file its final name meanwhile.
         refuse_existing(path)?;
         let header = Header { is_closed: false, length: 0, started_us: now_us(), ended_us: 0 };
-        let (path, partial, contents) = (path.to_owned(), Some(partial), Contents::default());
+        let path = path.to_owned();
+        let partial = Some(partial);
+        let contents = Contents::default();
         let mut writer =
             Writer { file, path, partial, header, crc: 0, handed_over: 0, is_open: true, contents };
         writer.clear()?;
@@ -131,7 +133,9 @@ impl Writer {
 
     /// Discards all records. Must not be called after a seal.
     pub(super) fn clear(&mut self) -> Result<(), BackupError> {
-        (self.header.length, self.crc, self.handed_over) = (HEADER_SIZE as u64, 0, 0);
+        self.header.length = HEADER_SIZE as u64;
+        self.crc = 0;
+        self.handed_over = 0;
         self.contents = Contents::default();
         self.change(|writer| writer.file.set_len(0))
     }
@@ -259,7 +263,8 @@ impl Reader {
             return Err(damaged("it is not a regular file".to_owned()));
         }
         let read = || {
-            let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+            let mut file = File::open(path)?;
+            let mut bytes = Vec::new();
             file.by_ref().take(HEADER_SIZE as u64).read_to_end(&mut bytes)?;
             io::Result::Ok(Header::decode(&bytes).map(|header| (file, header)))
         };
@@ -268,21 +273,25 @@ impl Reader {
             Ok(opened) => opened,
             Err(_) => read().map_err(&failed)?.map_err(damaged)?,
         };
-        let (size, sealed) = (file.metadata().map_err(failed)?.len(), header.length);
+        let size = file.metadata().map_err(failed)?.len();
+        let sealed = header.length;
         if size < sealed {
             return Err(damaged(format!("it was cut after {size} of {sealed} bytes")));
         }
         if size > sealed && header.is_closed {
             return Err(damaged(format!("it has {size} bytes, but was written with {sealed}")));
         }
-        let (file, contents) = (BufReader::new(file), Contents::default());
-        let (path, offset) = (path.to_owned(), HEADER_SIZE as u64);
+        let file = BufReader::new(file);
+        let contents = Contents::default();
+        let path = path.to_owned();
+        let offset = HEADER_SIZE as u64;
         Ok(Reader { file, path, header, offset, crc: 0, contents })
     }
 
     /// Returns the next record, or `None` after the last one.
     pub(super) fn next_part(&mut self) -> Result<Option<Part>, BackupError> {
-        let (at, left) = (self.offset, self.header.length.saturating_sub(self.offset));
+        let at = self.offset;
+        let left = self.header.length.saturating_sub(self.offset);
         if left == 0 && self.contents.has_state {
             return Ok(None);
         }

@@ -57,7 +57,8 @@ pub(super) fn read(
     let mut store = Store::import(Bugs::NONE, blocks).map_err(|error| {
         error.downcast::<BackupError>().unwrap_or_else(|error| reader.damaged(error.to_string()))
     })?;
-    let (claimed, held) = (reader.contents.first_revision(), store.applied());
+    let claimed = reader.contents.first_revision();
+    let held = store.applied();
     if claimed != held {
         return Err(reader.damaged(format!("it claims revision {claimed} and holds {held}")));
     }
@@ -75,7 +76,9 @@ pub(super) fn read(
     }
     let summary = reader.summary();
     if let Some(revision) = revision.filter(|revision| *revision != store.applied()) {
-        let (file, first, last) = (file.display(), summary.first_revision, summary.last_revision);
+        let file = file.display();
+        let first = summary.first_revision;
+        let last = summary.last_revision;
         let message = format!("{file} holds revisions {first} to {last}, not revision {revision}");
         return Err(BackupError::Refused(message));
     }

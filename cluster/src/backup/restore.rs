@@ -92,11 +92,7 @@ pub fn restore(
     let (summary, old) = read(file, *revision, &mut progress)?;
     let last = Position { index: first_revision(&summary, now_us())?, term: summary.last_term + 1 };
     let store = old.restored_at(last.index);
-    let address = |(id, address): (&NodeId, &Option<SocketAddr>)| {
-        Some((*id, address.as_ref()?.to_string().into()))
-    };
-    let addresses = founders.iter().filter_map(address).collect();
-    let configuration = Configuration { addresses, ..Configuration::of(founders.keys().copied()) };
+    let configuration = founding_configuration(founders);
     let snapshot = Snapshot { last, configuration: Arc::new(configuration) };
     let ids = RESTORED_CLUSTERS;
     let cluster = ids.start + RandomState::new().hash_one(last.index) % (ids.end - ids.start);
@@ -116,7 +112,9 @@ pub fn restore(
             let disk = Directory::open(&path).map_err(NodeError::from)?;
             found(Arc::new(disk), node, cluster, &snapshot, &store)?;
             // Only root can give files away. Anyone else keeps them.
-            existing.iter().for_each(|owner| drop(give(&path, owner)));
+            if let Some(owner) = &existing {
+                drop(give(&path, owner));
+            }
         }
         let publish = || {
             handle.sync_all()?;
@@ -141,6 +139,15 @@ pub fn restore(
         dropped_keys: (old.key_count() - store.key_count()) as u64,
         directories: founders.keys().map(|id| (*id, data.join(name(*id)))).collect(),
     })
+}
+
+/// Returns the configuration in which all founders vote, with the addresses that are known.
+fn founding_configuration(founders: &BTreeMap<NodeId, Option<SocketAddr>>) -> Configuration {
+    let addresses = founders
+        .iter()
+        .filter_map(|(id, address)| Some((*id, address.as_ref()?.to_string().into())))
+        .collect();
+    Configuration { addresses, ..Configuration::of(founders.keys().copied()) }
 }
 
 /// Returns the revision at which the new cluster begins.

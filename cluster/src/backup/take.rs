@@ -184,7 +184,8 @@ struct Transfer<'a, P> {
 impl<P: FnMut(Progress)> Transfer<'_, P> {
     /// Tries the nodes in turn. With `follow`, this ends only with an error.
     async fn run(&mut self) -> Result<(), BackupError> {
-        let (mut served, mut broken_copies) = (Instant::now(), 0);
+        let mut served = Instant::now();
+        let mut broken_copies = 0;
         // The last interruption of each node since a node has served.
         let mut problems: BTreeMap<SocketAddr, Interruption> = BTreeMap::new();
         for &node in self.source.nodes.iter().cycle() {
@@ -238,7 +239,8 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
             Ok(Err(reason)) => return Ok(Some(Interruption::new(reason))),
             Err(_) => return Ok(Some(Interruption::new("no answer"))),
         };
-        let (mut patience, mut sealed) = (self.source.attempt(), None::<Instant>);
+        let mut patience = self.source.attempt();
+        let mut sealed = None::<Instant>;
         let mut is_dirty = false;
         loop {
             let part = match next_part(&mut stream, patience).await {
@@ -265,7 +267,8 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
                 return Ok(None);
             } else if sealed.is_none_or(|at| is_dirty && at.elapsed() >= SEAL_INTERVAL) {
                 self.seal().await?;
-                (sealed, is_dirty) = (Some(Instant::now()), false);
+                sealed = Some(Instant::now());
+                is_dirty = false;
             }
         }
     }

@@ -169,12 +169,14 @@ fn nothing_that_an_old_client_remembers_is_valid_after_a_restore() {
         let target = Target { revision: Some(5), ..Target::new(folder.path().join(name)) };
         restore(&path, &target, |_| {}).unwrap()
     };
-    let (first, second) = (restore_to("first"), restore_to("second"));
+    let first = restore_to("first");
+    let second = restore_to("second");
     assert!(first.revision > 1 << 50 && second.revision > first.revision);
     assert!(second.revision < 1 << 53 && second.cluster != first.cluster);
     assert_eq!((second.from_revision, second.keys, second.dropped_keys), (5, 2, 1));
 
-    let (mut store, revision) = (remains(&second.directories[&1], 1).store, second.revision);
+    let mut store = remains(&second.directories[&1], 1).store;
+    let revision = second.revision;
     let a = store.get(b"a").unwrap();
     assert_eq!((&a.value[..], a.created, a.revision), (&b"1"[..], revision, revision));
     assert_eq!(store.read(b"lock"), None);
@@ -244,7 +246,8 @@ fn a_restore_keeps_an_existing_directory_and_refuses_what_cannot_work() {
 fn a_salvage_changes_nothing_in_the_directory() {
     let (folder, path) = backup(true);
     let restored = restore(&path, &Target::new(folder.path().join("data")), |_| {}).unwrap();
-    let (data, log) = (&restored.directories[&1], restored.directories[&1].join("wal-00000001"));
+    let data = &restored.directories[&1];
+    let log = restored.directories[&1].join("wal-00000001");
     let mut torn = fs::read(&log).unwrap();
     torn[1000] = 1;
     fs::write(&log, &torn).unwrap();
@@ -269,7 +272,8 @@ fn only_a_member_with_its_known_directory_can_confirm_the_end_of_an_archive() {
 /// The rename that completes a restore must not become durable before the directories.
 #[test]
 fn a_directory_is_reported_only_if_it_survives_a_power_failure() {
-    let (cluster, store) = (1 << 40, state_at(LAST).restored_at(99));
+    let cluster = 1 << 40;
+    let store = state_at(LAST).restored_at(99);
     let configuration = Arc::new(Configuration::of([1, 2]));
     let snapshot = Snapshot { last: Position { term: 2, index: 99 }, configuration };
     let survivor = (0..100).find_map(|changes| {
@@ -286,7 +290,8 @@ fn a_directory_is_reported_only_if_it_survives_a_power_failure() {
 
 #[test]
 fn a_torn_copy_mixes_two_states() {
-    let (mut torn, later) = (state_at(FIRST), state_at(6));
+    let mut torn = state_at(FIRST);
+    let later = state_at(6);
     let piece = crc32c::crc32c(b"b") % 64;
     assert!(torn.read_piece_from(&later, piece, 64) && !torn.read_piece_from(&later, piece, 64));
     assert_eq!((torn.read(b"a"), torn.read(b"b")), (Some("1".into()), Some("2".into())));

@@ -479,10 +479,10 @@ mod tests {
         assert_eq!(names.len(), Bug::ALL.len() + LayerBug::ALL.len());
         let mut all = Bugs::NONE;
         for name in names {
-            let one = Bugs::named(name).unwrap();
-            assert_eq!(one.names().collect::<Vec<_>>(), [name]);
-            assert!(!one.is_empty() && all.union(one) != all, "`{name}` is listed twice");
-            all = all.union(one);
+            let bug = Bugs::named(name).unwrap();
+            assert_eq!(bug.names().collect::<Vec<_>>(), [name]);
+            assert!(!bug.is_empty() && all.union(bug) != all, "`{name}` is listed twice");
+            all = all.union(bug);
         }
         assert_eq!(all, Bugs::all());
         assert!(Bugs::named("stale-read").is_err());

@@ -194,7 +194,9 @@ impl Rules for BuggyRules {
 
     fn entries_to_apply(&mut self, mut committed: Vec<Entry>) -> Vec<Entry> {
         let noop = committed.iter().position(|entry| entry.payload == Payload::Noop);
-        if let Some(noop) = noop.filter(|_| self.bugs.has(Bug::ApplyStopsAtNoop)) {
+        if let Some(noop) = noop
+            && self.bugs.has(Bug::ApplyStopsAtNoop)
+        {
             self.mark(Bug::ApplyStopsAtNoop, noop + 1 < committed.len());
             committed.truncate(noop + 1);
         }

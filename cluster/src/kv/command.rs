@@ -263,7 +263,9 @@ mod tests {
     #[test]
     fn every_command_is_read_back_and_no_shorter_one_is() {
         let bytes = Bytes::from_static;
-        let (key, from, to) = (bytes(b"k"), Some(bytes(b"")), bytes(b"value"));
+        let key = bytes(b"k");
+        let from = Some(bytes(b""));
+        let to = bytes(b"value");
         let range = KeyRange { start: key.clone(), end: to.clone() };
         let test = |test| Condition { key: key.clone(), test };
         let transaction = Transaction {

@@ -62,29 +62,31 @@ mod tests {
 
     #[test]
     fn the_order_of_writes_is_part_of_the_data() {
-        let one = state(&[(1, write("a", "1")), (2, write("b", "2"))]);
+        let original = state(&[(1, write("a", "1")), (2, write("b", "2"))]);
         let other = state(&[(1, write("b", "2")), (2, write("a", "1"))]);
-        let (one, other) = (one.digests(), other.digests());
-        assert!(other.data != one.data && other.sessions == one.sessions);
+        let original = original.digests();
+        let other = other.digests();
+        assert!(other.data != original.data && other.sessions == original.sessions);
     }
 
     #[test]
     fn another_value_key_or_boundary_between_them_changes_only_the_data() {
-        let one = state(&[(1, write("ab", "c"))]).digests();
+        let original = state(&[(1, write("ab", "c"))]).digests();
         for different in [write("ab", "d"), write("aa", "c"), write("a", "bc")] {
             let other = state(&[(1, different)]).digests();
-            assert!(other.data != one.data && other.sessions == one.sessions);
+            assert!(other.data != original.data && other.sessions == original.sessions);
         }
     }
 
     #[test]
     fn another_answer_or_eviction_changes_only_the_sessions() {
-        let one = state(&[(1, write("a", "1"))]);
-        let mut evicted = one.clone();
+        let original = state(&[(1, write("a", "1"))]);
+        let mut evicted = original.clone();
         evicted.sessions.evicted += 1;
         for other in [state(&[(2, write("a", "1"))]), evicted] {
-            let (one, other) = (one.digests(), other.digests());
-            assert!(other.data == one.data && other.sessions != one.sessions);
+            let original = original.digests();
+            let other = other.digests();
+            assert!(other.data == original.data && other.sessions != original.sessions);
         }
     }
 

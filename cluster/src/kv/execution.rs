@@ -74,7 +74,8 @@ impl Keys {
     ) -> Result<Vec<OperationResult>, Answer> {
         // The old values of all keys that the transaction has changed.
         let mut before = BTreeMap::new();
-        let (mut results, mut size) = (Vec::with_capacity(operations.len()), 0);
+        let mut results = Vec::with_capacity(operations.len());
+        let mut size = 0;
         for operation in operations {
             let result = self.execute_one(index, operation, &mut size, &mut before);
             match result {
@@ -150,7 +151,7 @@ impl Store {
     ) -> Answer {
         let Transaction { conditions, then, otherwise } = transaction;
         let holds = self.keys.satisfies(&conditions);
-        let decided = decided.filter(|_| self.bugs.has(Bug::TransactionAtLeader));
+        let decided = if self.bugs.has(Bug::TransactionAtLeader) { decided } else { None };
         if let Some(decided) = decided {
             self.mark(Bug::TransactionAtLeader, decided != holds);
         }

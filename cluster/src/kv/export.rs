@@ -45,11 +45,20 @@ pub(super) const BLOCK: usize = 64 << 10;
 /// The maximum size of a block: almost 64 KiB, plus the largest record.
 pub const BLOCK_MAX: usize = BLOCK + (6 << 20);
 
+// The first byte of each kind of record.
+const HEAD: u8 = 1;
+const PAIR_WITHOUT_REVISIONS: u8 = 2;
+const SESSION: u8 = 3;
+const PAIR: u8 = 4;
+const LEASE: u8 = 5;
+const OLDEST_REVISION: u8 = 6;
+const CHANGE: u8 = 7;
+
 impl Store {
     /// Returns the encoded state, one block at a time.
     pub fn export(&self) -> impl Iterator<Item = Vec<u8>> + '_ {
         let sessions = (!self.bugs.has(Bug::SnapshotDropsSessions)).then_some(&self.sessions.table);
-        let mut head = vec![1];
+        let mut head = vec![HEAD];
         put_number(&mut head, self.applied);
         put_number(&mut head, self.sessions.evicted);
         let Keys { map, leases, recent } = &self.keys;
@@ -62,7 +71,7 @@ impl Store {
         });
         let sessions =
             sessions.into_iter().flatten().map(|(id, session)| encode_session(*id, session));
-        let mut oldest = vec![6];
+        let mut oldest = vec![OLDEST_REVISION];
         put_number(&mut oldest, recent.oldest);
         let recent = std::iter::once(oldest).chain(recent.encoded(0).map(encode_change));
         BlockPacker(std::iter::once(head).chain(leases).chain(pairs).chain(sessions).chain(recent))
@@ -117,7 +126,7 @@ impl<I: Iterator<Item = Vec<u8>>> Iterator for BlockPacker<I> {
 /// Encodes a key with its value.
 pub(super) fn encode_pair(key: &Bytes, stored: &StoredValue) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(33 + key.len() + stored.value.len());
-    bytes.push(4);
+    bytes.push(PAIR);
     put_field(&mut bytes, key);
     stored.encode(&mut bytes);
     bytes
@@ -125,7 +134,7 @@ pub(super) fn encode_pair(key: &Bytes, stored: &StoredValue) -> Vec<u8> {
 
 /// Encodes a lease without its keys, because each key is encoded with its lease.
 pub(super) fn encode_lease(id: u64, lease: &Lease) -> Vec<u8> {
-    let mut bytes = vec![5];
+    let mut bytes = vec![LEASE];
     put_number(&mut bytes, id);
     put_length(&mut bytes, lease.ttl_ms as usize);
     put_number(&mut bytes, lease.renewed);
@@ -133,12 +142,12 @@ pub(super) fn encode_lease(id: u64, lease: &Lease) -> Vec<u8> {
 }
 
 fn encode_change((revision, encoded): (u64, &[u8])) -> Vec<u8> {
-    [&[7][..], &revision.to_le_bytes(), encoded].concat()
+    [&[CHANGE][..], &revision.to_le_bytes(), encoded].concat()
 }
 
 /// Encodes a session with its answers.
 pub(super) fn encode_session(id: u64, session: &Session) -> Vec<u8> {
-    let mut bytes = vec![3];
+    let mut bytes = vec![SESSION];
     put_numbers(&mut bytes, &[id, session.used, session.floor]);
     put_length(&mut bytes, session.answers.len());
     for (sequence, answer) in &session.answers {
@@ -215,45 +224,65 @@ impl Import {
     /// Reads one record from the front of `rest`.
     fn read_record(&mut self, rest: &mut &[u8]) -> Option<()> {
         let [kind] = take(rest)?;
-        if (kind == 1) != self.head.is_none() {
+        // The head is the first record, and occurs only once.
+        let is_first = self.head.is_none();
+        if (kind == HEAD) != is_first {
             return None;
         }
         match kind {
-            1 => self.head = Some((take_number(rest)?, take_number(rest)?)),
-            2 => {
-                let (key, value) = (take_field(rest)?, take_field(rest)?);
+            HEAD => self.head = Some((take_number(rest)?, take_number(rest)?)),
+            PAIR_WITHOUT_REVISIONS => {
+                let key = take_field(rest)?;
+                let value = take_field(rest)?;
                 let stored = StoredValue { value, ..StoredValue::default() };
-                self.keys.map.insert(key, stored).is_none().then_some(())?;
+                if self.keys.map.insert(key, stored).is_some() {
+                    return None;
+                }
             }
-            3 => {
+            SESSION => {
                 let id = take_number(rest)?;
-                let (used, floor) = (take_number(rest)?, take_number(rest)?);
+                let used = take_number(rest)?;
+                let floor = take_number(rest)?;
                 let answer = |rest: &mut &[u8]| Some((take_number(rest)?, take_answer(rest)?));
                 let answers: BTreeMap<u64, Answer> = take_list(rest, answer)?.into_iter().collect();
                 let bytes = answers.values().map(value_bytes).sum();
                 let session = Session { used, floor, answers, bytes };
-                self.table.insert(id, session).is_none().then_some(())?;
+                if self.table.insert(id, session).is_some() {
+                    return None;
+                }
             }
-            4 => {
-                let (key, stored) = (take_field(rest)?, StoredValue::decode(rest)?);
-                self.keys.leases.exists(stored.lease).then_some(())?;
-                self.keys.replace(&key, Some(stored)).is_none().then_some(())?;
+            PAIR => {
+                let key = take_field(rest)?;
+                let stored = StoredValue::decode(rest)?;
+                if !self.keys.leases.exists(stored.lease) {
+                    return None;
+                }
+                if self.keys.replace(&key, Some(stored)).is_some() {
+                    return None;
+                }
             }
-            5 => {
+            LEASE => {
                 let id = take_number(rest)?;
                 let lease = Lease::new(take_length(rest)?, take_number(rest)?);
-                self.keys.leases.table.insert(id, lease).is_none().then_some(())?;
+                if self.keys.leases.table.insert(id, lease).is_some() {
+                    return None;
+                }
             }
-            6 => {
-                self.oldest.is_none().then_some(())?;
+            OLDEST_REVISION => {
+                if self.oldest.is_some() {
+                    return None;
+                }
                 let oldest = take_number(rest)?;
                 self.oldest = Some(oldest);
                 self.keys.recent = RecentChanges::new(oldest);
             }
-            7 => {
-                let (revision, key) = (take_number(rest)?, take_field(rest)?);
+            CHANGE => {
+                let revision = take_number(rest)?;
+                let key = take_field(rest)?;
                 let value = if take_bool(rest)? { Some(StoredValue::decode(rest)?) } else { None };
-                self.oldest.filter(|oldest| *oldest <= revision)?;
+                if revision < self.oldest? {
+                    return None;
+                }
                 self.keys.recent.push(revision, &key, value.as_ref());
             }
             _ => return None,

@@ -79,7 +79,8 @@ impl Keys {
             return RangeResult::default();
         }
         let end = if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) };
-        let (mut result, mut size) = (RangeResult::default(), 0);
+        let mut result = RangeResult::default();
+        let mut size = 0;
         for (key, stored) in self.map.range::<_, Bytes>((Bound::Included(start), end)) {
             if result.entries.len() == limit || size >= RANGE_BYTES {
                 result.more = true;

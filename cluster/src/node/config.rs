@@ -151,11 +151,11 @@ impl Config {
 
     /// Rejects invalid settings.
     pub(super) fn validate(&self) -> Result<(), NodeError> {
-        let beat = self.heartbeat.as_micros();
-        let named = || self.peers.keys().chain(self.dial.keys());
-        let problem = if self.id == 0 || named().any(|id| *id == 0) {
+        let heartbeat_us = self.heartbeat.as_micros();
+        let other_ids = || self.peers.keys().chain(self.dial.keys());
+        let problem = if self.id == 0 || other_ids().any(|id| *id == 0) {
             "a node's id must not be 0".to_owned()
-        } else if named().any(|id| *id == self.id) {
+        } else if other_ids().any(|id| *id == self.id) {
             format!("node {} cannot be its own peer", self.id)
         } else if let Some(twice) = self.dial.keys().find(|id| self.peers.contains_key(id)) {
             format!("node {twice} has two addresses")
@@ -171,7 +171,7 @@ impl Config {
             format!("the size of a message must be 1 to {MESSAGE_MAX} bytes")
         } else if self.snapshot_bytes == 0 || self.snapshot_rate == 0 {
             "a snapshot needs a size of log to be taken after, and a rate".to_owned()
-        } else if self.lease().is_some_and(|lease| u128::from(lease.length()) <= beat) {
+        } else if self.lease().is_some_and(|lease| u128::from(lease.length()) <= heartbeat_us) {
             "with so much drift a lease would be over before the next heartbeat".to_owned()
         } else {
             return Ok(());

@@ -110,7 +110,8 @@ pub(super) fn recovered(
     let RecoveredLog { hard_state, base, entries } = contents;
     let covered = snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
     if covered < base.index {
-        let (file, index) = (disk.place(), base.index);
+        let file = disk.place();
+        let index = base.index;
         let message = format!("the log begins after entry {index}, the snapshot ends at {covered}");
         return Err(SnapshotError::Damaged { file, message }.into());
     }
@@ -122,8 +123,8 @@ fn log_recovery(snapshot: Option<&Snapshot>, contents: &RecoveredLog, report: &R
         info!("snapshot read: the state as of {}", snapshot.last);
     }
     let RecoveryReport { segments, records, .. } = report;
-    let (term, last) =
-        (contents.hard_state.term, contents.base.index + contents.entries.len() as u64);
+    let term = contents.hard_state.term;
+    let last = contents.base.index + contents.entries.len() as u64;
     let vote = contents.hard_state.vote.map_or("no vote".to_owned(), |id| format!("vote for {id}"));
     info!(
         "log read: {segments} segments, {records} records, term {term}, last index {last}, {vote}"

@@ -337,7 +337,8 @@ impl Listeners {
             Some(address) => (Some(bind(address).await?), RequestMetrics::enabled()),
             None => (None, RequestMetrics::default()),
         };
-        let (peer, client) = (self.peer.local_addr()?, self.client.local_addr()?);
+        let peer = self.peer.local_addr()?;
+        let client = self.client.local_addr()?;
         let metrics = monitoring.as_ref().map(TcpListener::local_addr).transpose()?;
         Ok((Listening { peer, client, metrics }, monitoring, requests))
     }

@@ -52,7 +52,8 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
     // SAFETY: the signal is only ignored. No handler is installed that could run at an unsafe time.
     unsafe { set_handler(Signal::SIGXFSZ, SigHandler::SigIgn) }.map_err(io::Error::from)?;
     let directory = Arc::new(Directory::open(&config.data)?);
-    let (disk, was_ready) = (Arc::clone(&directory) as Arc<dyn Disk>, Cell::new(false));
+    let disk = Arc::clone(&directory) as Arc<dyn Disk>;
+    let was_ready = Cell::new(false);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;

@@ -150,7 +150,8 @@ pub(crate) fn unknown_outcome(reason: Reason, message: impl Into<String>) -> Err
 }
 
 fn error(code: ErrorCode, reason: Reason, message: String, leader: Option<NodeId>) -> Error {
-    let (code, reason) = (code.into(), reason.into());
+    let code = code.into();
+    let reason = reason.into();
     Error { code, reason, leader: leader.unwrap_or(0), message }
 }
 

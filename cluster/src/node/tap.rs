@@ -62,7 +62,9 @@ pub fn decode(bytes: &[u8]) -> Option<Tapped> {
 }
 
 pub(super) fn envelope(step: Step, envelope: &Envelope) {
-    if let Some(tap) = TAP.get().filter(|_| !matches!(envelope.body, Some(Body::Hello(_)))) {
+    if let Some(tap) = TAP.get()
+        && !matches!(envelope.body, Some(Body::Hello(_)))
+    {
         tap(step, envelope.from, envelope.to, &encode_envelope(envelope));
     }
 }
@@ -89,7 +91,7 @@ fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
     let is_plain = |append: &proto::Append| {
         append.entries.len() <= ENTRIES
             && append.entries.iter().all(|entry| entry.configuration.is_none())
-            && append.entries.iter().flat_map(|one| &one.command).map(Bytes::len).sum::<usize>()
+            && append.entries.iter().flat_map(|entry| &entry.command).map(Bytes::len).sum::<usize>()
                 <= COMMAND_BYTES
     };
     match &envelope.body {
@@ -107,7 +109,11 @@ fn shorten(append: &proto::Append) -> proto::Append {
     let mut bytes = 0;
     for entry in &mut entries {
         bytes += entry.command.as_ref().map_or(0, Bytes::len);
-        entry.command.iter_mut().filter(|_| bytes > COMMAND_BYTES).for_each(Bytes::clear);
+        if bytes > COMMAND_BYTES
+            && let Some(command) = &mut entry.command
+        {
+            command.clear();
+        }
         // The order of a hash map differs between the sender and the receiver.
         entry.configuration.iter_mut().for_each(|members| members.addresses.clear());
     }

@@ -340,7 +340,8 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
     let mut admin = AdminClient::connect(format!("http://{}", node.address)).await.unwrap();
     retry_until_leader(&mut client, write("k")).await;
     disk.fill();
-    let (mut refused, mut written) = (None, 0);
+    let mut refused = None;
+    let mut written = 0;
     while refused.is_none() {
         let response = execute(&mut client, write("k")).await;
         match response.outcome {
@@ -415,9 +416,10 @@ async fn way(target: SocketAddr, most: Arc<AtomicU64>, passed: Arc<AtomicU64>) -
             let far = TcpStream::connect(target).await.unwrap();
             // Nagle's algorithm would keep bytes back for real time.
             near.set_nodelay(true).and(far.set_nodelay(true)).unwrap();
-            let ((mut from, mut back), (mut answers, mut to)) =
-                (near.into_split(), far.into_split());
-            let (most, passed) = (Arc::clone(&most), Arc::clone(&passed));
+            let (mut from, mut back) = near.into_split();
+            let (mut answers, mut to) = far.into_split();
+            let most = Arc::clone(&most);
+            let passed = Arc::clone(&passed);
             tokio::spawn(async move {
                 let there = async {
                     let mut bytes = vec![0; 16 << 10];
@@ -445,7 +447,8 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     let limiter = RateLimiter { rate: u64::MAX, stop: Arc::default() };
     let mut store = Store::new(Bugs::NONE);
     for index in 1..=4000 {
-        let (key, value) = (Bytes::from(format!("key {index}")), Bytes::from(vec![7; 2000]));
+        let key = Bytes::from(format!("key {index}"));
+        let value = Bytes::from(vec![7; 2000]);
         let action = Action::Write { key, value };
         let command = Command { session: 0, sequence: 0, acknowledged: 0, action };
         store.apply(index, &command.encode());
@@ -456,10 +459,13 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
 
     let disk = MemoryDisk::new();
     let node = Node::start_with(&disk, Duration::from_secs(3600), 0);
-    let (most, passed) = (Arc::new(AtomicU64::new(size / 4 * 3)), Arc::new(AtomicU64::new(0)));
+    let most = Arc::new(AtomicU64::new(size / 4 * 3));
+    let passed = Arc::new(AtomicU64::new(0));
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
     let offer = SnapshotOffer { cluster: 1, from: 9, to: 1, term: 5, ..SnapshotOffer::default() };
-    let (founders, identities, stage) = (Some([1].into()), [].into(), greeting::Stage::Leading);
+    let founders = Some([1].into());
+    let identities = [].into();
+    let stage = greeting::Stage::Leading;
     let greeting = greeting::Greeting {
         cluster: 1,
         from: 9,

@@ -115,7 +115,8 @@ impl Raft {
     /// are sent, and the node's own vote counts, once the term, the vote and the log are durable.
     pub(super) fn campaign(&mut self, forced: bool, effects: &mut Effects<'_>) {
         self.gate.discard_held();
-        let (id, term) = (self.config.id, self.hard_state.term + 1);
+        let id = self.config.id;
+        let term = self.hard_state.term + 1;
         self.set_hard_state(HardState { term, vote: Some(id) });
         self.role_state = RoleState::Candidate(BTreeMap::new());
         effects.push(Effect::SetTimer(Timer::Election));
@@ -206,7 +207,8 @@ impl Raft {
     /// Checks whether writes have made no progress for an election timeout, on this leader or on so
     /// many followers that no quorum remains. Called at each heartbeat.
     pub(super) fn has_stalled_writes(&mut self) -> bool {
-        let (durable, beats) = (self.gate.durable_if_outstanding(), self.config.election_beats);
+        let durable = self.gate.durable_if_outstanding();
+        let beats = self.config.election_beats;
         let (before, idle) = self.durable_at_last_heartbeat;
         let idle = if durable.is_some() && durable == before { idle.saturating_add(1) } else { 0 };
         self.durable_at_last_heartbeat = (durable, idle);

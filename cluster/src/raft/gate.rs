@@ -99,7 +99,8 @@ impl DurabilityGate {
         self.pending.iter_mut().for_each(|(_, index)| *index = 0);
         let batch = self.current.get_or_insert_default();
         batch.entries.clear();
-        (batch.truncate_from, batch.compact) = (None, None);
+        batch.truncate_from = None;
+        batch.compact = None;
         batch.reset = Some(snapshot);
     }
 

@@ -13,7 +13,8 @@ impl Raft {
     /// # Errors
     /// Returns a description of the first invariant that does not hold.
     pub fn check(&self, before: HardState) -> Result<(), String> {
-        let (now, last) = (self.hard_state, self.log.last());
+        let now = self.hard_state;
+        let last = self.log.last();
         let held = |holds: bool, invariant: &str| {
             if holds { Ok(()) } else { Err(format!("n{}: {invariant}", self.config.id)) }
         };

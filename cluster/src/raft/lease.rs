@@ -141,10 +141,10 @@ impl Raft {
         else {
             return false;
         };
-        let (Some((sent, heard)), false) = (leadership.lease.confirmed, leadership.lease.ended)
-        else {
+        if leadership.lease.ended {
             return false;
-        };
+        }
+        let Some((sent, heard)) = leadership.lease.confirmed else { return false };
         effects.rules.is_lease_valid(lease, sent, heard, self.now)
     }
 }
@@ -160,7 +160,8 @@ mod tests {
                 let length = Lease { election_us, drift_ppm }.length();
                 // Even if the leader's clock is as slow and the follower's clock as fast as
                 // allowed, the lease ends before the follower's election timeout.
-                let (slow, fast) = (1_000_000 - drift_ppm, 1_000_000 + drift_ppm);
+                let slow = 1_000_000 - drift_ppm;
+                let fast = 1_000_000 + drift_ppm;
                 assert!(length * fast <= election_us * slow, "{election_us} {drift_ppm}");
                 assert!(
                     (length + 1) * fast > election_us * slow,

@@ -212,7 +212,9 @@ impl Raft {
     /// Continues or completes a membership change after the leader's commit index has advanced.
     pub(super) fn configuration_committed(&mut self, effects: &mut Effects<'_>) {
         let (index, current) = self.membership.newest();
-        let (current, id, commit) = (Arc::clone(current), self.config.id, self.commit);
+        let current = Arc::clone(current);
+        let id = self.config.id;
+        let commit = self.commit;
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
         if index > commit {
             return;

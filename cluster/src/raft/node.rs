@@ -136,7 +136,8 @@ impl Raft {
         effects: &mut Vec<Effect>,
         act: impl FnOnce(&mut Raft, &mut Effects<'_>),
     ) {
-        let (first, mut rules) = (effects.len(), self.config.rules());
+        let first = effects.len();
+        let mut rules = self.config.rules();
         act(self, &mut Effects { effects, rules: &mut *rules });
         rules.end_step(effects, first);
     }
@@ -157,7 +158,8 @@ impl Raft {
     }
 
     fn process(&mut self, event: Event, effects: &mut Effects<'_>) {
-        let (before, hard_state) = (self.role_effect(), self.hard_state);
+        let before = self.role_effect();
+        let hard_state = self.hard_state;
         match event {
             Event::Timeout(Timer::Contact) => self.has_contact = false,
             Event::Timeout(Timer::Election) => self.election_timeout(effects),
@@ -310,7 +312,8 @@ impl Raft {
 
     /// Handles contact from the leader of the current term: resets the election and contact timers.
     pub(super) fn heard_leader(&mut self, leader: NodeId, effects: &mut Effects<'_>) {
-        let (id, term) = (self.config.id, self.hard_state.term);
+        let id = self.config.id;
+        let term = self.hard_state.term;
         let leads = matches!(self.role_state, RoleState::Leader(_));
         effects
             .rules

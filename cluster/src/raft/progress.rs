@@ -113,7 +113,8 @@ impl FollowerProgress {
 
     /// Records an accepted append.
     pub(super) fn accepted(&mut self, matched: Index) {
-        (self.unanswered_heartbeats, self.stalled_heartbeats) = (0, 0);
+        self.unanswered_heartbeats = 0;
+        self.stalled_heartbeats = 0;
         self.matched = self.matched.max(matched);
         self.next = self.next.max(self.matched + 1);
         match &mut self.mode {
@@ -211,7 +212,8 @@ impl FollowerProgress {
     /// Resets the heartbeat and timeout counters.
     pub(super) fn reset_counters(&mut self) {
         self.answered = false;
-        (self.unanswered_heartbeats, self.stalled_heartbeats) = (0, 0);
+        self.unanswered_heartbeats = 0;
+        self.stalled_heartbeats = 0;
     }
 
     fn has_outstanding_append(&self) -> bool {

@@ -286,7 +286,8 @@ mod tests {
     #[test]
     fn the_three_ways_to_count_agree() {
         for (old, new) in (0..32).flat_map(|old| (1..32).map(move |new| (old, new))) {
-            let (voters, outgoing) = (set(new), set(old));
+            let voters = set(new);
+            let outgoing = set(old);
             let quorum = quorum(&Configuration { voters, outgoing, ..Configuration::default() });
             for bits in 0..32 {
                 let yes = |id: NodeId| set(bits).contains(&id);

@@ -75,7 +75,8 @@ impl Raft {
             effects.extend(tags.iter().map(|tag| Effect::ReadReady { tag: *tag, index }));
             return;
         }
-        let (commit, leader) = (self.commit, self.leader);
+        let commit = self.commit;
+        let leader = self.leader;
         let RoleState::Leader(leadership) = &mut self.role_state else {
             let reason = Rejection::NotLeader { leader };
             effects.extend(tags.iter().map(|tag| Effect::ReadFailed { tag: *tag, reason }));
@@ -122,7 +123,8 @@ impl Raft {
 
     fn answer_confirmed_reads(&mut self, effects: &mut Effects<'_>) {
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
-        let (id, started) = (self.config.id, leadership.reads.started);
+        let id = self.config.id;
+        let started = leadership.reads.started;
         let round = |voter: NodeId| match leadership.followers.get(&voter) {
             _ if voter == id => started,
             Some(follower) => follower.round,
@@ -134,7 +136,8 @@ impl Raft {
         leadership.reads.confirmed = leadership.reads.confirmed.max(confirmed);
         self.round_confirmed();
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
-        let (confirmed, applied) = (leadership.reads.confirmed, self.commit.min(self.applied));
+        let confirmed = leadership.reads.confirmed;
+        let applied = self.commit.min(self.applied);
         let waiting = &mut leadership.reads.waiting;
         let ready = waiting.partition_point(|r| r.round <= confirmed && r.index <= applied);
         for read in waiting.drain(..ready) {

@@ -55,10 +55,13 @@ impl Raft {
 
     /// Sends a follower the entries that it lacks, as far as flow control allows.
     pub(super) fn replicate(&mut self, to: NodeId, effects: &mut Effects<'_>) {
-        let (id, term, commit) = (self.config.id, self.hard_state.term, self.commit);
+        let id = self.config.id;
+        let term = self.hard_state.term;
+        let commit = self.commit;
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
         let Some(follower) = leadership.followers.get_mut(&to) else { return };
-        let (limits, last) = (&self.config.limits, self.log.last().index);
+        let limits = &self.config.limits;
+        let last = self.log.last().index;
         while follower.can_send(last, limits) {
             let before = follower.next - 1;
             let Some(base_term) = self.log.term_at(before) else {
@@ -130,14 +133,16 @@ impl Raft {
     /// the current term.
     pub(super) fn advance_commit(&mut self, effects: &mut Effects<'_>) {
         let RoleState::Leader(leadership) = &self.role_state else { return };
-        let (id, durable) = (self.config.id, self.gate.durable());
+        let id = self.config.id;
+        let durable = self.gate.durable();
         let quorum = &self.membership.quorum;
         let held = |voter: NodeId| match leadership.followers.get(&voter) {
             _ if voter == id => durable,
             Some(follower) => follower.matched,
             None => 0,
         };
-        let (commit, term) = (self.commit, self.hard_state.term);
+        let commit = self.commit;
+        let term = self.hard_state.term;
         let commits = |index: Index| index > commit && self.log.term_at(index) == Some(term);
         let index = effects.rules.held_by_quorum(quorum, &held, &commits);
         if index > commit && effects.rules.may_commit(self.log.term_at(index), term) {
@@ -250,7 +255,9 @@ impl Raft {
 
     /// Deletes the entries from `index` on, which conflict with the leader's log.
     fn truncate_from(&mut self, index: Index, effects: &mut Effects<'_>) {
-        let (id, term, commit) = (self.config.id, self.hard_state.term, self.commit);
+        let id = self.config.id;
+        let term = self.hard_state.term;
+        let commit = self.commit;
         let broken = format_args!(
             "n{id}: the leader of term {term} lacks entry {index}, committed up to {commit}"
         );

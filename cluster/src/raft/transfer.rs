@@ -68,13 +68,16 @@ impl Raft {
 
     /// Tells the target to campaign once it has the leader's whole log.
     pub(super) fn advance_transfer(&mut self, effects: &mut Effects<'_>) {
-        let (id, term, last) = (self.config.id, self.hard_state.term, self.log.last().index);
+        let id = self.config.id;
+        let term = self.hard_state.term;
+        let last = self.log.last().index;
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
         let Some(transfer) = &mut leadership.transfer else { return };
         let matched = leadership.followers.get(&transfer.to).map(|follower| follower.matched);
         if !transfer.sent_timeout_now && matched == Some(last) {
             transfer.sent_timeout_now = true;
-            let (to, body) = (transfer.to, Body::TimeoutNow);
+            let to = transfer.to;
+            let body = Body::TimeoutNow;
             effects.push(Effect::Send(super::Message { from: id, to, term, body }));
             if effects.rules.transfer_ends_lease() {
                 self.end_lease();

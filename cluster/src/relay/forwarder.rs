@@ -32,7 +32,8 @@ impl Forwarder {
     /// same indexes.
     pub(super) fn forget_before(&mut self, term: Term) {
         if term > self.term {
-            (self.term, self.window) = (term, Window::default());
+            self.term = term;
+            self.window = Window::default();
         }
     }
 
@@ -43,7 +44,8 @@ impl Forwarder {
         bundle: Bundle,
         outputs: &mut Vec<Output>,
     ) -> Vec<Message> {
-        let (Bundle { term, entries, appends }, mut own) = (bundle, Vec::new());
+        let Bundle { term, entries, appends } = bundle;
+        let mut own = Vec::new();
         self.forget_before(term);
         if term < self.term {
             return own;

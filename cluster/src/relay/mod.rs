@@ -143,7 +143,8 @@ impl Relays {
     /// Records a message that has arrived directly. The core must get the message next.
     pub(crate) fn observe(&mut self, message: &Message) {
         if let Some(last) = last_appended(message) {
-            (self.return_path, self.direct_last) = (None, last);
+            self.return_path = None;
+            self.direct_last = last;
         }
         self.router.observe(message, true, self.now);
     }
@@ -197,7 +198,9 @@ impl Relays {
                 self.return_path.take_if(|_| !messages.is_empty());
             }
             Packet::Append(message) => {
-                if let Some(last) = last_appended(&message).filter(|_| message.to == self.id) {
+                if let Some(last) = last_appended(&message)
+                    && message.to == self.id
+                {
                     self.return_path = Some(ReturnPath { leader: message.from, relay: from, last });
                     messages.push(message);
                 }

@@ -67,7 +67,8 @@ impl LearnerReads {
         patience: Micros,
         outputs: &mut Vec<Output>,
     ) {
-        let (request, overdue) = (self.next_request, now + self.timeout);
+        let request = self.next_request;
+        let overdue = now + self.timeout;
         let deadline = now + patience.min(self.timeout);
         self.next_request = request.wrapping_add(1);
         let mut batch = ReadBatch { request, tags, leader, deadline, overdue, index: None };

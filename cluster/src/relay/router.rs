@@ -126,7 +126,10 @@ impl Router {
     /// Records a follower's message, before the core gets it.
     pub(super) fn observe(&mut self, message: &Message, is_direct: bool, now: Micros) {
         let found = self.groups.iter_mut().find_map(|group| group.followers.get_mut(&message.from));
-        let Some(follower) = found.filter(|_| message.term == self.term) else { return };
+        let Some(follower) = found else { return };
+        if message.term != self.term {
+            return;
+        }
         if is_direct {
             follower.alive_until = now + self.election;
         }
@@ -174,7 +177,8 @@ impl Router {
             if !group.followers.get(&relay).is_some_and(|relay| relay.uses_relays(now)) {
                 group.relay = None;
             } else if now >= group.tolerates_until && group.is_slow(now, self.election / 2) {
-                (group.relay, group.tolerates_until) = (None, now + SLOW_TIMEOUTS * self.election);
+                group.relay = None;
+                group.tolerates_until = now + SLOW_TIMEOUTS * self.election;
             }
         }
     }
@@ -204,11 +208,13 @@ impl Group {
         }
         let Some(RelayedAppend { relay, last, .. }) = oldest else {
             // A direct append was lost, so the relays are not the cause.
-            (follower.lost_at, follower.direct_until) = (None, 0);
+            follower.lost_at = None;
+            follower.direct_until = 0;
             return false;
         };
         // If the relay has not acknowledged either, direct appends to this follower would not help.
-        let has_reached_relay = self.followers.get(&relay).is_some_and(|one| one.matched >= last);
+        let has_reached_relay =
+            self.followers.get(&relay).is_some_and(|follower| follower.matched >= last);
         if (has_reached_relay || relay == append.to)
             && let Some(follower) = self.followers.get_mut(&append.to)
             && follower.lost_at.replace(now).is_some()
@@ -250,13 +256,17 @@ impl Group {
         let candidates = self.followers.iter().filter(|(_, follower)| follower.uses_relays(now));
         let next = candidates.map(|(id, _)| *id).min_by_key(|id| (*id <= self.last_chosen, *id));
         let relay = next.unwrap_or(usable);
-        (self.relay, self.last_chosen, self.window) = (Some(relay), relay, Window::default());
+        self.relay = Some(relay);
+        self.last_chosen = relay;
+        self.window = Window::default();
         outputs.push(Output::Chosen { relay, group: self.followers.keys().copied().collect() });
         relay
     }
 
     fn send_bundle(&mut self, outputs: &mut Vec<Output>) {
-        if let Some(relay) = self.relay.filter(|_| !self.bundle.appends.is_empty()) {
+        if let Some(relay) = self.relay
+            && !self.bundle.appends.is_empty()
+        {
             outputs.push(Output::Send(relay, Packet::Bundle(std::mem::take(&mut self.bundle))));
             self.bundle_bytes = 0;
             // The relay trims its window after each bundle too.
@@ -268,8 +278,8 @@ impl Group {
     /// for longer than `patience`.
     fn is_slow(&self, now: Micros, patience: Micros) -> bool {
         let is_late = |follower: &&Follower| {
-            let oldest = follower.in_flight.front();
-            oldest.is_some_and(|old| Some(old.relay) == self.relay && now > old.sent_at + patience)
+            let Some(oldest) = follower.in_flight.front() else { return false };
+            Some(oldest.relay) == self.relay && now > oldest.sent_at + patience
         };
         let members = || self.followers.values().filter(|follower| follower.uses_relays(now));
         2 * members().filter(is_late).count() >= members().count()

@@ -140,7 +140,8 @@ impl Cluster {
     /// Proposes 100 bytes in each millisecond. Returns the longest time that an entry took to be
     /// committed, or has waited at the end.
     fn write(&mut self, ms: u64) -> u64 {
-        let (start, mut longest) = (self.raft(1).last().index, 0);
+        let start = self.raft(1).last().index;
+        let mut longest = 0;
         for _ in 0..ms {
             self.step(1, Event::Propose(vec![Proposal { tag: 1, command: [7; 100].into() }]));
             self.tick();
@@ -289,7 +290,8 @@ fn a_relay_passes_on_only_whole_appends_from_the_entries_of_one_term() {
 
 #[test]
 fn a_window_is_bounded_in_entries_and_bytes() {
-    let (mut window, most) = (window::Window::default(), window::ENTRIES_MAX as Index);
+    let mut window = window::Window::default();
+    let most = window::ENTRIES_MAX as Index;
     (1..=most + 2).for_each(|index| assert!(window.insert(&entry(1, index))));
     window.trim();
     assert!(window.has_passed(1) && window.after(1, 1).is_none());

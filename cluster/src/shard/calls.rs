@@ -56,8 +56,10 @@ struct Task {
     deadline: Time,
     /// When to send the request again.
     due: Time,
-    /// The numbers of the first and the latest sending of the current request.
-    numbers: (u32, u32),
+    /// The number of the first sending of the current request.
+    first_attempt: u32,
+    /// The number of the latest sending.
+    latest_attempt: u32,
     /// The receiver of the latest sending, until it has replied.
     awaited: Option<(GroupId, NodeId)>,
     /// The silences and the redirections since the request was new.
@@ -107,7 +109,8 @@ impl Calls {
             work,
             deadline,
             due: 0,
-            numbers: (1, 0),
+            first_attempt: 1,
+            latest_attempt: 0,
             awaited: None,
             silences: 0,
             redirections: 0,
@@ -164,7 +167,8 @@ impl Calls {
                 Some(Guess::After(node)) => shard.nodes.iter().skip_while(|n| *n != node).nth(1),
                 None => None,
             };
-            known_leader(shard.group).or(guessed.or(shard.nodes.first()).copied())
+            let fallback = guessed.or(shard.nodes.first()).copied();
+            known_leader(shard.group).or(fallback)
         };
         for id in std::mem::take(&mut self.ready) {
             let Some(task) = self.tasks.get_mut(&id) else { continue };
@@ -176,7 +180,7 @@ impl Calls {
                     }
                     let (request, is_new) = coordinator.request(map);
                     if is_new {
-                        task.numbers.0 = task.numbers.1 + 1;
+                        task.first_attempt = task.latest_attempt + 1;
                     }
                     (request.clone(), coordinator.is_committing())
                 }
@@ -187,18 +191,23 @@ impl Calls {
                 (&task.work, task.hindrance)
             {
                 for (shard, id) in coordinator.prepared_shards(map) {
-                    leader_of(shard)
-                        .inspect(|to| context.send(*to, Letter::Queueing(shard.group, id)));
+                    if let Some(leader) = leader_of(shard) {
+                        context.send(leader, Letter::Queueing(shard.group, id));
+                    }
                 }
             }
-            task.numbers.1 += 1;
-            task.doubts.extend(is_committing.then_some(task.numbers.1));
+            task.latest_attempt += 1;
+            if is_committing {
+                task.doubts.insert(task.latest_attempt);
+            }
             task.awaited = Some((shard.group, to));
-            task.due = context.after_elections(1 << task.silences.min(2));
+            // The timeout doubles with each unanswered attempt, up to four election timeouts.
+            let backoff = 1 << task.silences.min(2);
+            task.due = context.after_elections(backoff);
             if task.hindrance == Hindrance::NoMap {
                 task.hindrance = Hindrance::NoLeader(shard.group);
             }
-            let call = CallId { boot: self.boot, task: id, number: task.numbers.1 };
+            let call = CallId { boot: self.boot, task: id, number: task.latest_attempt };
             context.send(to, Letter::Call(shard.group, call, request));
         }
     }
@@ -243,15 +252,20 @@ impl Calls {
         reply: Result<Response, Refusal>,
         context: &mut Context,
     ) {
-        let Some(task) = self.tasks.get_mut(&call.task).filter(|_| call.boot == self.boot) else {
+        if call.boot != self.boot {
             return;
-        };
-        let awaited = task.awaited.filter(|_| call.number == task.numbers.1);
+        }
+        let Some(task) = self.tasks.get_mut(&call.task) else { return };
+        let awaited = if call.number == task.latest_attempt { task.awaited } else { None };
         match reply {
-            Ok(response) if call.number >= task.numbers.0 => {
-                self.guesses.extend(awaited.map(|(group, _)| (group, Guess::Is(from))));
-                (task.awaited, task.silences, task.redirections) = (None, 0, 0);
-                task.numbers.0 = task.numbers.1 + 1;
+            Ok(response) if call.number >= task.first_attempt => {
+                if let Some((group, _)) = awaited {
+                    self.guesses.insert(group, Guess::Is(from));
+                }
+                task.awaited = None;
+                task.silences = 0;
+                task.redirections = 0;
+                task.first_attempt = task.latest_attempt + 1;
                 task.hindrance = Hindrance::NoMap;
                 self.ready.insert(call.task);
                 self.advance(call, response, context);
@@ -260,7 +274,8 @@ impl Calls {
             Err(refusal) => {
                 if refusal != Refusal::Deposed {
                     task.doubts.remove(&call.number);
-                } else if matches!(&task.work, Work::Client { coordinator, .. } if coordinator.can_take_effect_twice())
+                } else if let Work::Client { coordinator, .. } = &task.work
+                    && coordinator.can_take_effect_twice()
                 {
                     task.deadline = context.now;
                 }
@@ -277,7 +292,9 @@ impl Calls {
                     Refusal::Overloaded => (Guess::Is(from), Hindrance::Overloaded),
                 };
                 self.guesses.insert(group, guess);
-                (task.awaited, task.due, task.hindrance) = (None, context.now, hindrance);
+                task.awaited = None;
+                task.due = context.now;
+                task.hindrance = hindrance;
                 // The first redirections are followed at once, and everything else on the next tick.
                 task.redirections += 1;
                 if matches!(refusal, Refusal::NotLeader(Some(_))) && task.redirections <= 2 {
@@ -301,7 +318,8 @@ impl Calls {
                     }
                     return;
                 };
-                (**request, task.deadline) = (next, context.after_elections(CHAIN_ELECTIONS));
+                **request = next;
+                task.deadline = context.after_elections(CHAIN_ELECTIONS);
             }
             Work::Client { tag, coordinator } => {
                 if let Some((response, aborts)) = coordinator.advance(response) {

@@ -35,7 +35,9 @@ impl Coordinator {
     }
 
     fn of_part(id: TransactionId, session: SessionTag, whole: Part) -> Coordinator {
-        let (from, votes, participants) = (Bytes::new(), Vote::new(), Vec::new());
+        let from = Bytes::new();
+        let votes = Vote::new();
+        let participants = Vec::new();
         Coordinator { id, session, whole, from, votes, participants, current: None }
     }
 
@@ -78,7 +80,8 @@ impl Coordinator {
     }
 
     fn cut(&self, range: &KeyRange) -> Request {
-        let (part, decider) = (self.whole.within(range), self.whole.end());
+        let part = self.whole.within(range);
+        let decider = self.whole.end();
         let is_alone = self.participants.is_empty();
         if decider > End::of(range) {
             Request::Prepare { id: self.id, part, decider }

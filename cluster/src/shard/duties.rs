@@ -28,7 +28,8 @@ impl Machine {
     pub(super) fn deliveries(&self) -> impl Iterator<Item = (Duty, Request)> {
         self.decisions.iter().flat_map(|(&id, decision)| {
             decision.participants.iter().map(move |at| {
-                let (committed, decider) = (Some(decision.committed), Some(decision.at.clone()));
+                let committed = Some(decision.committed);
+                let decider = Some(decision.at.clone());
                 (
                     Duty::Deliver(id, at.clone()),
                     Request::Resolve { id, at: at.clone(), committed, decider },
@@ -56,7 +57,8 @@ impl Machine {
 impl Handover {
     /// Returns the first request of what remains to be done.
     pub(super) fn duty(&self, piece_bytes: usize) -> (Duty, Request) {
-        let (source, target) = (self.source.group, self.target.group);
+        let source = self.source.group;
+        let target = self.target.group;
         let (duty, step) = match self.is_switched {
             false => (
                 Duty::Fill(target),

@@ -103,7 +103,8 @@ impl Machine {
         bugs: &mut SeededBugs,
     ) -> Response {
         let is_current = target == self.last_target;
-        match (step, self.outgoing.as_mut().filter(|_| is_current)) {
+        let outgoing = if is_current { self.outgoing.as_mut() } else { None };
+        match (step, outgoing) {
             (Step::Progress, _) => return Response::Needs(self.incoming.clone()),
             (Step::Load { from, to, items }, _) => {
                 if *from == self.incoming {
@@ -174,8 +175,8 @@ impl Machine {
             Cursor::Done => return Response::Done,
         };
         let misses = bugs.apply(LayerBug::HandoverMissesChanges, !self.changed.is_empty());
-        let changed = changed_from.filter(|_| !misses).into_iter();
-        let changed = changed.flat_map(|from| self.changed.range(from.clone()..));
+        let changed_from = if misses { None } else { changed_from };
+        let changed = changed_from.into_iter().flat_map(|from| self.changed.range(from.clone()..));
         let changed = changed.map(|key| (Cursor::Changed(key.clone()), value(key)));
         let drops = bugs.apply(LayerBug::SplitDropsSessions, !self.sessions.answers.is_empty());
         let sessions = if drops { &Sessions::default() } else { &self.sessions };
@@ -194,7 +195,9 @@ impl Machine {
 
     /// Begins to serve the keys that have arrived.
     pub(super) fn open(&mut self, Opening { range, revision, sessions, finished }: Opening) {
-        (self.range, self.revision, self.finished) = (Some(range), revision, finished);
+        self.range = Some(range);
+        self.revision = revision;
+        self.finished = finished;
         self.sessions.adopt(&sessions);
     }
 

@@ -58,7 +58,8 @@ impl Host {
 
     /// Sets the time, and whether the journal is too far behind to take new entries.
     pub(crate) fn set_time(&mut self, now: Time, is_backlogged: bool) {
-        (self.context.now, self.context.is_backlogged) = (now, is_backlogged);
+        self.context.now = now;
+        self.context.is_backlogged = is_backlogged;
     }
 
     /// Takes a map that the ordinary group has committed, unless it is old.
@@ -177,7 +178,9 @@ impl Host {
                 }
                 self.touched.extend(replica.is_busy().then_some(group));
             }
-            if let Some(map) = self.map.as_ref().filter(|_| self.is_boot_durable) {
+            if let Some(map) = &self.map
+                && self.is_boot_durable
+            {
                 let known_leader = |group| self.replicas.get(&group)?.raft.leader();
                 self.calls.dispatch(map, known_leader, &mut self.context);
             }

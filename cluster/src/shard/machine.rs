@@ -84,12 +84,13 @@ impl Machine {
         };
         let (is_served, is_blocked) = match request {
             Request::Read(part) => {
-                let (is_served, is_locked) = (serves(part), is_locked(part));
+                let is_served = serves(part);
+                let is_locked = is_locked(part);
                 let has_served = self.last_target != 0;
-                (
-                    is_served || has_served && bugs.apply(LayerBug::MovedRangeServes, true),
-                    !bugs.apply(LayerBug::ReadPassesPrepare, is_locked) && is_locked,
-                )
+                let serves_moved_range =
+                    !is_served && has_served && bugs.apply(LayerBug::MovedRangeServes, true);
+                let ignores_locks = bugs.apply(LayerBug::ReadPassesPrepare, is_locked);
+                (is_served || serves_moved_range, is_locked && !ignores_locks)
             }
             Request::Prepare { id, .. } if self.prepared.contains_key(id) => (true, false),
             Request::Prepare { id, part, .. } if self.finished.contains(*id) => {
@@ -116,7 +117,10 @@ impl Machine {
             }
             Request::Handover { step, .. } => (true, self.is_blocked(step)),
         };
-        if is_served { is_blocked.then_some(Refusal::Blocked) } else { Some(Refusal::Moved) }
+        if !is_served {
+            return Some(Refusal::Moved);
+        }
+        is_blocked.then_some(Refusal::Blocked)
     }
 
     /// Executes a request. One that [`Request::is_read`] changes nothing.

@@ -36,6 +36,7 @@ impl End {
 
 impl Ord for End {
     fn cmp(&self, other: &End) -> Ordering {
+        // An empty end is unbounded, so it sorts last.
         (self.0.is_empty(), &self.0).cmp(&(other.0.is_empty(), &other.0))
     }
 }
@@ -47,9 +48,9 @@ impl PartialOrd for End {
 }
 
 /// Returns the keys that are in both ranges, if there are any.
-pub(super) fn intersection(one: &KeyRange, other: &KeyRange) -> Option<KeyRange> {
-    let start = (&one.start).max(&other.start).clone();
-    let end = End::of(one).min(End::of(other));
+pub(super) fn intersection(a: &KeyRange, b: &KeyRange) -> Option<KeyRange> {
+    let start = (&a.start).max(&b.start).clone();
+    let end = End::of(a).min(End::of(b));
     end.is_after(&start).then_some(KeyRange { start, end: end.0 })
 }
 

@@ -150,11 +150,10 @@ impl Part {
             Some(branch.positions.iter().copied().zip(results).collect())
         };
         let [otherwise, then] = &self.branches;
-        Vote {
-            holds,
-            revision,
-            results: [attempt(otherwise), holds.then(|| attempt(then)).flatten()],
-        }
+        // Another part's conditions may fail, so `otherwise` is always attempted.
+        let otherwise_results = attempt(otherwise);
+        let then_results = if holds { attempt(then) } else { None };
+        Vote { holds, revision, results: [otherwise_results, then_results] }
     }
 
     /// Executes the chosen branch, and returns the keys that it has changed. The part has voted and
@@ -224,23 +223,25 @@ impl Vote {
     pub(super) fn join(&mut self, vote: Vote, part: &Part) {
         self.holds &= vote.holds;
         self.revision = self.revision.max(vote.revision);
-        for ((joined, added), branch) in
+        for ((results, added), branch) in
             self.results.iter_mut().zip(vote.results).zip(&part.branches)
         {
-            *joined = joined.take().zip(added).and_then(|(mut joined, added)| {
-                for ((position, result), operation) in added.into_iter().zip(&branch.operations) {
-                    match (joined.get_mut(&position), result, operation) {
-                        (
-                            Some(OperationResult::Range(earlier)),
-                            OperationResult::Range(later),
-                            Operation::Range(read),
-                        ) => values::extend_range(earlier, later, read),
-                        (_, result, _) => drop(joined.insert(position, result)),
-                    }
+            // A branch has results only if it has them in every part.
+            let (Some(mut joined), Some(added)) = (results.take(), added) else { continue };
+            for ((position, result), operation) in added.into_iter().zip(&branch.operations) {
+                match (joined.get_mut(&position), result, operation) {
+                    (
+                        Some(OperationResult::Range(earlier)),
+                        OperationResult::Range(later),
+                        Operation::Range(read),
+                    ) => values::extend_range(earlier, later, read),
+                    (_, result, _) => drop(joined.insert(position, result)),
                 }
-                let size: usize = joined.values().map(OperationResult::size).sum();
-                (size <= RESULT_BYTES_MAX).then_some(joined)
-            });
+            }
+            let size: usize = joined.values().map(OperationResult::size).sum();
+            if size <= RESULT_BYTES_MAX {
+                *results = Some(joined);
+            }
         }
     }
 

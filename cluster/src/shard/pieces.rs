@@ -32,7 +32,8 @@ pub(crate) enum Item {
 
 /// Takes the next items, until they have at least `size` bytes.
 pub(super) fn take_piece(items: &mut impl Iterator<Item = Item>, size: usize) -> Vec<Item> {
-    let (mut piece, mut bytes) = (Vec::new(), 0);
+    let mut piece = Vec::new();
+    let mut bytes = 0;
     while bytes < size
         && let Some(item) = items.next()
     {
@@ -103,7 +104,9 @@ impl SnapshotSender {
     pub(super) fn next_piece(&mut self, size: usize) -> Option<Piece> {
         self.items.peek()?;
         let items = take_piece(&mut self.items, size);
-        let (term, snapshot, number) = (self.term, self.snapshot.clone(), self.sent);
+        let term = self.term;
+        let snapshot = self.snapshot.clone();
+        let number = self.sent;
         self.sent += 1;
         Some(Piece { term, snapshot, number, items, is_last: self.items.peek().is_none() })
     }
@@ -126,7 +129,8 @@ impl SnapshotReceiver {
     pub(super) fn take(slot: &mut Option<SnapshotReceiver>, from: NodeId, piece: Piece) -> bool {
         let Piece { term, snapshot, number, items, is_last } = piece;
         if number == 0 && !slot.as_ref().is_some_and(|receiver| receiver.is_complete) {
-            let (snapshot, machine) = (snapshot.clone(), Machine::default());
+            let snapshot = snapshot.clone();
+            let machine = Machine::default();
             *slot = Some(SnapshotReceiver {
                 from,
                 term,

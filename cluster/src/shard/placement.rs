@@ -31,11 +31,14 @@ pub(crate) enum Refused {
 /// founded with `shards` shards. The founding shards divide the pairs of letters from `aa` to `zz`
 /// evenly: four shards begin at the empty key, `gn`, `na` and `tn`.
 pub fn founding_key(number: u32, shards: u32) -> Bytes {
+    const LETTERS: u64 = 26;
     if number == 0 {
         return Bytes::new();
     }
-    let pair = u64::from(number) * 26 * 26 / u64::from(shards.max(1));
-    [pair / 26, pair % 26].into_iter().map(|letter| b'a'.saturating_add(letter as u8)).collect()
+    // The shards divide the pairs of letters from `aa` to `zz` evenly.
+    let pair = u64::from(number) * LETTERS * LETTERS / u64::from(shards.max(1));
+    let letters = [pair / LETTERS, pair % LETTERS];
+    letters.into_iter().map(|letter| b'a'.saturating_add(letter as u8)).collect()
 }
 
 fn founding_range(number: u32, shards: u32) -> KeyRange {
@@ -157,28 +160,34 @@ impl ShardMap {
     /// the other shards go first.
     pub(super) fn rebalanced(&self, voters: &Voters, silent: &Voters) -> Option<ShardMap> {
         let answers = |node: &NodeId| !silent.contains(node);
-        let relocate = |shard: &Shard, nodes: Vec<NodeId>| {
-            let is_possible = shard.has_majority(answers)
-                && nodes.iter().all(|node| answers(node) || shard.nodes.contains(node))
-                && 2 * nodes.iter().filter(|node| answers(node)).count() > nodes.len();
-            is_possible.then(|| self.relocate(&shard.range.start, nodes, voters).ok())?
-        };
         let lacks_nodes = |shard: &&Shard| {
-            shard.nodes_in(voters).len() < shard.nodes.len().max(REPLICAS.min(voters.len()))
+            let wanted = shard.nodes.len().max(REPLICAS.min(voters.len()));
+            shard.nodes_in(voters).len() < wanted
         };
         let mut lacking: Vec<&Shard> = self.shards.iter().filter(lacks_nodes).collect();
-        if !lacking.is_empty() {
-            // A shard that relies on a removed node goes last, because that node may be stopped.
-            lacking.sort_by_key(|shard| !shard.has_majority(|n| voters.contains(n) && answers(n)));
-            let refill =
-                |shard| relocate(shard, self.filled(shard.nodes_in(voters), voters, silent));
-            return lacking.into_iter().find_map(refill);
+        if lacking.is_empty() {
+            return self.supply_newcomers(voters, silent);
         }
+        // A shard that relies on a removed node goes last, because that node may be stopped.
+        lacking.sort_by_key(|shard| {
+            !shard.has_majority(|node| voters.contains(node) && answers(node))
+        });
+        lacking.into_iter().find_map(|shard| {
+            let nodes = self.filled(shard.nodes_in(voters), voters, silent);
+            self.relocate_if_reachable(shard, nodes, voters, silent)
+        })
+    }
+
+    /// Moves a replica from the busiest voter to a new voter, or records that all new voters have
+    /// their share.
+    fn supply_newcomers(&self, voters: &Voters, silent: &Voters) -> Option<ShardMap> {
         if self.supplied == *voters {
             return None;
         }
+        let answers = |node: &NodeId| !silent.contains(node);
         let newcomers = || voters.difference(&self.supplied);
-        let newcomer = newcomers().filter(|n| answers(n)).min_by_key(|node| self.load(**node));
+        let newcomer =
+            newcomers().filter(|node| answers(node)).min_by_key(|node| self.load(**node));
         let busiest = voters.iter().max_by_key(|node| self.load(**node));
         if let (Some(&newcomer), Some(&busiest)) = (newcomer, busiest)
             && self.load(busiest) >= self.load(newcomer) + 2
@@ -186,12 +195,37 @@ impl ShardMap {
             let fits =
                 |shard: &&Shard| shard.nodes.contains(&busiest) && !shard.nodes.contains(&newcomer);
             return self.shards.iter().filter(fits).find_map(|shard| {
-                let others = shard.nodes.iter().copied().filter(|node| *node != busiest);
-                let nodes: Vec<NodeId> = [newcomer].into_iter().chain(others).collect();
-                nodes.iter().all(answers).then(|| relocate(shard, nodes))?
+                let mut nodes = vec![newcomer];
+                nodes.extend(shard.nodes.iter().copied().filter(|node| *node != busiest));
+                if !nodes.iter().all(answers) {
+                    return None;
+                }
+                self.relocate_if_reachable(shard, nodes, voters, silent)
             });
         }
-        newcomers().all(answers).then(|| ShardMap { supplied: voters.clone(), ..self.successor() })
+        if !newcomers().all(answers) {
+            return None;
+        }
+        Some(ShardMap { supplied: voters.clone(), ..self.successor() })
+    }
+
+    /// Moves `shard` to `nodes`, if each added node and a majority of both groups answer.
+    fn relocate_if_reachable(
+        &self,
+        shard: &Shard,
+        nodes: Vec<NodeId>,
+        voters: &Voters,
+        silent: &Voters,
+    ) -> Option<ShardMap> {
+        let answers = |node: &NodeId| !silent.contains(node);
+        let adds_silent_node =
+            nodes.iter().any(|node| !answers(node) && !shard.nodes.contains(node));
+        let answering = nodes.iter().filter(|node| answers(node)).count();
+        let has_new_majority = 2 * answering > nodes.len();
+        if adds_silent_node || !shard.has_majority(answers) || !has_new_majority {
+            return None;
+        }
+        self.relocate(&shard.range.start, nodes, voters).ok()
     }
 
     /// Returns a group that would have no majority if only `members` were left.

@@ -188,7 +188,8 @@ impl Replica {
         if self.raft.more_to_apply() {
             self.step(Event::ApplyMore, context);
         }
-        let (mut reads, mut proposals) = (Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut proposals = Vec::new();
         // Of the calls that wait for the same key, only one gets a log entry.
         let proposed = self.appended.values().take_while(|_| !self.queued.is_empty());
         let mut claimed: Vec<Locks> = proposed.filter_map(Call::claim).collect();
@@ -246,7 +247,10 @@ impl Replica {
             }
             _ => {}
         }
-        let part = request.part().filter(|_| claimed.len() + writers.len() > 0)?;
+        if claimed.is_empty() && writers.is_empty() {
+            return None;
+        }
+        let part = request.part()?;
         part.locks().conflict_with_any(claimed.iter().chain(&writers)).then_some(Refusal::Blocked)
     }
 
@@ -336,7 +340,8 @@ impl Replica {
         }
         // Only now has the machine applied everything that the core counts as applied.
         for to in lagging {
-            let (snapshot, machine) = (self.raft.snapshot_at_applied(), self.machine.clone());
+            let snapshot = self.raft.snapshot_at_applied();
+            let machine = self.machine.clone();
             self.senders.insert(to, SnapshotSender::new(self.raft.term(), snapshot, machine));
             self.send_piece(to, context);
         }
@@ -432,7 +437,8 @@ impl Replica {
             }
             _ => (base.index > 0).then(|| (own, self.machine.clone())),
         };
-        let (hard_state, log) = (self.raft.hard_state(), self.raft.unapplied().to_vec());
+        let hard_state = self.raft.hard_state();
+        let log = self.raft.unapplied().to_vec();
         SavedReplica { hard_state, snapshot, base, log }
     }
 
@@ -442,7 +448,9 @@ impl Replica {
             receiver.is_complete && receiver.snapshot.last.index <= saved.last.index
         };
         if let Some(receiver) = self.receiver.as_ref().filter(is_covered) {
-            let (from, term, snapshot) = (receiver.from, receiver.term, receiver.snapshot.clone());
+            let from = receiver.from;
+            let term = receiver.term;
+            let snapshot = receiver.snapshot.clone();
             self.acknowledge_piece(context);
             self.step(Event::SnapshotArrived { from, term, snapshot }, context);
             self.receiver = None;
@@ -460,7 +468,8 @@ fn request_of(entry: &Entry) -> Option<Request> {
 
 /// Returns when a timer fires that is set now. The heartbeats of all groups fire together.
 fn due(timer: Timer, context: &mut Context) -> Time {
-    let (heartbeat, election) = (context.settings.heartbeat, context.settings.election);
+    let heartbeat = context.settings.heartbeat;
+    let election = context.settings.election;
     match timer {
         Timer::Heartbeat => (context.now / heartbeat + 1) * heartbeat,
         Timer::Contact => context.now + election - context.settings.tick(),

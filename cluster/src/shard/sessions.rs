@@ -87,7 +87,8 @@ impl Sessions {
     }
 
     fn drop_up_to(&mut self, id: u64, floor: u64) {
-        let (mut answers, mut bytes) = (0, 0);
+        let mut answers = 0;
+        let mut bytes = 0;
         while let Some(lowest) = self.lowest_answer(id).filter(|lowest| *lowest <= floor) {
             answers += 1;
             bytes += self.answers.remove(&(id, lowest)).map_or(0, |answer| size(&answer));

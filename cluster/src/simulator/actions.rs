@@ -213,22 +213,24 @@ fn depose_leaders(plan: &Plan, end: Time, actions: &mut Vec<Timed>) {
     let random = &mut Random::new(plan.seed, plan.episode, Purpose::Depositions);
     let mut time = random.between(500 * MS, 3000 * MS);
     while time < end {
-        let [how, long, far, whom, when] = [(); 5].map(|()| random.next());
-        let alone = (700 + long % 800) * MS;
-        let quiet = time..time + alone + 200 * MS;
+        let [kind, length, clock_jump, node, direction] = [(); 5].map(|()| random.next());
+        let absence = (700 + length % 800) * MS;
+        // No other fault is active while the leader is away.
+        let quiet = time..time + absence + 200 * MS;
         actions.retain(|(time, _)| !quiet.contains(time));
         actions.push((time, Action::Heal));
-        let (victim, by) = (Target::Leader, (far % (10 * SECOND)).cast_signed());
-        if far % 2 == 0 {
+        let victim = Target::Leader;
+        let by = (clock_jump % (10 * SECOND)).cast_signed();
+        if clock_jump % 2 == 0 {
             actions.push((time, Action::SetWall { victim, by: -by }));
         }
-        actions.push(match how % 4 {
-            0 => (time, Action::Isolate { victim, way: Direction::Both, time: alone }),
-            _ => (time, Action::Pause { victim, time: alone }),
+        actions.push(match kind % 4 {
+            0 => (time, Action::Isolate { victim, way: Direction::Both, time: absence }),
+            _ => (time, Action::Pause { victim, time: absence }),
         });
         time = quiet.end;
-        let victim = Target::Node(1 + whom % plan.nodes);
-        let by = if when % 2 == 0 { by } else { -by };
+        let victim = Target::Node(1 + node % plan.nodes);
+        let by = if direction % 2 == 0 { by } else { -by };
         actions.push((time, Action::SetWall { victim, by }));
         time += random.between(0, 3 * SECOND);
     }
@@ -353,7 +355,8 @@ impl ActionNumbers {
         let [_, kind, _, _, voter, candidates, ..] = self.numbers;
         let waits = kind.is_multiple_of(2).then(|| self.node());
         let duel = Action::Duel { down: self.duration(300, 1500), waits };
-        let down = (500 + voter % 6000) * MS / 1000;
+        let down_us = 500 + voter % 6000;
+        let down = down_us * MS / 1000;
         let crash = Action::CrashVoter { down, candidates: candidates.is_multiple_of(2) };
         match kind % 3 {
             0 => vec![(0, duel)],
@@ -432,7 +435,8 @@ impl fmt::Display for Action {
             }
             Action::Fork { follower, time, hold } => {
                 let held = if hold { ", whose answers come late" } else { "" };
-                let (after, ms) = (follower % 8, time / MS);
+                let after = follower % 8;
+                let ms = time / MS;
                 write!(
                     formatter,
                     "cut off the leader with a follower ({after} places after it){held}, {ms} ms"
@@ -446,7 +450,8 @@ impl fmt::Display for Action {
                 write!(formatter, "the next sync of {victim} fails, {}", down(time))
             }
             Action::Slow { victim, by, time } => {
-                let (by, time) = (by / MS, time / MS);
+                let by = by / MS;
+                let time = time / MS;
                 write!(formatter, "slow the disk of {victim} by {by} ms a sync, {time} ms")
             }
             Action::Pause { victim, time } => write!(formatter, "pause {victim}, {} ms", time / MS),

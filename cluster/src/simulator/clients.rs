@@ -323,8 +323,8 @@ impl Clients {
         }
         match reply {
             Reply::Opened(session) => {
-                let one = &mut self.clients[client];
-                (one.session, one.sequence) = (session, 0);
+                self.clients[client].session = session;
+                self.clients[client].sequence = 0;
                 self.schedule_next(now + MS, client, queue);
             }
             Reply::NotLeader(leader) => {
@@ -392,15 +392,16 @@ impl Clients {
         let Some(CurrentOperation { call, .. }) = client.current.take() else { return };
         self.history.push(ClientEvent { value, error, ..client.event(now, kind, call) });
         if kind == Kind::Info {
-            (client.process, client.session) = (self.next_process, 0);
+            client.process = self.next_process;
+            client.session = 0;
             self.next_process += 1;
         }
         if kind == Kind::Ok && !matches!(call, Call::Read { .. }) {
             self.last_change = now;
         }
         self.update_key(call, kind, value);
-        let mean = self.clients.len() as u64 * SECOND / OPERATIONS_PER_SECOND;
-        let next = now + self.random.between(mean / 2, mean * 3 / 2);
+        let mean_pause = self.clients.len() as u64 * SECOND / OPERATIONS_PER_SECOND;
+        let next = now + self.random.between(mean_pause / 2, mean_pause * 3 / 2);
         self.schedule_next(next, number, queue);
     }
 

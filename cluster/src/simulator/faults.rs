@@ -51,7 +51,9 @@ impl World {
             }
             Action::Slow { victim, by, time } => {
                 if let Some(id) = self.resolve(victim) {
-                    self.nodes[place(id)].slowed = (by, self.now + time);
+                    let node = &mut self.nodes[place(id)];
+                    node.slowed_by = by;
+                    node.slowed_until = self.now + time;
                 }
             }
             Action::Pause { victim, time } => {
@@ -108,8 +110,8 @@ impl World {
         if node.raft.is_none() {
             return;
         }
-        let (unsynced, newest) =
-            (node.disk.unsynced() as u64, node.disk.newest_ticket().unwrap_or(0));
+        let unsynced = node.disk.unsynced() as u64;
+        let newest = node.disk.newest_ticket().unwrap_or(0);
         let kept = self.disks.below(unsynced + 1);
         // Tickets are consecutive, so the ticket of the last surviving batch can be computed from
         // the newest ticket.

@@ -44,14 +44,18 @@ impl World {
         let all = 1..=self.nodes.len() as NodeId;
         for id in all.clone() {
             let node = &mut self.nodes[place(id)];
-            (node.stalled_until, node.slowed, node.failing) = (0, (0, 0), None);
+            node.stalled_until = 0;
+            node.slowed_by = 0;
+            node.slowed_until = 0;
+            node.failing = None;
             let pause = node.pause;
             self.resume(id, pause);
             self.queue.add(self.now, SimulationEvent::Start(id));
         }
         self.run_until(self.now);
         let random = &mut Random::new(self.plan.seed, self.plan.episode, Purpose::Breakage);
-        let (mut whole, mut broken): (Vec<NodeId>, _) = (all.collect(), Vec::new());
+        let mut whole: Vec<NodeId> = all.collect();
+        let mut broken = Vec::new();
         for _ in 0..self.settings.broken {
             let id = whole.remove(random.below(whole.len() as u64) as usize);
             let how = random.below(5);
@@ -102,16 +106,18 @@ impl World {
     /// Runs the liveness phase: writes are acknowledged continuously, one node leads, and the logs
     /// are equal in the end.
     pub(super) fn liveness_phase(&mut self) {
-        let (calm, end) = (self.now, self.plan.length);
+        let calm = self.now;
+        let end = self.plan.length;
         let phase = end.saturating_sub(calm);
         self.run_until(calm + phase / 2);
-        let (settled, members) =
-            (self.oracle.facts.terms_led, self.leader_configuration().cloned());
+        let settled = self.oracle.facts.terms_led;
+        let members = self.leader_configuration().cloned();
         let mut inherited = InheritedLog::default();
         while self.now < end && self.oracle.violation.is_none() {
             let before = self.healthy_progress(&mut inherited);
             self.run_until((self.now + SECOND).min(end));
-            let (last, now) = (self.clients.last_change, self.now);
+            let last = self.clients.last_change;
+            let now = self.now;
             // With one entry per append and slow disks, a quorum may have to catch up before a
             // write can be acknowledged.
             let catches_up = self.healthy_progress(&mut inherited) > before;
@@ -133,7 +139,8 @@ impl World {
     fn drain(&mut self, end: Time) {
         self.clients.stopped = true;
         let mut inherited = InheritedLog::default();
-        let (mut known, mut since) = (self.healthy_progress(&mut inherited), end);
+        let mut known = self.healthy_progress(&mut inherited);
+        let mut since = end;
         let going = |world: &World| world.oracle.violation.is_none();
         while self.unfinished().is_some()
             && going(self)
@@ -142,7 +149,8 @@ impl World {
             self.run_until(self.now + SECOND / 2);
             let knows = self.healthy_progress(&mut inherited);
             if knows > known {
-                (known, since) = (knows, self.now);
+                known = knows;
+                since = self.now;
             }
         }
         let unfinished = self.unfinished();
@@ -153,7 +161,8 @@ impl World {
     /// as the clients have found the leader. The clients need not get answers: with slow disks,
     /// every answer may come too late, and the retries alone can keep the log busy.
     fn resume_clients(&mut self) {
-        let (begun, known) = (self.now, self.healthy_commit_sum());
+        let begun = self.now;
+        let known = self.healthy_commit_sum();
         self.clients.resume(begun, &mut self.queue);
         self.run_until(begun + STALL_MAX);
         let commits = self.healthy_commit_sum() > known;

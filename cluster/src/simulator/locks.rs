@@ -49,7 +49,8 @@ struct Renewal {
 impl Locks {
     pub(super) fn new(plan: &Plan) -> Locks {
         let random = Random::new(plan.seed, plan.episode, Purpose::Locks);
-        let (renewals, held) = (BTreeMap::new(), BTreeMap::new());
+        let renewals = BTreeMap::new();
+        let held = BTreeMap::new();
         Locks { random, applied: 0, renewals, held, token: 0 }
     }
 

@@ -31,17 +31,20 @@ impl World {
     }
 
     fn change(&self, now: &Configuration, request: MembershipRequest) -> Option<Change> {
-        let add = |id: NodeId| Change::AddLearner { id, address: format!("n{id}").into() };
+        let add_outsider = || {
+            let id = (1..=self.nodes.len() as NodeId).find(|id| !now.contains(*id))?;
+            Some(Change::AddLearner { id, address: format!("n{id}").into() })
+        };
         match request {
-            MembershipRequest::Enroll => {
-                let outside = || (1..=self.nodes.len() as NodeId).find(|id| !now.contains(*id));
-                let promote = now.learners.first().map(|id| Change::Promote { id: *id });
-                promote.or_else(|| outside().map(add))
-            }
+            MembershipRequest::Enroll => match now.learners.first() {
+                Some(&id) => Some(Change::Promote { id }),
+                None => add_outsider(),
+            },
             MembershipRequest::Expel(target) => {
                 let id = self.resolve(target).filter(|id| now.contains(*id))?;
-                let stays = now.learners.contains(&id) || now.voters.len() >= VOTERS_MIN;
-                stays.then_some(Change::Remove { id })
+                let leaves_enough_voters =
+                    now.learners.contains(&id) || now.voters.len() >= VOTERS_MIN;
+                leaves_enough_voters.then_some(Change::Remove { id })
             }
             MembershipRequest::Voters(bits) => {
                 let chosen = |id: &NodeId| bits >> (id - 1) & 1 == 1;
@@ -56,8 +59,7 @@ impl World {
                     voters.insert(*learner);
                     return Some(Change::Voters(voters));
                 }
-                let all = 1..=self.nodes.len() as NodeId;
-                all.into_iter().find(|id| !now.contains(*id)).map(add)
+                add_outsider()
             }
         }
     }

@@ -140,8 +140,10 @@ const ALL_NODES_MAX: usize = (NODES_MAX + SPARES) as usize;
 impl Plan {
     /// Creates the settings of an episode of the default length with correct nodes.
     pub fn new(seed: u64, nodes: u64) -> Plan {
-        let (length, bugs) = (EPISODE, Bugs::NONE);
-        let (leases, locks) = (false, false);
+        let length = EPISODE;
+        let bugs = Bugs::NONE;
+        let leases = false;
+        let locks = false;
         Plan { seed, episode: 0, nodes, length, bugs, leases, locks, actions: None, trace: 0 }
     }
 

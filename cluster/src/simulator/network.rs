@@ -51,8 +51,11 @@ impl Network {
         from: NodeId,
         to: NodeId,
     ) -> (Option<Time>, Option<Time>) {
-        let (is_reliable, loss, repeat, late, late_by) =
-            (self.is_reliable, self.loss, self.repeat, self.late, self.late_by);
+        let is_reliable = self.is_reliable;
+        let loss = self.loss;
+        let repeat = self.repeat;
+        let late = self.late;
+        let late_by = self.late_by;
         let Link { random, cut_until } = self.link(from, to);
         // Always draw the same number of random values, so that the fate of a message depends only
         // on its position in the link's sequence.
@@ -68,9 +71,14 @@ impl Network {
         if is_reliable {
             return (Some(usual(first)), None);
         }
-        let at = |shift: u32, per_thousand: u64| (luck >> shift) % 1000 < per_thousand;
-        let arrival = (!at(0, loss)).then(|| delay(first, at(16, late)));
-        let copy = at(32, repeat).then(|| delay(second, at(48, late.max(200))));
+        // Each decision shifts `luck` by another number of bits.
+        let chance = |shift: u32, per_thousand: u64| (luck >> shift) % 1000 < per_thousand;
+        let is_lost = chance(0, loss);
+        let is_late = chance(16, late);
+        let is_repeated = chance(32, repeat);
+        let is_copy_late = chance(48, late.max(200));
+        let arrival = if is_lost { None } else { Some(delay(first, is_late)) };
+        let copy = if is_repeated { Some(delay(second, is_copy_late)) } else { None };
         (arrival, copy)
     }
 

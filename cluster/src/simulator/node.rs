@@ -46,8 +46,10 @@ pub(super) struct Node {
     pub(super) stalled_until: Time,
     /// The offset of the node's wall clock.
     pub(super) wall_offset: i64,
-    /// The extra latency of each sync, and when the slowdown ends.
-    pub(super) slowed: (Time, Time),
+    /// The extra latency of each sync during a slowdown.
+    pub(super) slowed_by: Time,
+    /// When the slowdown ends.
+    pub(super) slowed_until: Time,
     /// If set, the next sync fails, and the node is down for this long.
     pub(super) failing: Option<Time>,
     /// Whether the node stays broken in the liveness phase.
@@ -65,8 +67,8 @@ pub(super) struct SimulatedTimer {
 impl Node {
     pub(super) fn new(id: NodeId, plan: &Plan, settings: &RandomSettings) -> Node {
         // Nodes that join later start without a configuration, until a leader contacts them.
-        let knows = id <= plan.nodes;
-        let first = Configuration::of((1..=plan.nodes).filter(|_| knows));
+        let known_voters = if id <= plan.nodes { plan.nodes } else { 0 };
+        let first = Configuration::of(1..=known_voters);
         let mut config = Config::new(id, first);
         config.bugs = plan.bugs;
         config.limits = settings.limits;
@@ -92,7 +94,8 @@ impl Node {
             held_events: None,
             stalled_until: 0,
             wall_offset: 0,
-            slowed: (0, 0),
+            slowed_by: 0,
+            slowed_until: 0,
             failing: None,
             broken: false,
         }
@@ -117,7 +120,8 @@ impl Node {
         let file = self.disk.file.as_ref();
         self.store = file.map_or_else(|| Store::new(self.config.bugs), |file| file.store.clone());
         self.state_hash = file.map_or(0, |file| file.state_hash);
-        (self.entries_since_snapshot, self.writing) = (0, false);
+        self.entries_since_snapshot = 0;
+        self.writing = false;
     }
 
     /// Checks whether the node is running and not paused.

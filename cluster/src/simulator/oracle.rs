@@ -273,7 +273,8 @@ impl Oracle {
             }),
             Some(known) => {
                 let same = known.before == before && known.payload == entry.payload;
-                let (index, other) = (entry.index.saturating_sub(1), known.before);
+                let index = entry.index.saturating_sub(1);
+                let other = known.before;
                 self.check(same, Promise::LogMatching, || {
                     format!(
                         "n{id} has {} after {index}@{before}, others after {index}@{other}",
@@ -367,22 +368,25 @@ impl Oracle {
         let state_hash = next_state_hash(nodes[place(id)].state_hash, entry, answer.as_ref());
         let place_of_entry = entry.index as usize - 1;
         if let Some(known) = self.committed.get(place_of_entry) {
-            let same = known.term == entry.term && known.payload == entry.payload;
-            let (term, alike) = (known.term, known.answer == answer);
-            let equal = known.state_hash == state_hash;
-            self.check(same, Promise::StateMachineSafety, || {
+            let is_same_entry = known.term == entry.term && known.payload == entry.payload;
+            let is_same_answer = known.answer == answer;
+            let is_same_state = known.state_hash == state_hash;
+            let term = known.term;
+            self.check(is_same_entry, Promise::StateMachineSafety, || {
                 format!("n{id} applies {}, others applied {}@{term}", entry.position(), entry.index)
             });
             let text = || format!("n{id} answers {entry} otherwise than others: {answer:?}");
-            self.check(alike, Promise::StateMachineSafety, text);
+            self.check(is_same_answer, Promise::StateMachineSafety, text);
             let text = || format!("n{id} applies {entry} to another state than others");
-            self.check(equal, Promise::StateMachineSafety, text);
+            self.check(is_same_state, Promise::StateMachineSafety, text);
             return state_hash;
         }
+        // This node is the first to apply the entry.
         let seen = nodes[place(id)].raft.as_ref().map_or(0, crate::raft::Raft::term);
         self.facts.committed += 1;
         self.facts.committed_after_crash += u64::from(self.facts.crashes > 0);
-        let (term, payload) = (entry.term, entry.payload.clone());
+        let term = entry.term;
+        let payload = entry.payload.clone();
         self.committed.push(CommittedEntry { term, payload, seen, answer, state_hash });
         self.check_durable(id, nodes, entry);
         self.acknowledged = self.acknowledged.max(entry.index);

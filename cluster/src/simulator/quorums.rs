@@ -28,10 +28,18 @@ pub(super) fn quorum(configuration: &Configuration, yes: impl Fn(NodeId) -> bool
 /// Returns the state hash after `entry` is applied with this result. `state_hash` is the previous
 /// hash.
 pub(super) fn next_state_hash(state_hash: u64, entry: &Entry, outcome: Option<&Applied>) -> u64 {
-    let outcome = outcome.map_or(0, |outcome| 1 + u64::from(outcome.replayed));
-    [entry.term, entry.index, outcome].into_iter().fold(state_hash, |state_hash, number| {
-        (state_hash ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29)
-    })
+    /// 2^64 divided by the golden ratio, as in Fibonacci hashing.
+    const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+    let outcome = match outcome {
+        None => 0,
+        Some(applied) if applied.replayed => 2,
+        Some(_) => 1,
+    };
+    let mut hash = state_hash;
+    for number in [entry.term, entry.index, outcome] {
+        hash = (hash ^ number).wrapping_mul(MULTIPLIER).rotate_left(29);
+    }
+    hash
 }
 
 impl Oracle {

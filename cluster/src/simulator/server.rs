@@ -56,8 +56,11 @@ impl Server {
         let decided = self.by_index.remove(&index).unwrap_or_default();
         let reply = |(proposed, tag)| {
             let request = self.take(tag)?;
-            let own = applied.filter(|_| proposed == term);
-            Some((request, own.map_or(Reply::Refused("superseded"), |it| to_reply(&it.answer))))
+            let reply = match applied {
+                Some(applied) if proposed == term => to_reply(&applied.answer),
+                _ => Reply::Refused("superseded"),
+            };
+            Some((request, reply))
         };
         decided.into_iter().filter_map(reply).collect()
     }

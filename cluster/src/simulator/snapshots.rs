@@ -44,8 +44,10 @@ impl World {
         if node.writing {
             return;
         }
-        (node.writing, node.entries_since_snapshot) = (true, 0);
-        let (snapshot, bugs) = (raft.snapshot_at_applied(), self.plan.bugs);
+        node.writing = true;
+        node.entries_since_snapshot = 0;
+        let snapshot = raft.snapshot_at_applied();
+        let bugs = self.plan.bugs;
         let of_content = [Bug::SnapshotDropsSessions, Bug::SnapshotDetachesLeases];
         let store = if of_content.iter().any(|bug| bugs.has(*bug)) {
             let blocks = node.store.export().map(Ok);
@@ -133,10 +135,11 @@ impl World {
     pub(super) fn snapshot_arrived(&mut self, transfer: SnapshotTransfer) {
         let SnapshotTransfer { from, to, term, incarnations, abandoned, .. } = transfer;
         let index = transfer.file.snapshot.last.index;
-        let lived = [from, to].map(|id| self.nodes[place(id)].incarnation)
-            == [incarnations.0, incarnations.1];
-        let both = [from, to].iter().all(|id| self.nodes[place(*id)].raft.is_some());
-        if !lived || !both || self.network.is_cut(self.now, from, to) {
+        let sender = &self.nodes[place(from)];
+        let receiver = &self.nodes[place(to)];
+        let has_restarted = (sender.incarnation, receiver.incarnation) != incarnations;
+        let is_down = sender.raft.is_none() || receiver.raft.is_none();
+        if has_restarted || is_down || self.network.is_cut(self.now, from, to) {
             if !abandoned {
                 self.end_transfer(&transfer, self.now, index, false);
             }
@@ -172,8 +175,9 @@ impl World {
     pub(super) fn restore(&mut self, id: NodeId, snapshot: &Snapshot) {
         let Some(file) = self.arrived_snapshot.take() else { return };
         let node = &mut self.nodes[place(id)];
-        (node.store, node.state_hash, node.entries_since_snapshot) =
-            (file.store, file.state_hash, 0);
+        node.store = file.store;
+        node.state_hash = file.state_hash;
+        node.entries_since_snapshot = 0;
         self.oracle.facts.snapshots_installed += 1;
         self.oracle.check_snapshot(id, snapshot.last, file.state_hash);
     }

@@ -70,7 +70,8 @@ impl SnapshotHeader {
         if &bytes[..8] != MAGIC {
             return Err(damage("it does not start with RAFTSNAP"));
         }
-        let (format, length) = (u32_at(&bytes, 8), u32_at(&bytes, 12) as usize);
+        let format = u32_at(&bytes, 8);
+        let length = u32_at(&bytes, 12) as usize;
         if length > BODY_MAX {
             return Err(damage("its header is too long"));
         }
@@ -168,7 +169,8 @@ impl BlockReader {
     fn step(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut head = [0; 8];
         self.reader.read_exact(&mut head)?;
-        let (length, crc) = (u32_at(&head, 0) as usize, u32_at(&head, 4));
+        let length = u32_at(&head, 0) as usize;
+        let crc = u32_at(&head, 4);
         if length == 0 {
             let mut trailer = [0; 16];
             trailer[..8].copy_from_slice(&head);

@@ -194,7 +194,8 @@ impl SnapshotFiles {
             return Err(self.damaged(name, format!("it belongs to cluster {cluster}")));
         }
         let mut store = Store::import(self.bugs, &mut blocks).map_err(sort)?;
-        let (claimed, held) = (snapshot.last.index, store.applied());
+        let claimed = snapshot.last.index;
+        let held = store.applied();
         if self.bugs.has(Bug::SnapshotOffByOne) {
             store.skip(claimed);
         } else if claimed != held {

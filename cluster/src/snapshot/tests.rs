@@ -192,23 +192,24 @@ fn transfer(
 
 #[test]
 fn a_snapshot_that_breaks_off_goes_on_after_a_restart_and_a_power_cut_and_is_durable_in_the_end() {
-    let (one, two) = (MemoryDisk::new(), MemoryDisk::new());
-    write(&files(&one, Bugs::NONE), 40).unwrap();
-    let receiver = files(&two, Bugs::NONE);
-    let offer = files(&one, Bugs::NONE).offer_newest().unwrap();
+    let sender_disk = MemoryDisk::new();
+    let receiver_disk = MemoryDisk::new();
+    write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
+    let receiver = files(&receiver_disk, Bugs::NONE);
+    let offer = files(&sender_disk, Bugs::NONE).offer_newest().unwrap();
     let mut before = 0;
     for withheld in [9, 3, 1] {
-        let error = transfer(&one, &receiver, 64, withheld).unwrap_err();
+        let error = transfer(&sender_disk, &receiver, 64, withheld).unwrap_err();
         assert!(error.to_string().contains("broke off"), "{error}");
-        two.crash();
+        receiver_disk.crash();
         assert_eq!(loaded(&receiver).unwrap(), None, "half of one is none");
         let arrived = receiver.received_bytes(&offer).unwrap();
         assert!(arrived > before && arrived + 64 * withheld as u64 >= offer.size, "{arrived}");
         before = arrived;
     }
-    let (arrived, store) = transfer(&one, &receiver, 64, 0).unwrap();
+    let (arrived, store) = transfer(&sender_disk, &receiver, 64, 0).unwrap();
     assert_eq!((arrived, blocks(&store)), (snapshot(40, 2), blocks(&state(40))));
-    two.crash();
+    receiver_disk.crash();
     assert_eq!(loaded(&receiver).unwrap(), Some(40));
 }
 
@@ -216,24 +217,24 @@ fn a_snapshot_that_breaks_off_goes_on_after_a_restart_and_a_power_cut_and_is_dur
 /// be read, but it is not on the disk, and later syncs do not write it.
 #[test]
 fn a_part_that_was_never_written_is_written_before_the_snapshot_counts() {
-    let one = MemoryDisk::new();
-    write(&files(&one, Bugs::NONE), 40).unwrap();
+    let sender_disk = MemoryDisk::new();
+    write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
     let mut resumed = 0;
     for changes in 0..60 {
-        let two = MemoryDisk::new();
-        let receiver = files(&two, Bugs::NONE);
-        two.fail_sync(0);
-        two.fail_after(changes);
-        transfer(&one, &receiver, 64, 3).unwrap_err();
-        two.revive();
+        let receiver_disk = MemoryDisk::new();
+        let receiver = files(&receiver_disk, Bugs::NONE);
+        receiver_disk.fail_sync(0);
+        receiver_disk.fail_after(changes);
+        transfer(&sender_disk, &receiver, 64, 3).unwrap_err();
+        receiver_disk.revive();
         // If the process died before its first sync, the sync failure has not occurred yet. Cancel
         // it.
-        two.fail_sync(u64::MAX);
+        receiver_disk.fail_sync(u64::MAX);
         assert_eq!(loaded(&receiver).unwrap(), None);
-        let offer = files(&one, Bugs::NONE).offer_newest().unwrap();
+        let offer = files(&sender_disk, Bugs::NONE).offer_newest().unwrap();
         resumed += u32::from(receiver.received_bytes(&offer).unwrap() > 64);
-        transfer(&one, &receiver, 64, 0).unwrap();
-        two.crash();
+        transfer(&sender_disk, &receiver, 64, 0).unwrap();
+        receiver_disk.crash();
         assert_eq!(loaded(&receiver).unwrap(), Some(40), "died after {changes} changes");
     }
     assert!(resumed > 10, "only {resumed} transfers were resumed");
@@ -241,29 +242,30 @@ fn a_part_that_was_never_written_is_written_before_the_snapshot_counts() {
 
 #[test]
 fn a_damaged_snapshot_that_arrives_is_not_taken() {
-    let (one, two) = (MemoryDisk::new(), MemoryDisk::new());
-    write(&files(&one, Bugs::NONE), 40).unwrap();
-    write(&files(&two, Bugs::NONE), 5).unwrap();
+    let sender_disk = MemoryDisk::new();
+    let receiver_disk = MemoryDisk::new();
+    write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
+    write(&files(&receiver_disk, Bugs::NONE), 5).unwrap();
     let name = file::name(snapshot(40, 2).last);
-    let mut bytes = one.read(&name).unwrap();
+    let mut bytes = sender_disk.read(&name).unwrap();
     bytes[300] ^= 1;
-    one.put(&name, bytes);
-    let error = transfer(&one, &files(&two, Bugs::NONE), 64, 0).unwrap_err();
+    sender_disk.put(&name, bytes);
+    let error = transfer(&sender_disk, &files(&receiver_disk, Bugs::NONE), 64, 0).unwrap_err();
     assert!(error.to_string().contains("checksum"), "{error}");
-    assert_eq!(loaded(&files(&two, Bugs::NONE)).unwrap(), Some(5));
+    assert_eq!(loaded(&files(&receiver_disk, Bugs::NONE)).unwrap(), Some(5));
 }
 
 #[test]
 fn a_power_cut_at_any_change_while_receiving_leaves_the_old_snapshot_or_the_new_one() {
-    let one = MemoryDisk::new();
-    write(&files(&one, Bugs::NONE), 9).unwrap();
+    let sender_disk = MemoryDisk::new();
+    write(&files(&sender_disk, Bugs::NONE), 9).unwrap();
     for changes in 0..40 {
-        let two = MemoryDisk::new();
-        let receiver = files(&two, Bugs::NONE);
+        let receiver_disk = MemoryDisk::new();
+        let receiver = files(&receiver_disk, Bugs::NONE);
         write(&receiver, 5).unwrap();
-        two.fail_after(changes);
-        let arrived = transfer(&one, &receiver, 100, 0).is_ok();
-        two.crash();
+        receiver_disk.fail_after(changes);
+        let arrived = transfer(&sender_disk, &receiver, 100, 0).is_ok();
+        receiver_disk.crash();
         let found = loaded(&receiver).unwrap();
         assert!(found == Some(9) || !arrived && found == Some(5), "{changes}: {found:?}");
     }
@@ -273,50 +275,53 @@ fn a_power_cut_at_any_change_while_receiving_leaves_the_old_snapshot_or_the_new_
 /// itself.
 #[test]
 fn what_has_arrived_of_another_snapshot_is_removed() {
-    let (one, two) = (MemoryDisk::new(), MemoryDisk::new());
-    let receiver = files(&two, Bugs::NONE);
+    let sender_disk = MemoryDisk::new();
+    let receiver_disk = MemoryDisk::new();
+    let receiver = files(&receiver_disk, Bugs::NONE);
     for (index, left) in [(40, 1), (50, 1), (45, 1)] {
-        one.restore(Vec::new());
-        write(&files(&one, Bugs::NONE), index).unwrap();
-        transfer(&one, &receiver, 64, 5).unwrap_err();
-        let names = two.names().unwrap();
+        sender_disk.restore(Vec::new());
+        write(&files(&sender_disk, Bugs::NONE), index).unwrap();
+        transfer(&sender_disk, &receiver, 64, 5).unwrap_err();
+        let names = receiver_disk.names().unwrap();
         assert_eq!(names.len(), left, "{names:?}");
         assert!(names[0].contains(&format!("{index:020}")), "{names:?}");
     }
     write(&receiver, 44).unwrap();
-    assert_eq!(two.names().unwrap().len(), 2, "what is newer stays");
+    assert_eq!(receiver_disk.names().unwrap().len(), 2, "what is newer stays");
     write(&receiver, 46).unwrap();
-    assert_eq!(two.names().unwrap(), [file::name(snapshot(46, 2).last)]);
+    assert_eq!(receiver_disk.names().unwrap(), [file::name(snapshot(46, 2).last)]);
 }
 
 /// A power failure can corrupt the middle of a partial file. The final verification detects this,
 /// and the transfer starts over.
 #[test]
 fn a_part_that_is_damaged_is_found_at_the_end_and_sent_again() {
-    let (one, two) = (MemoryDisk::new(), MemoryDisk::new());
-    write(&files(&one, Bugs::NONE), 40).unwrap();
-    let receiver = files(&two, Bugs::NONE);
-    transfer(&one, &receiver, 64, 9).unwrap_err();
-    let part = two.names().unwrap().remove(0);
-    let mut bytes = two.read(&part).unwrap();
+    let sender_disk = MemoryDisk::new();
+    let receiver_disk = MemoryDisk::new();
+    write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
+    let receiver = files(&receiver_disk, Bugs::NONE);
+    transfer(&sender_disk, &receiver, 64, 9).unwrap_err();
+    let part = receiver_disk.names().unwrap().remove(0);
+    let mut bytes = receiver_disk.read(&part).unwrap();
     bytes[200..260].fill(0);
-    two.put_growing(&part, bytes);
-    let error = transfer(&one, &receiver, 64, 0).unwrap_err();
+    receiver_disk.put_growing(&part, bytes);
+    let error = transfer(&sender_disk, &receiver, 64, 0).unwrap_err();
     assert!(error.to_string().contains("checksum"), "{error}");
-    assert_eq!(two.names().unwrap(), [""; 0]);
-    transfer(&one, &receiver, 64, 0).unwrap();
+    assert_eq!(receiver_disk.names().unwrap(), [""; 0]);
+    transfer(&sender_disk, &receiver, 64, 0).unwrap();
     assert_eq!(loaded(&receiver).unwrap(), Some(40));
 }
 
 #[test]
 fn a_disk_that_is_full_keeps_nothing_of_what_arrives() {
-    let (one, two) = (MemoryDisk::new(), MemoryDisk::new());
-    write(&files(&one, Bugs::NONE), 40).unwrap();
-    two.limit(Some(300));
-    let receiver = files(&two, Bugs::NONE);
-    let error = transfer(&one, &receiver, 64, 0).unwrap_err();
+    let sender_disk = MemoryDisk::new();
+    let receiver_disk = MemoryDisk::new();
+    write(&files(&sender_disk, Bugs::NONE), 40).unwrap();
+    receiver_disk.limit(Some(300));
+    let receiver = files(&receiver_disk, Bugs::NONE);
+    let error = transfer(&sender_disk, &receiver, 64, 0).unwrap_err();
     assert!(matches!(error, SnapshotError::Io { .. }), "{error}");
-    assert_eq!(two.names().unwrap(), [""; 0]);
-    two.limit(None);
-    transfer(&one, &receiver, 64, 0).unwrap();
+    assert_eq!(receiver_disk.names().unwrap(), [""; 0]);
+    receiver_disk.limit(None);
+    transfer(&sender_disk, &receiver, 64, 0).unwrap();
 }

@@ -210,7 +210,8 @@ struct Writer {
 impl Writer {
     fn run(mut self) {
         while let Some(batches) = self.next() {
-            let (count, start) = (batches.len() as u64, Instant::now());
+            let count = batches.len() as u64;
+            let start = Instant::now();
             let syncs = self.segments.syncs;
             self.shared.timer.start(start);
             self.segments.push(batches);
@@ -230,10 +231,12 @@ impl Writer {
             if !self.segments.marks.is_empty() {
                 self.shared.queue().marks.append(&mut self.segments.marks);
             }
-            let (durable, full) = (self.segments.durable(), self.segments.is_full());
+            let durable = self.segments.durable();
+            let full = self.segments.is_full();
             self.progress.send_if_modified(|progress| {
                 let is_news = (progress.durable, progress.full) != (durable, full);
-                (progress.durable, progress.full) = (durable, full);
+                progress.durable = durable;
+                progress.full = full;
                 is_news
             });
         }
@@ -244,15 +247,17 @@ impl Writer {
     /// check for space.
     fn next(&self) -> Option<Vec<Batch>> {
         let is_idle = |queue: &mut Queue| queue.batches.is_empty() && !queue.closed;
-        let (queue, changed) = (self.shared.queue(), &self.shared.changed);
+        let queue = self.shared.queue();
+        let changed = &self.shared.changed;
         let mut queue = if self.segments.is_full() {
             let waited = changed.wait_timeout_while(queue, FULL_DISK_RETRY, is_idle);
-            waited.unwrap_or_else(PoisonError::into_inner).0
+            let (queue, _timeout) = waited.unwrap_or_else(PoisonError::into_inner);
+            queue
         } else {
             changed.wait_while(queue, is_idle).unwrap_or_else(PoisonError::into_inner)
         };
         let batches = std::mem::take(&mut queue.batches);
-        (!batches.is_empty() || !queue.closed).then_some(batches)
+        if batches.is_empty() && queue.closed { None } else { Some(batches) }
     }
 
     fn report_extent(&self) {

@@ -242,7 +242,8 @@ fn a_compacted_log_with_any_bit_flipped_is_a_state_that_was_written_or_refused()
     let batches = batches();
     write(&disk, &batches);
     let states = states(&batches);
-    let (mut refused, mut taken) = (0, 0);
+    let mut refused = 0;
+    let mut taken = 0;
     for name in segments(&disk) {
         let bytes = disk.read(&name).unwrap();
         for at in 0..bytes.len() {

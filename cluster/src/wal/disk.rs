@@ -84,7 +84,8 @@ impl Directory {
     /// `WouldBlock` means that another process has locked it.
     pub fn open(path: &Path) -> io::Result<Directory> {
         let named = |what, error| named(what, path, error);
-        let (existed, lock_path) = (path.is_dir(), path.join(LOCK));
+        let existed = path.is_dir();
+        let lock_path = path.join(LOCK);
         let is_missing = |path: &&Path| path.symlink_metadata().is_err();
         let created = lock_path.ancestors().take_while(is_missing).map(Path::to_owned).collect();
         fs::create_dir_all(path).map_err(|e| named("create the data directory", e))?;

@@ -192,7 +192,8 @@ fn states_within(batches: &[Batch]) -> Vec<(u64, RecoveredLog)> {
 fn a_crash_at_any_change_of_a_full_disk_leaves_a_state_that_was_written() {
     let batches = batches();
     let states = states_within(&batches);
-    let (mut deaths, mut waits) = (0, 0);
+    let mut deaths = 0;
+    let mut waits = 0;
     for changes in 0.. {
         for power_cut in [true, false] {
             let disk = MemoryDisk::new();

@@ -259,7 +259,8 @@ impl Disk for MemoryDisk {
         inner.space(size)?;
         let id = inner.files.len();
         let zeros = vec![0; size as usize];
-        let (now, durable) = (zeros.clone(), zeros);
+        let now = zeros.clone();
+        let durable = zeros;
         inner.files.push(Content { now, durable, ..Content::default() });
         inner.names.insert(name.to_owned(), id);
         Ok(Box::new(MemoryFile { disk: self.clone(), id }))

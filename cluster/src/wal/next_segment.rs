@@ -59,7 +59,8 @@ impl NextSegment {
             self.record_result(join_thread(thread))?;
         }
         if wanted && self.ready.is_none() && self.preparing.is_none() && self.may_retry() {
-            let (disk, size) = (Arc::clone(&self.disk), self.size);
+            let disk = Arc::clone(&self.disk);
+            let size = self.size;
             let spare = thread::Builder::new().name("wal-spare".to_owned());
             self.preparing = Some(spare.spawn(move || disk.create(SPARE_NAME, size))?);
         }

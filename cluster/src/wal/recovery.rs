@@ -161,7 +161,8 @@ pub(crate) fn scan(
     }
     let begin = segment_name(begin);
     let log = replay.finish().map_err(|message| damage(disk, &begin, 0, message))?;
-    (scan.last, scan.hard_state) = (log.base.index + log.entries.len() as u64, log.hard_state);
+    scan.last = log.base.index + log.entries.len() as u64;
+    scan.hard_state = log.hard_state;
     Ok((scan, log, report))
 }
 
@@ -246,7 +247,8 @@ impl Segment<'_> {
             end.offset += RECORD_HEADER_SIZE + payload.len();
             end.sequence += 1;
         }
-        let (at, salt) = (end.offset, self.header.salt);
+        let at = end.offset;
+        let salt = self.header.salt;
         if let Some(later) = format::later_record(self.bytes, at, salt, end.sequence) {
             let message = format!("this record is damaged, but the record at {later} is intact");
             return Err(damage(self.disk, self.name, at as u64, message));

@@ -105,7 +105,8 @@ impl Replay {
     }
 
     fn truncate_from(&mut self, index: u64) -> Result<(), String> {
-        let (base, last) = (self.contents.base.index, self.last());
+        let base = self.contents.base.index;
+        let last = self.last();
         if self.known_base == KnownBase::Nothing {
             return Ok(());
         }

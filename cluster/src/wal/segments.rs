@@ -223,7 +223,8 @@ impl Segments {
     /// are dropped.
     fn compact_ahead(&mut self) -> io::Result<()> {
         self.remove_obsolete()?;
-        let (mut reach, mut found) = (self.last, None);
+        let mut reach = self.last;
+        let mut found = None;
         for (place, queued) in self.queue.iter().enumerate() {
             match queued {
                 Queued::Item(Item::Reset(_)) => break,
@@ -247,7 +248,8 @@ impl Segments {
             at += 1;
             at > place + 1 || !matches!(queued, Queued::Item(Item::Compaction(_)))
         });
-        let (mut item, mut payload) = (Item::Compaction(compact), Vec::new());
+        let mut item = Item::Compaction(compact);
+        let mut payload = Vec::new();
         self.track(&mut item);
         item.encode(&mut payload);
         self.write_payload(&payload)?;
@@ -267,7 +269,8 @@ impl Segments {
             Item::TruncateFrom(index) => self.last = index.saturating_sub(1),
             Item::Reset(position) => {
                 // The reset makes everything written before it obsolete.
-                (self.highest, self.last) = (position.index, position.index);
+                self.highest = position.index;
+                self.last = position.index;
                 self.sealed.iter_mut().for_each(|segment| segment.highest = position.index);
             }
             Item::Compaction(compact) => {

@@ -42,7 +42,9 @@ impl SyncTimer {
     /// Notes that the log is done with the disk. On a full disk it may have synced nothing, which
     /// must not count as a fast sync.
     pub(super) fn stop(&self, has_synced: bool) {
-        if let Some(start) = self.started().take().filter(|_| has_synced) {
+        if let Some(start) = self.started().take()
+            && has_synced
+        {
             self.durations.observe(start.elapsed().as_secs_f64());
         }
     }

@@ -76,7 +76,8 @@ pub(crate) fn follow() {
         });
         steps
     });
-    let (mut steps, (running, ended)) = (STEPS.clone(), mpsc::channel::<()>());
+    let mut steps = STEPS.clone();
+    let (running, ended) = mpsc::channel::<()>();
     // Tokio does not advance a paused clock by itself while a blocking task runs.
     tokio::task::spawn_blocking(move || ended.recv());
     tokio::spawn(async move {

@@ -86,7 +86,8 @@ fn a_snapshot_of_an_earlier_version_is_read() {
 #[test]
 fn with_the_bug_snapshot_drops_sessions_the_session_of_a_retry_is_gone_after_a_restore() {
     let write = |text: &'static str, session| {
-        let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(text.as_bytes()));
+        let key = Bytes::from_static(b"k");
+        let value = Bytes::from_static(text.as_bytes());
         let action = Action::Write { key, value };
         Command { session, sequence: 1, acknowledged: 0, action }.encode()
     };

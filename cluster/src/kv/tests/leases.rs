@@ -56,7 +56,8 @@ fn a_lease_takes_its_keys_with_it() {
 /// again.
 #[test]
 fn a_retried_renewal_renews_the_lease_again() {
-    let (mut store, mut timers) = (with_leases(Bugs::NONE), LeaseTimers::default());
+    let mut store = with_leases(Bugs::NONE);
+    let mut timers = LeaseTimers::default();
     let session = match execute(&mut store, Action::OpenSession) {
         Answer::Opened(session) => session,
         other => panic!("{other:?}"),
@@ -78,7 +79,8 @@ fn a_retried_renewal_renews_the_lease_again() {
 
 #[test]
 fn a_lease_ends_when_it_was_not_renewed_for_its_time() {
-    let (mut store, mut timers) = (with_leases(Bugs::NONE), LeaseTimers::default());
+    let mut store = with_leases(Bugs::NONE);
+    let mut timers = LeaseTimers::default();
     assert_eq!(timers.next(), None);
     assert_eq!(end_due(&mut store, &mut timers, 0), 0);
     execute(&mut store, Action::RenewLease { lease: 1 });
@@ -91,7 +93,8 @@ fn a_lease_ends_when_it_was_not_renewed_for_its_time() {
 
 #[test]
 fn a_renewal_that_the_leader_had_not_seen_saves_the_lease() {
-    let (mut store, mut timers) = (with_leases(Bugs::NONE), LeaseTimers::default());
+    let mut store = with_leases(Bugs::NONE);
+    let mut timers = LeaseTimers::default();
     timers.update(&mut store, 0);
     let due = timers.take_due(SECOND);
     assert_eq!(due, [(1, 1), (2, 2)]);
@@ -119,7 +122,8 @@ fn with_the_bug_expiry_ignores_renewal_a_renewed_lease_ends() {
 #[test]
 fn a_new_leader_measures_the_whole_time_anew_unless_a_bug_ends_all_leases() {
     for bugs in [Bugs::NONE, Bug::LeaseEndsAtElection.into()] {
-        let (mut store, mut timers) = (with_leases(bugs), LeaseTimers::default());
+        let mut store = with_leases(bugs);
+        let mut timers = LeaseTimers::default();
         let ended = end_due(&mut store, &mut timers, 5 * SECOND);
         assert_eq!(ended, if bugs.is_empty() { 0 } else { 2 });
         let marks = triggered(&mut store, Bug::LeaseEndsAtElection);
@@ -131,7 +135,8 @@ fn a_new_leader_measures_the_whole_time_anew_unless_a_bug_ends_all_leases() {
 
 #[test]
 fn the_end_of_a_lease_is_proposed_again_if_nothing_came_of_it() {
-    let (mut store, mut timers) = (with_leases(Bugs::NONE), LeaseTimers::default());
+    let mut store = with_leases(Bugs::NONE);
+    let mut timers = LeaseTimers::default();
     timers.update(&mut store, 0);
     assert_eq!(timers.take_due(SECOND).len(), 2);
     assert_eq!(timers.take_due(SECOND + 1).len(), 0);

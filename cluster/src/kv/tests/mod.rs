@@ -50,7 +50,8 @@ fn set(key: &'static str, text: &'static str) -> Operation {
 
 /// Returns all changes to a range, starting at revision `from`.
 fn watch(store: &mut Store, from: Index, range: &KeyRange) -> Vec<Change> {
-    let (mut next, mut all) = (from, Vec::new());
+    let mut next = from;
+    let mut all = Vec::new();
     while next <= store.applied() {
         let batch = store.changes(next, range).unwrap();
         next = batch.revision + 1;

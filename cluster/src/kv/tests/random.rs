@@ -57,7 +57,8 @@ impl Generator {
     }
 
     fn operation(&mut self, store: &Store) -> Operation {
-        let (key, value) = (self.key(), self.value());
+        let key = self.key();
+        let value = self.value();
         match self.below(6) {
             0 => Operation::Read(key),
             1 => {
@@ -80,7 +81,9 @@ impl Generator {
     }
 
     pub(super) fn action(&mut self, store: &Store) -> Action {
-        let (key, value, lease) = (self.key(), self.value(), self.lease(store));
+        let key = self.key();
+        let value = self.value();
+        let lease = self.lease(store);
         let stored = store.get(&key).cloned().unwrap_or_default();
         match self.below(16) {
             0..3 => Action::Write { key, value },
@@ -260,8 +263,9 @@ fn differences(revision: u64, before: &Model, after: &Model) -> Vec<Change> {
 fn every_command_does_what_a_simple_model_does() {
     for seed in 0..30 {
         let mut generator = Generator::new(seed);
-        let (mut store, mut model, mut changes) =
-            (Store::new(Bugs::NONE), Model::default(), Vec::new());
+        let mut store = Store::new(Bugs::NONE);
+        let mut model = Model::default();
+        let mut changes = Vec::new();
         for index in 1..=400 {
             let action = generator.action(&store);
             let before = model.clone();

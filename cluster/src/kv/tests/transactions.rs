@@ -41,7 +41,8 @@ fn conditions_choose_the_operations_and_each_operation_sees_the_ones_before() {
 fn a_transaction_with_an_impossible_operation_changes_nothing() {
     let mut store = Store::new(Bugs::NONE);
     execute(&mut store, Action::GrantLease { ttl_ms: 100 });
-    let (key, value) = (value("a"), value("1"));
+    let key = value("a");
+    let value = value("1");
     execute(&mut store, Action::WriteWithLease { key, value: value.clone(), lease: 1 });
     let before = store.keys.clone();
     let unknown_lease = Operation::Write { key: value.clone(), value, lease: 9 };

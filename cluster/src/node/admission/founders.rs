@@ -97,8 +97,12 @@ impl Founders {
 /// Returns an error if the disk fails or the file is damaged.
 pub(crate) fn cluster(disk: &dyn Disk, configured: u64) -> Result<u64, NodeError> {
     let stored = FILE.read(disk)?.map(|(cluster, _)| cluster);
-    let restored = stored.filter(|cluster| RESTORED_CLUSTERS.contains(cluster));
-    Ok(restored.filter(|_| configured == DEFAULT_CLUSTER).unwrap_or(configured))
+    match stored {
+        Some(cluster) if configured == DEFAULT_CLUSTER && RESTORED_CLUSTERS.contains(&cluster) => {
+            Ok(cluster)
+        }
+        _ => Ok(configured),
+    }
 }
 
 /// Reads the founders. Must be called before the identity and the log are opened, because opening
@@ -280,7 +284,8 @@ fn infer(config: &Config, recovered: &Recovered, heard: &NodeIds) -> Result<Foun
             _ => Founders::Unknown,
         });
     }
-    let (named, certain) = (named(config), heard | &NodeIds::from([id]));
+    let named = named(config);
+    let certain = heard | &NodeIds::from([id]);
     if config.join || !named.is_superset(&certain) {
         return Err(format!(
             "belongs to a cluster with {}: start node {id} with `--peer` for every other founder, \
@@ -298,7 +303,9 @@ fn compare(
     founders: &Founders,
     recovered: &Recovered,
 ) -> Result<Option<String>, String> {
-    let (id, named, first) = (config.id, named(config), founders.voters());
+    let id = config.id;
+    let named = named(config);
+    let first = founders.voters();
     let members = configurations(recovered).last().map_or(first.clone(), Configuration::members);
     let is_founder = first.contains(&id);
     let agrees = if config.join { !is_founder } else { named == first || named == members };

@@ -120,9 +120,11 @@ impl Greeting {
     }
 
     fn check_cluster(&self, caller: &Greeting) -> Result<(), Refusal> {
-        let (id, from) = (self.from, caller.from);
+        let id = self.from;
+        let from = caller.from;
         if caller.cluster != self.cluster {
-            let (caller, callee) = ((from, caller.cluster), (id, self.cluster));
+            let caller = (from, caller.cluster);
+            let callee = (id, self.cluster);
             return Err(Refusal::OtherCluster { caller, callee });
         }
         if caller.to != id {
@@ -186,7 +188,8 @@ mod tests {
 
     /// Returns the greeting of a founder of nodes 1 to 3. Node 1 calls node 2.
     fn node(from: NodeId, stage: Stage, identities: &[(NodeId, u64)]) -> Greeting {
-        let (founders, identities) = (Some([1, 2, 3].into()), identities.iter().copied().collect());
+        let founders = Some([1, 2, 3].into());
+        let identities = identities.iter().copied().collect();
         Greeting { cluster: 1, from, to: 3 - from, founders, identities, stage, has_shards: None }
     }
 
@@ -204,7 +207,8 @@ mod tests {
 
     #[test]
     fn the_founders_must_be_equal_if_both_nodes_know_them() {
-        let (caller, callee) = (node(1, Blank, &[(1, 10)]), node(2, Blank, &[(2, 20)]));
+        let caller = node(1, Blank, &[(1, 10)]);
+        let callee = node(2, Blank, &[(2, 20)]);
         assert_eq!(callee.check(&caller), Ok(()));
         let with = |founders| callee.check(&Greeting { founders, ..caller.clone() });
         assert_eq!(with(None), Ok(()));
@@ -218,7 +222,8 @@ mod tests {
         let sole =
             |identities| Greeting { founders: Some([2].into()), ..node(2, Active, identities) };
         let unsure = |identities| Greeting { founders: None, ..node(1, Active, identities) };
-        let (alone, stranger) = (sole(&[(2, 20)]), unsure(&[(1, 10)]));
+        let alone = sole(&[(2, 20)]);
+        let stranger = unsure(&[(1, 10)]);
         assert_eq!(alone.check(&stranger), Err(Refusal::FoundedAlone { caller: 1, callee: 2 }));
         assert_eq!(alone.check(&unsure(&[(1, 10), (2, 20)])), Ok(()));
         assert_eq!(sole(&[(2, 20), (3, 30)]).check(&stranger), Ok(()));
@@ -227,7 +232,8 @@ mod tests {
 
     #[test]
     fn a_call_for_another_node_or_cluster_is_refused() {
-        let (caller, callee) = (node(1, Active, &[(1, 10)]), node(2, Active, &[(2, 20)]));
+        let caller = node(1, Active, &[(1, 10)]);
+        let callee = node(2, Active, &[(2, 20)]);
         let misdirected = callee.check(&Greeting { to: 3, ..caller.clone() });
         assert!(matches!(misdirected, Err(Refusal::Misdirected { .. })));
         let foreign = callee.check(&Greeting { cluster: 2, ..caller });
@@ -263,7 +269,8 @@ mod tests {
 
     #[test]
     fn a_greeting_survives_the_metadata_and_may_be_absent_but_not_invalid() {
-        let (mut metadata, greeting) = (MetadataMap::new(), node(1, Active, &[(1, u64::MAX)]));
+        let mut metadata = MetadataMap::new();
+        let greeting = node(1, Active, &[(1, u64::MAX)]);
         assert_eq!(Greeting::of(&metadata).unwrap(), None);
         metadata = greeting.call(()).metadata().clone();
         assert_eq!(Greeting::of(&metadata).unwrap(), Some(greeting));

@@ -75,7 +75,8 @@ impl Admission {
         let Config { id, cluster, join: joins, .. } = *config;
         let assumed = matches!(founders, Founders::Assumed(_)).then(|| founders.voters());
         let founders = founders.known().cloned().map(OnceLock::from).unwrap_or_default();
-        let (stage, logged) = (Mutex::new(Stage::Active), Mutex::default());
+        let stage = Mutex::new(Stage::Active);
+        let logged = Mutex::default();
         let has_shards = options.shards > 0;
         let inner = Inner {
             id,
@@ -117,7 +118,8 @@ impl Admission {
         let mut identities = self.identities().of_members();
         identities.insert(id, self.identities().own());
         let stage = *self.inner.stage.lock().unwrap_or_else(PoisonError::into_inner);
-        let (founders, has_shards) = (self.founders().cloned(), Some(self.inner.has_shards));
+        let founders = self.founders().cloned();
+        let has_shards = Some(self.inner.has_shards);
         Greeting { cluster, from: id, to, founders, identities, stage, has_shards }
     }
 
@@ -129,7 +131,8 @@ impl Admission {
         notices: &mpsc::Sender<Notice>,
     ) -> Result<Option<Greeting>, Status> {
         let Some(caller) = Greeting::of(metadata)? else { return Ok(None) };
-        let (own, from) = (self.greeting(caller.from), caller.from);
+        let own = self.greeting(caller.from);
+        let from = caller.from;
         if let Err(refusal) = own.check(&caller) {
             let mismatch = match refusal {
                 Refusal::Misdirected { .. } => None,

@@ -69,7 +69,10 @@ impl RecordFile {
     }
 
     fn decode(&self, bytes: &[u8]) -> Option<(u64, Vec<u64>)> {
-        let chunks = bytes.get(16..bytes.len().checked_sub(4)?)?.as_chunks().0;
+        const HEADER_BYTES: usize = 16;
+        const CHECKSUM_BYTES: usize = 4;
+        let body_end = bytes.len().checked_sub(CHECKSUM_BYTES)?;
+        let (chunks, _) = bytes.get(HEADER_BYTES..body_end)?.as_chunks();
         let numbers: Vec<u64> = chunks.iter().map(|chunk| u64::from_le_bytes(*chunk)).collect();
         let (head, items) = numbers.split_first()?;
         // Encoding the numbers again checks the magic, the format, the count and the checksum.

@@ -68,7 +68,8 @@ impl Feed {
     /// Returns an error if all entries were taken and no more will come.
     pub(crate) fn take(&self) -> Result<Vec<Entry>, Error> {
         let mut backlog = self.backlog();
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES_MAX
             && let Some(entry) = backlog.entries.pop_front()
         {
@@ -76,7 +77,12 @@ impl Feed {
             batch.push(entry);
         }
         backlog.bytes -= bytes;
-        backlog.error.clone().filter(|_| batch.is_empty()).map_or(Ok(batch), Err)
+        if batch.is_empty()
+            && let Some(error) = &backlog.error
+        {
+            return Err(error.clone());
+        }
+        Ok(batch)
     }
 
     /// Adds the applied entries that follow `after` and fit, and advances `after`. Returns whether
@@ -156,7 +162,8 @@ impl Driver {
 
     /// Makes the copies that are due, and passes new entries to the feeds.
     pub(super) fn update_backups(&mut self) {
-        let (raft, store) = (&self.raft, &self.responder.store);
+        let raft = &self.raft;
+        let store = &self.responder.store;
         let Backups { copies, feeds } = &mut self.responder.backups;
         copies.retain(|request| !request.reply.is_closed());
         for request in copies.extract_if(.., |request| request.at_least <= store.applied()) {

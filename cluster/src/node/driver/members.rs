@@ -79,7 +79,9 @@ impl Driver {
     }
 
     fn member(&self, id: NodeId) -> MemberStatus {
-        let (raft, roster, identities) = (&self.raft, &self.roster, self.admission.identities());
+        let raft = &self.raft;
+        let roster = &self.roster;
+        let identities = self.admission.identities();
         let kind = match raft.configuration() {
             configuration if configuration.voters.contains(&id) => MemberKind::Voter,
             configuration if configuration.learners.contains(&id) => MemberKind::Learner,

@@ -164,7 +164,8 @@ impl Driver {
     ) -> Result<(), NodeError> {
         let mut stop = pin!(stop);
         let mut progress = self.wal.progress();
-        let (mut messages, mut requests) = (Vec::new(), Vec::new());
+        let mut messages = Vec::new();
+        let mut requests = Vec::new();
         self.raft.start(&mut self.effects);
         let mut result = self.carry_out();
         while result.is_ok() && !self.is_shut_down() {
@@ -226,10 +227,16 @@ impl Driver {
             Shutdown::Until(end) => Some(end),
             Shutdown::NotRequested | Shutdown::Done => None,
         };
-        let due = self.timers.next().into_iter().chain(self.responder.next_deadline());
-        let due = due.chain(self.watches.next_due()).chain(self.leases.next_deadline());
-        let due = due.chain(self.relays.next_deadline());
-        let next = due.chain(shutdown).chain(self.snapshots.next_try()).min();
+        let deadlines = [
+            self.timers.next(),
+            self.responder.next_deadline(),
+            self.watches.next_due(),
+            self.leases.next_deadline(),
+            self.relays.next_deadline(),
+            shutdown,
+            self.snapshots.next_try(),
+        ];
+        let next = deadlines.into_iter().flatten().min();
         next.unwrap_or_else(|| Instant::now() + SLEEP_MAX)
     }
 
@@ -322,7 +329,9 @@ impl Driver {
     /// Passes client requests to the Raft core: all reads in one step, and all proposals in
     /// another.
     fn submit_requests(&mut self, requests: &mut Vec<PendingRequest>) -> Result<(), NodeError> {
-        let (mut reads, mut by_lease, mut proposals) = (Vec::new(), Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut by_lease = Vec::new();
+        let mut proposals = Vec::new();
         for mut request in requests.drain(..) {
             let term = self.raft.term();
             let refusal = self.refusal(&request.kind);

@@ -13,7 +13,8 @@ const LEADER_PATIENCE: u32 = 4;
 impl Driver {
     /// Sends a notice to another node, or reacts to a received one.
     pub(super) fn handle_notice(&mut self, notice: Notice) -> Result<(), NodeError> {
-        let (raft, id) = (&self.raft, self.raft.id());
+        let raft = &self.raft;
+        let id = self.raft.id();
         match notice {
             Notice::IdentityMismatch { from, identity } => {
                 self.transport.send_notice(from, NoticeKind::Stranger { identity });

@@ -155,8 +155,8 @@ impl PendingRequests {
     /// Returns when to next check for expired requests. This may be before the earliest pending
     /// deadline.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let next = self.deadlines.peek().map(|Reverse((deadline, _))| *deadline);
-        next.filter(|_| self.count() > 0)
+        let Reverse((deadline, _)) = self.deadlines.peek()?;
+        if self.count() > 0 { Some(*deadline) } else { None }
     }
 
     /// Returns the number of waiting requests.

@@ -47,7 +47,8 @@ impl RelayDriver {
             bugs: config.bugs,
         });
         let (sender, queue) = mpsc::channel(FRAME_QUEUE);
-        let (received, started) = (Vec::new(), Instant::now());
+        let received = Vec::new();
+        let started = Instant::now();
         (RelayDriver { layer, transport, queue, received, started, has_warned: false }, sender)
     }
 
@@ -113,13 +114,16 @@ impl Driver {
     /// Starts reads on a learner. Leaves half of their time for forwarding them if they fail here.
     /// Only reads with similar deadlines share a request, so that a short one fails no others.
     pub(super) fn read_on_learner(&mut self, tags: Vec<u64>, leader: NodeId) {
-        let (now, mut batches) = (Instant::now(), BTreeMap::<_, (Micros, Vec<u64>)>::new());
+        let now = Instant::now();
+        let mut batches = BTreeMap::<_, (Micros, Vec<u64>)>::new();
         for tag in tags {
             let left = self.responder.deadline(tag).map_or(Duration::ZERO, |end| end - now);
             let patience = micros(self.election.min(left / 2));
-            let batch = batches.entry(patience.checked_ilog2()).or_insert((patience, Vec::new()));
-            batch.0 = batch.0.min(patience);
-            batch.1.push(tag);
+            let magnitude = patience.checked_ilog2();
+            let (least_patience, batch) =
+                batches.entry(magnitude).or_insert((patience, Vec::new()));
+            *least_patience = patience.min(*least_patience);
+            batch.push(tag);
         }
         for (patience, tags) in batches.into_values() {
             self.relays.layer.read(tags, leader, patience);

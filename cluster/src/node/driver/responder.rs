@@ -37,7 +37,8 @@ pub(crate) struct Responder {
 impl Responder {
     /// Creates a responder without waiting requests.
     pub(crate) fn new(store: Store, bugs: Bugs) -> Responder {
-        let (awaited_states, backups) = (AwaitedStates::default(), Backups::default());
+        let awaited_states = AwaitedStates::default();
+        let backups = Backups::default();
         let pending = PendingRequests::default();
         Responder { store, bugs, awaited_states, backups, marks: Vec::new(), pending }
     }

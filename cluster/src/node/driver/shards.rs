@@ -48,7 +48,8 @@ impl Driver {
     /// Tells the shards of changes. Stops a node whose flags contradict its cluster, because clients
     /// would otherwise see two sets of keys. Only a leader of an older version gets that far.
     pub(super) fn publish_map(&mut self) -> Result<(), NodeError> {
-        let (store, raft) = (&self.responder.store, &self.raft);
+        let store = &self.responder.store;
+        let raft = &self.raft;
         let directs = self.shards.is_some()
             && self.role == Role::Leader
             && raft.term_at(raft.applied()) == Some(raft.term())
@@ -99,7 +100,10 @@ impl Driver {
     /// Refuses a change of the members or of the map that would leave a shard without a majority of
     /// running nodes. The nodes of a group never change, so the shard would be lost.
     pub(super) fn refusal_for_shards(&mut self, kind: &RequestKind) -> Option<Error> {
-        let link = self.shards.as_ref().filter(|_| self.role == Role::Leader)?;
+        if self.role != Role::Leader {
+            return None;
+        }
+        let link = self.shards.as_ref()?;
         let voters = &self.raft.configuration().voters;
         let next: Voters = match kind {
             RequestKind::Change(Change::Remove { id }) => voters - &[*id].into(),
@@ -118,7 +122,8 @@ impl Driver {
                 return refusal;
             }
         };
-        let (view, silent) = (link.view.borrow(), self.silent_voters());
+        let view = link.view.borrow();
+        let silent = self.silent_voters();
         let applied = view.map.as_ref().map(|map| map.version);
         let proposed = link.proposed.iter().filter(|map| Some(map.version) > applied);
         let mut groups = view.map.iter().chain(proposed).flat_map(ShardMap::groups);
@@ -153,7 +158,9 @@ fn refusal_of_voters(
     if leaving.is_empty() || shard.has_majority(|id| next.contains(id) && !silent.contains(id)) {
         return None;
     }
-    let (group, nodes, down) = (shard.group, &shard.nodes, shard.nodes_in(silent));
+    let group = shard.group;
+    let nodes = &shard.nodes;
+    let down = shard.nodes_in(silent);
     let wait =
         |id: &NodeId| format!("wait until `harness client shards` no longer lists node {id}");
     let mut reason = Reason::ChangePending;
@@ -190,7 +197,8 @@ mod tests {
     fn a_shard_keeps_a_majority_of_running_voters() {
         let refusal = |nodes: &[NodeId], leaving: &[NodeId], silent: &[NodeId]| {
             let set = |ids: &[NodeId]| ids.iter().copied().collect::<Voters>();
-            let (map, voters) = (ShardMap::founding(1, &set(nodes)), set(&[1, 2, 3, 4, 5]));
+            let map = ShardMap::founding(1, &set(nodes));
+            let voters = set(&[1, 2, 3, 4, 5]);
             let next = &voters - &set(leaving);
             refusal_of_voters(&map.shards[0], &voters, &next, &set(silent)).map(|e| e.message)
         };

@@ -67,6 +67,13 @@ pub(crate) enum SnapshotEvent {
 /// an error message.
 pub(crate) type SnapshotRequest = oneshot::Sender<Result<Index, String>>;
 
+/// An amount of log.
+#[derive(Clone, Copy, Debug, Default)]
+struct LogSize {
+    entries: u64,
+    bytes: u64,
+}
+
 /// The snapshots of a running node, and the tasks that write and send them.
 pub(crate) struct Snapshots {
     files: SnapshotFiles,
@@ -78,9 +85,9 @@ pub(crate) struct Snapshots {
     limiter: RateLimiter,
     chunk_size: usize,
     /// The snapshot thresholds, in entries and in bytes.
-    every: (u64, u64),
+    every: LogSize,
     /// The entries and bytes applied since the last snapshot.
-    since: (u64, u64),
+    since: LogSize,
     /// When to retry a failed snapshot write.
     retry: Option<time::Instant>,
     /// The decoded state of a received snapshot, while the core processes it.
@@ -121,8 +128,8 @@ impl Snapshots {
                 stop: Arc::new(AtomicBool::new(false)),
             },
             chunk_size: (config.message_size * 16).min(CHUNK_SIZE),
-            every: (entries, config.snapshot_bytes),
-            since: (0, 0),
+            every: LogSize { entries, bytes: config.snapshot_bytes },
+            since: LogSize::default(),
             retry: None,
             arrived: None,
             new_requests: Vec::new(),
@@ -134,14 +141,19 @@ impl Snapshots {
 
     /// Counts entries that are about to be applied.
     pub(crate) fn count(&mut self, entries: &[Entry]) {
-        self.since.0 += entries.len() as u64;
-        self.since.1 += entries.iter().map(|entry| entry.payload.size() as u64).sum::<u64>();
+        self.since.entries += entries.len() as u64;
+        self.since.bytes += entries.iter().map(|entry| entry.payload.size() as u64).sum::<u64>();
     }
 
     fn is_due(&self) -> bool {
-        let enough = self.since.0 >= self.every.0 || self.since.1 >= self.every.1;
-        let due = self.retry.map_or(enough, |retry| time::Instant::now() >= retry);
-        (due || !self.new_requests.is_empty()) && !self.status.writing
+        let is_time = match self.retry {
+            Some(retry) => time::Instant::now() >= retry,
+            None => {
+                self.since.entries >= self.every.entries || self.since.bytes >= self.every.bytes
+            }
+        };
+        let is_requested = !self.new_requests.is_empty();
+        (is_time || is_requested) && !self.status.writing
     }
 
     /// Returns when to retry a failed snapshot write.
@@ -151,13 +163,14 @@ impl Snapshots {
 
     /// Starts to write a snapshot. The result arrives as [`SnapshotEvent::Written`].
     fn write(&mut self, snapshot: Snapshot, store: Store) {
-        self.since = (0, 0);
+        self.since = LogSize::default();
         self.retry = None;
         self.status.writing = true;
         self.started_requests.append(&mut self.new_requests);
         self.forget_ended();
-        let (files, limiter, events) =
-            (self.files.clone(), self.limiter.clone(), self.events.clone());
+        let files = self.files.clone();
+        let limiter = self.limiter.clone();
+        let events = self.events.clone();
         self.tasks.spawn_blocking(move || {
             let start = Instant::now();
             let result = files.write(&snapshot, &store, &limiter);
@@ -174,10 +187,13 @@ impl Snapshots {
         let events = self.events.clone();
         let address = self.addresses.get(to);
         // `transfer` fills in the fields that describe the file.
-        let (cluster, from) = (self.cluster, self.id);
+        let cluster = self.cluster;
+        let from = self.id;
         let offer = SnapshotOffer { cluster, from, to, term, ..SnapshotOffer::default() };
-        let (files, limiter) = (self.files.clone(), self.limiter.clone());
-        let (chunk_size, greeting) = (self.chunk_size, self.admission.greeting(to));
+        let files = self.files.clone();
+        let limiter = self.limiter.clone();
+        let chunk_size = self.chunk_size;
+        let greeting = self.admission.greeting(to);
         self.tasks.spawn(async move {
             let sent = match address {
                 Some(address) => {
@@ -283,7 +299,8 @@ impl Driver {
                         status.taken += 1;
                         status.bytes = bytes;
                         status.slowest_ms = status.slowest_ms.max(took.as_millis() as u64);
-                        let (last, ms) = (snapshot.last, took.as_millis());
+                        let last = snapshot.last;
+                        let ms = took.as_millis();
                         info!("took a snapshot of {bytes} bytes up to {last} in {ms} ms");
                         self.step(Event::SnapshotTaken(snapshot))
                     }
@@ -312,7 +329,7 @@ impl Driver {
     pub(super) fn restore(&mut self, snapshot: &Snapshot) {
         let Some(store) = self.snapshots.arrived.take() else { return };
         info!("restored a snapshot up to {}", snapshot.last);
-        self.snapshots.since = (0, 0);
+        self.snapshots.since = LogSize::default();
         self.snapshots.status.installed += 1;
         discard(Some(self.responder.restore(*store, self.raft.term())));
     }
@@ -377,7 +394,9 @@ fn read(
     limiter: &RateLimiter,
     chunks: &mpsc::Sender<SnapshotChunk>,
 ) -> std::io::Result<()> {
-    let (start, begin, mut offer) = (Instant::now(), offset, Some(offer));
+    let start = Instant::now();
+    let begin = offset;
+    let mut offer = Some(offer);
     loop {
         let mut bytes = Vec::with_capacity(chunk_size);
         (&mut reader).take(chunk_size as u64).read_to_end(&mut bytes)?;

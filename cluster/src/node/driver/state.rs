@@ -106,10 +106,14 @@ impl ReplicatedState {
 /// own command line.
 fn digest(configuration: &Configuration) -> u32 {
     let Configuration { voters, outgoing, learners, addresses: _ } = configuration;
-    [voters, outgoing, learners].into_iter().fold(0, |digest, ids| {
-        let numbers = std::iter::once(ids.len() as u64).chain(ids.iter().copied());
-        numbers.fold(digest, |digest, number| crc32c::crc32c_append(digest, &number.to_le_bytes()))
-    })
+    let mut digest = 0;
+    for ids in [voters, outgoing, learners] {
+        digest = crc32c::crc32c_append(digest, &(ids.len() as u64).to_le_bytes());
+        for id in ids {
+            digest = crc32c::crc32c_append(digest, &id.to_le_bytes());
+        }
+    }
+    digest
 }
 
 #[cfg(test)]
@@ -140,7 +144,9 @@ mod tests {
             states.add(StateRequest { at, reply });
             answer
         };
-        let (mut second, mut third, mut skipped) = (ask(2), ask(3), ask(5));
+        let mut second = ask(2);
+        let mut third = ask(3);
+        let mut skipped = ask(5);
         for index in [1, 2, 3, 6] {
             store.skip(index);
             states.applied(&store);

@@ -100,7 +100,8 @@ fn register_storage(registry: &mut Registry, sample: &Sample, disk: DiskUsage) {
     let help = "How long the running group commit has taken so far, or 0";
     let running = ConstGauge::new(syncs.running().as_secs_f64());
     registry.register("log_sync_running_seconds", help, running);
-    let (log, snapshot) = (status.wal.unwrap_or_default(), status.snapshot.unwrap_or_default());
+    let log = status.wal.unwrap_or_default();
+    let snapshot = status.snapshot.unwrap_or_default();
     gauge(registry, "log_bytes", "The size of the log up to its last record", log.bytes);
     gauge(registry, "snapshot_index", "The last entry in the snapshot, or 0", snapshot.index);
     let help = "1 if there is no space for the next segment of the log";

@@ -78,7 +78,8 @@ impl RequestMetrics {
         let durations = Family::new_with_constructor(duration_histogram as fn() -> Histogram);
         let reads = durations.get_or_create_owned(&[("kind", "read")]);
         let writes = durations.get_or_create_owned(&[("kind", "write")]);
-        let (refused, unknown) = (ByReason::default(), ByReason::default());
+        let refused = ByReason::default();
+        let unknown = ByReason::default();
         let reasons = (1..).map_while(|number: i32| Reason::try_from(number).ok());
         let names = reasons.map(|reason| reason.as_str_name());
         for name in names.chain(CODES.map(|code| code.as_str_name())).chain([TOO_MANY_STREAMS]) {

@@ -53,8 +53,10 @@ impl Node {
         config.segment_size = 1 << 16;
         change(&mut config);
         let options = Options { listen_metrics: Some(config.listen_client), ..Options::default() };
-        let (disk, (stop, stopped)) = (MemoryDisk::new(), oneshot::channel::<()>());
-        let (shared, (ready, addresses)) = (Arc::new(disk.clone()), mpsc::channel());
+        let disk = MemoryDisk::new();
+        let (stop, stopped) = oneshot::channel::<()>();
+        let shared = Arc::new(disk.clone());
+        let (ready, addresses) = mpsc::channel();
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -190,9 +192,10 @@ async fn a_sync_is_reported_while_it_hangs() {
 async fn a_disk_that_hangs_holds_one_thread_and_no_scrape() {
     simulate_time!();
     let (release, released) = mpsc::channel::<()>();
-    let (released, calls) = (Mutex::new(released), Arc::new(AtomicUsize::new(0)));
-    let (counted, measured) =
-        (Arc::clone(&calls), DiskUsage { space: None, snapshot_bytes: Some(7) });
+    let released = Mutex::new(released);
+    let calls = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&calls);
+    let measured = DiskUsage { space: None, snapshot_bytes: Some(7) };
     let probe = DiskProbe::from_fn(move || {
         counted.fetch_add(1, Ordering::Relaxed);
         let _ = released.lock().unwrap().recv_timeout(PATIENCE);
@@ -208,7 +211,8 @@ async fn a_disk_that_hangs_holds_one_thread_and_no_scrape() {
 #[tokio::test(start_paused = true)]
 async fn a_node_is_ready_only_as_a_member_that_has_caught_up() {
     simulate_time!();
-    let (leader, learner) = (Node::leader().await, Node::start(2, |config| config.join = true));
+    let leader = Node::leader().await;
+    let learner = Node::start(2, |config| config.join = true);
     let answer = learner.get("/ready").await;
     assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("2 is not a member"), "{answer}");
     let add = AddLearner { id: 2, address: learner.addresses.peer.to_string() };
@@ -249,7 +253,8 @@ async fn wrong_requests_are_refused_and_silent_callers_are_dropped() {
     let node = Node::start(1, |_| {});
     assert!(node.get("/").await.starts_with("HTTP/1.1 404"));
     assert!(node.send("POST /ready HTTP/1.1\r\n\r\n").await.starts_with("HTTP/1.1 405"));
-    let (mut silent, start) = (Vec::new(), tokio::time::Instant::now());
+    let mut silent = Vec::new();
+    let start = tokio::time::Instant::now();
     for _ in 0..CONNECTIONS_MAX {
         silent.push(TcpStream::connect(node.http()).await.unwrap());
     }

@@ -94,7 +94,8 @@ impl BackupService {
             return Err(unsupported("backups"));
         }
         let BackupRequest { deadline_ms, follow, resume } = request;
-        let (deadline, feed) = (super::deadline(deadline_ms), Feed::default());
+        let deadline = super::deadline(deadline_ms);
+        let feed = Feed::default();
         if let Some(resume) = resume {
             self.resume(resume, &feed, deadline).await?;
         } else {
@@ -108,7 +109,8 @@ impl BackupService {
                 return Ok(());
             }
         }
-        let (mut ticks, mut sent) = (interval(FEED_INTERVAL), Instant::now());
+        let mut ticks = interval(FEED_INTERVAL);
+        let mut sent = Instant::now();
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -188,7 +190,8 @@ impl BackupService {
         let operation = Some(request::Operation::Transaction(Transaction::default()));
         let read = Request { operation, ..Request::default() };
         let reply = self.driver.execute(read.clone(), deadline).await;
-        let (leader, mut answer) = (reply.other_leader(), reply.into_response(self.driver.id));
+        let leader = reply.other_leader();
+        let mut answer = reply.into_response(self.driver.id);
         if let Some(leader) = leader {
             answer = self.forwarder.execute(leader, read, deadline, answer).await;
         }
@@ -274,7 +277,8 @@ fn encode(
     parts.blocking_send(Part::Head(BackupHead { size: store.export_size(), ..head })).ok()?;
     let limiter = RateLimiter { rate: RATE, stop: Arc::default() };
     let mut crc = 0;
-    let (mut start, mut bytes) = (std::time::Instant::now(), 0);
+    let mut start = std::time::Instant::now();
+    let mut bytes = 0;
     for block in store.export() {
         crc = crc32c::crc32c_append(crc, &block);
         bytes += block.len() as u64;
@@ -282,7 +286,8 @@ fn encode(
         limiter.wait(start, bytes).ok()?;
         // Time that a slow client has lost is not made up for in a burst.
         if bytes >= RATE / 64 {
-            (start, bytes) = (std::time::Instant::now(), 0);
+            start = std::time::Instant::now();
+            bytes = 0;
         }
     }
     parts.blocking_send(Part::End(crc)).ok()

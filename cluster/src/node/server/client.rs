@@ -49,7 +49,8 @@ impl Kv for ClientService {
         let deadline = super::deadline(request.deadline_ms);
         let arrival = self.driver.metrics.arrive(false);
         let reply = self.driver.open_session(deadline).await;
-        let (leader, local) = (reply.other_leader(), reply.into_session(self.driver.id));
+        let leader = reply.other_leader();
+        let local = reply.into_session(self.driver.id);
         let answer = match leader {
             Some(leader) if request.forward => {
                 Box::pin(self.forwarder.open_session(leader, request, deadline, local)).await
@@ -66,7 +67,8 @@ impl Kv for ClientService {
         let arrival = self.driver.metrics.arrive(request.operation.as_ref().is_some_and(is_read));
         let copy = request.forward.then(|| request.clone());
         let reply = self.driver.execute(request, deadline).await;
-        let (leader, local) = (reply.other_leader(), reply.into_response(self.driver.id));
+        let leader = reply.other_leader();
+        let local = reply.into_response(self.driver.id);
         let mut answer = match (leader, copy) {
             (Some(leader), Some(request)) => {
                 // Boxed, because the forwarding future is several times larger than that of a local
@@ -92,7 +94,8 @@ impl Kv for ClientService {
         &self,
         call: Call<Streaming<SessionRequest>>,
     ) -> Result<Answer<SessionStream>, Status> {
-        let (driver, forwarder) = (self.driver.clone(), self.forwarder.clone());
+        let driver = self.driver.clone();
+        let forwarder = self.forwarder.clone();
         let stream = session::serve(driver, forwarder, call.into_inner());
         stream.inspect_err(|_| self.driver.metrics.refuse_stream()).map(Answer::new)
     }
@@ -147,7 +150,8 @@ impl Admin for ClientService {
         };
         let late = |_| Status::deadline_exceeded("the node has not applied that entry");
         let state = tokio::time::timeout(DEADLINE_MAX, state).await.map_err(late)?;
-        let (id, state) = (self.driver.id, state.map_err(missing)?);
+        let id = self.driver.id;
+        let state = state.map_err(missing)?;
         let digesting = tokio::task::spawn_blocking(move || {
             // The thread continues even if the caller is gone, so it keeps the permit until it
             // ends.
@@ -174,7 +178,8 @@ impl Admin for ClientService {
             Ok(index) => (index, None),
             Err(error) => (0, Some(error)),
         };
-        let (node, term) = (self.driver.id, self.driver.term());
+        let node = self.driver.id;
+        let term = self.driver.term();
         Ok(Answer::new(TakeSnapshotResponse { node, term, index, error }))
     }
 

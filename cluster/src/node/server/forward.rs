@@ -140,7 +140,8 @@ impl Forwarder {
         let refused =
             |error| ForwardError::Refused(format!("no connection to node {leader}: {error}"));
         let mut client = connected.map_err(late)?.map_err(refused)?;
-        let (cluster, from) = (self.cluster, self.id);
+        let cluster = self.cluster;
+        let from = self.id;
         let request = ForwardRequest { cluster, from, to: leader, request: Some(request) };
         let broken =
             |what: &str| ForwardError::Broken(format!("node {leader} did not answer: {what}"));

@@ -223,8 +223,10 @@ impl DriverHandle {
 
     /// Returns the queue that takes a client's request: the driver's, or that of the shards.
     fn queue_for(&self, kind: &RequestKind) -> &mpsc::Sender<PendingRequest> {
-        let shards = self.shards.as_ref().filter(|_| is_for_shards(kind));
-        shards.map_or(&self.requests, |shards| &shards.requests)
+        match &self.shards {
+            Some(shards) if is_for_shards(kind) => &shards.requests,
+            _ => &self.requests,
+        }
     }
 
     fn submit(&self, kind: RequestKind, deadline: Instant) -> impl Future<Output = Reply> {

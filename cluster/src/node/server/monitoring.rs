@@ -81,7 +81,8 @@ async fn accept(endpoints: Arc<Endpoints>, listener: TcpListener) {
 async fn converse(endpoints: Arc<Endpoints>, stream: TcpStream) {
     let limit = CONNECTION_TIMEOUT + endpoints.ready_timeout;
     let service = service_fn(move |request: hyper::Request<_>| {
-        let (endpoints, (head, _)) = (Arc::clone(&endpoints), request.into_parts());
+        let endpoints = Arc::clone(&endpoints);
+        let (head, _) = request.into_parts();
         async move { Ok::<_, Infallible>(endpoints.answer(&head.method, head.uri.path()).await) }
     });
     let connection = http1::Builder::new()

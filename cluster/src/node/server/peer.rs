@@ -34,14 +34,16 @@ impl PeerService {
 impl Peer for PeerService {
     async fn raft(&self, call: Call<Streaming<Envelope>>) -> Result<Answer<Closed>, Status> {
         let address = |key| call.metadata().get(key)?.to_str().ok()?.parse::<SocketAddr>().ok();
-        let (mut listens, mut serves) = (address(PEER_ADDRESS), address(CLIENT_ADDRESS));
+        let mut listens = address(PEER_ADDRESS);
+        let mut serves = address(CLIENT_ADDRESS);
         let (metadata, _, mut stream) = call.into_parts();
         let greeting = self.driver.admit(&metadata).await?;
         let DriverHandle { id, cluster, addresses, admission, notices, .. } = &self.driver;
         let mut complained = false;
         while let Some(envelope) = stream.message().await? {
             tap::envelope(Step::Delivered, &envelope);
-            let (from, identity) = (envelope.from, envelope.identity);
+            let from = envelope.from;
+            let identity = envelope.identity;
             match wire::decode(envelope, *cluster, *id) {
                 Ok(received) => {
                     if let Some(greeting) = &greeting {

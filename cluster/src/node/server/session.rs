@@ -276,17 +276,20 @@ impl UnansweredCall {
         use session_response::Answer;
         let Some(kind) = self.kind.take() else { return };
         let id = (self.id, self.calls, self.arrival);
-        let (node, deadline) = (self.outbox.driver.id, self.deadline);
+        let node = self.outbox.driver.id;
+        let deadline = self.deadline;
         match (kind, reply.other_leader()) {
             (CallKind::Execute(Some(request)), Some(leader)) => {
-                let (outbox, local) = (Arc::clone(&self.outbox), reply.into_response(node));
+                let outbox = Arc::clone(&self.outbox);
+                let local = reply.into_response(node);
                 tokio::spawn(async move {
                     let remote = outbox.forwarder.execute(leader, *request, deadline, local);
                     outbox.push(id, Answer::Execute(remote.await));
                 });
             }
             (CallKind::OpenSession(Some(request)), Some(leader)) => {
-                let (outbox, local) = (Arc::clone(&self.outbox), reply.into_session(node));
+                let outbox = Arc::clone(&self.outbox);
+                let local = reply.into_session(node);
                 tokio::spawn(async move {
                     let remote = outbox.forwarder.open_session(leader, request, deadline, local);
                     outbox.push(id, Answer::OpenSession(remote.await));

@@ -37,15 +37,19 @@ impl ShardsService {
     ) -> Result<GroupId, Error> {
         let pending = |message| not_applied(Reason::ChangePending, message);
         let view = self.driver.shards.as_ref().map(|shards| shards.view.borrow().clone());
-        let Some((view, map)) =
-            view.as_ref().and_then(|v| Some((v, v.map.as_ref()?))).filter(|v| v.0.directs)
-        else {
+        let (view, map) = if let Some(view) = &view
+            && view.directs
+            && let Some(map) = &view.map
+        {
+            (view, map)
+        } else {
             let status = self.driver.sample().await.map(|sample| sample.status);
             return Err(match status.map_or(0, |status| status.leader) {
                 leader if leader == self.driver.id => {
                     pending("the members or the leader are changing")
                 }
-                leader => not_leader((leader != 0).then_some(leader)),
+                0 => not_leader(None),
+                leader => not_leader(Some(leader)),
             });
         };
         let nodes =
@@ -54,7 +58,8 @@ impl ShardsService {
             Refused::Pending => pending("another handover is in progress"),
             Refused::Invalid(message) => not_applied(Reason::InvalidChange, message),
         })?;
-        let (queue, deadline) = (&self.driver.requests, super::deadline(deadline_ms));
+        let queue = &self.driver.requests;
+        let deadline = super::deadline(deadline_ms);
         match self.driver.submit_to(queue, view.replace(&next), deadline).await.outcome {
             Outcome::Answer(Applied::Swapped) => Ok(next.handover.map_or(0, |h| h.target.group)),
             Outcome::Error(error) => Err(error),
@@ -84,7 +89,11 @@ impl Shards for ShardsService {
         let replicas = if digests {
             let permit =
                 Arc::clone(&self.driver.state_readers).try_acquire_owned().map_err(|_| busy())?;
-            let digesting = tokio::task::spawn_blocking(move || (complete(), permit).0);
+            let digesting = tokio::task::spawn_blocking(move || {
+                // The thread keeps the permit until it ends, even if the caller is gone.
+                let _permit = permit;
+                complete()
+            });
             digesting.await.map_err(|error| Status::internal(error.to_string()))?
         } else {
             complete()

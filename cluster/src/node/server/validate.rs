@@ -139,7 +139,8 @@ fn convert_transaction(transaction: proto::Transaction) -> Result<Transaction, E
             .map(|operation| convert_operation(operation, &mut bytes))
             .collect::<Result<Vec<_>, Error>>()
     };
-    let (then, otherwise) = (operations(then)?, operations(otherwise)?);
+    let then = operations(then)?;
+    let otherwise = operations(otherwise)?;
     let conditions =
         conditions.into_iter().map(|condition| convert_condition(condition, &mut bytes));
     let conditions = conditions.collect::<Result<_, _>>()?;
@@ -228,7 +229,8 @@ mod tests {
     #[test]
     fn a_request_is_checked_before_it_reaches_the_log() {
         let write = |key: usize, value: usize| {
-            let (key, value) = (vec![0; key].into(), vec![0; value].into());
+            let key = vec![0; key].into();
+            let value = vec![0; value].into();
             Some(request::Operation::Write(Write { key, value }))
         };
         let request = |operation| Request { operation, ..Request::default() };

@@ -69,7 +69,8 @@ pub(super) struct Shards {
 impl Shards {
     /// Prepares the shards. Returns also the end of the connection that the ordinary driver gets.
     pub(super) fn new(options: &Options, files: (Storage, Checkpoint)) -> (MapLink, Shards) {
-        let (founding, (storage, recovered)) = (options.shards, files);
+        let founding = options.shards;
+        let (storage, recovered) = files;
         let (link, view) = MapLink::new(storage.progress());
         let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE);
         let (frame_sender, frames) = mpsc::channel(FRAME_QUEUE);
@@ -117,10 +118,13 @@ impl Shards {
             proposed: None,
             bug_counters: config.marks.as_deref().map(BugCounters::open).transpose()?,
         };
-        let (mut view, mut next_tick) = (self.handle.view, 0);
-        let (mut requests, mut frames) = (Vec::new(), Vec::new());
+        let mut view = self.handle.view;
+        let mut next_tick = 0;
+        let mut requests = Vec::new();
+        let mut frames = Vec::new();
         loop {
-            let (mut stored, mut is_new_view) = (None, false);
+            let mut stored = None;
+            let mut is_new_view = false;
             tokio::select! {
                 () = sleep_until(driver.started + Duration::from_micros(next_tick)) => {}
                 Ok(()) = view.changed() => is_new_view = true,
@@ -236,7 +240,9 @@ impl ShardDriver {
     /// Takes over the map. The leader of the ordinary group also founds the shards and moves them.
     fn follow(&mut self, view: &MapView) {
         let known = self.host.map().map(|map| map.version);
-        if let Some(map) = view.map.as_ref().filter(|map| Some(map.version) > known) {
+        if let Some(map) = &view.map
+            && Some(map.version) > known
+        {
             info!("shards: {}", view::describe(map));
             self.host.learn(map);
         }
@@ -261,11 +267,14 @@ impl ShardDriver {
             Some(_) => self.host.direct(&view.voters, &view.silent),
         };
         let now = Instant::now();
-        let is_due =
-            |next: &ShardMap| self.proposed.is_none_or(|p| p.0 != next.version || now >= p.1);
-        if let Some(next) = next.filter(is_due) {
+        let Some(next) = next else { return };
+        let is_pending = self
+            .proposed
+            .is_some_and(|(version, deadline)| version == next.version && now < deadline);
+        if !is_pending {
             // Nothing waits for the answer: the next view shows whether the map has changed.
-            let (deadline, reply) = (now + self.election, ReplyTo::Call(oneshot::channel().0));
+            let deadline = now + self.election;
+            let reply = ReplyTo::Call(oneshot::channel().0);
             self.proposed = Some((next.version, deadline));
             self.ordinary
                 .try_send(PendingRequest { kind: view.replace(&next), deadline, reply })
@@ -278,7 +287,8 @@ impl ShardDriver {
             self.host.flush();
         self.storage.append(position, &records)?;
         for (to, letters) in letters {
-            let (mut frame, count) = (Vec::new(), letters.len());
+            let mut frame = Vec::new();
+            let count = letters.len();
             for (number, letter) in (1..).zip(letters) {
                 frame = postcard::to_extend(&letter, frame).unwrap_or_default();
                 if frame.len() >= FRAME_BYTES || number == count {

@@ -41,6 +41,13 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 const FREE_SPACE: &str = "Free some space, but delete nothing in the data directory";
 
+/// An amount of journal.
+#[derive(Clone, Copy, Debug, Default)]
+struct JournalSize {
+    writes: u64,
+    bytes: u64,
+}
+
 /// The files of the shards as they were read, before anything is written.
 pub(crate) struct Journal {
     disk: Arc<dyn Disk>,
@@ -48,7 +55,7 @@ pub(crate) struct Journal {
     scan: Scan,
     recovered: Checkpoint,
     /// How many writes and bytes follow the checkpoint.
-    written: (u64, u64),
+    written: JournalSize,
     checkpoint_bytes: u64,
     compact: Option<Position>,
 }
@@ -59,19 +66,23 @@ impl Journal {
     /// # Errors
     /// Returns an error if the disk fails or a file is damaged.
     pub(crate) fn read(disk: &Arc<dyn Disk>, id: NodeId) -> Result<Journal, NodeError> {
-        let (place, disk) = (disk.place(), Arc::new(Prefixed(Arc::clone(disk))) as Arc<dyn Disk>);
+        let place = disk.place();
+        let disk = Arc::new(Prefixed(Arc::clone(disk))) as Arc<dyn Disk>;
         let names = disk.names()?;
         let damaged = |name: &str, message: &str| {
-            let (file, message) = (format!("{place}/{PREFIX}{name}"), message.to_owned());
+            let file = format!("{place}/{PREFIX}{name}");
+            let message = message.to_owned();
             NodeError::from(WalError::Damaged { file, offset: 0, message })
         };
-        let (mut recovered, mut checkpoint_bytes) = (Checkpoint::first(seconds_since_1970()), 0);
+        let mut recovered = Checkpoint::first(seconds_since_1970());
+        let mut checkpoint_bytes = 0;
         if names.iter().any(|name| name == CHECKPOINT) {
             let bytes = disk.read(CHECKPOINT)?;
             checkpoint_bytes = bytes.len() as u64;
             recovered = decode(&bytes).ok_or_else(|| damaged(CHECKPOINT, "it cannot be read"))?;
         }
         let (scan, log, _) = wal::scan(&*disk, id)?;
+        // The checkpoint covers the first entries of the journal. The rest is replayed.
         let covered = recovered.position.checked_sub(log.base.index);
         let rest = covered.and_then(|covered| log.entries.get(usize::try_from(covered).ok()?..));
         let rest = rest.ok_or_else(|| damaged(CHECKPOINT, "the journal does not continue it"))?;
@@ -82,7 +93,7 @@ impl Journal {
             recovered.replay(records(entry).ok_or_else(unreadable)?);
         }
         let bytes = rest.iter().map(|entry| entry.payload.size() as u64).sum();
-        let written = (rest.len() as u64, bytes);
+        let written = JournalSize { writes: rest.len() as u64, bytes };
         let exists = names.iter().any(|name| wal::is_segment(name));
         Ok(Journal { disk, exists, scan, recovered, written, checkpoint_bytes, compact })
     }
@@ -106,8 +117,8 @@ pub(crate) struct Storage {
     durable: u64,
     is_full: bool,
     /// How many writes and bytes the journal has got since the last checkpoint, and the limits of both.
-    written: (u64, u64),
-    limits: (u64, u64),
+    written: JournalSize,
+    limits: JournalSize,
     /// The size of the last checkpoint. The journal grows at least as large before the next one.
     checkpoint_bytes: u64,
     /// A checkpoint that waits until the journal is durable up to its position.
@@ -139,7 +150,7 @@ impl Storage {
             durable: 0,
             is_full: false,
             written,
-            limits: (writes_max, config.snapshot_bytes),
+            limits: JournalSize { writes: writes_max, bytes: config.snapshot_bytes },
             checkpoint_bytes,
             taken: None,
             writing: None,
@@ -188,7 +199,8 @@ impl Storage {
         }
         let failed = |error: &dyn std::error::Error| NodeError::Storage(error.to_string());
         let bytes = postcard::to_extend(records, vec![VERSION]).map_err(|error| failed(&error))?;
-        self.written = (self.written.0 + 1, self.written.1 + bytes.len() as u64);
+        self.written.writes += 1;
+        self.written.bytes += bytes.len() as u64;
         let entries =
             vec![Entry { term: 0, index: position, payload: Payload::Command(bytes.into()) }];
         let batch =
@@ -199,7 +211,8 @@ impl Storage {
     /// Takes a checkpoint if the journal has grown enough or a received snapshot needs one, and
     /// starts to write it. Must be called right after the host's records were appended.
     pub(super) fn checkpoint_if_due(&mut self, host: &Host) {
-        let ((writes, bytes), (writes_max, bytes_max)) = (self.written, self.limits);
+        let JournalSize { writes, bytes } = self.written;
+        let JournalSize { writes: writes_max, bytes: bytes_max } = self.limits;
         let has_grown = writes >= writes_max || bytes >= bytes_max.max(self.checkpoint_bytes);
         if self.taken.is_none()
             && self.writing.is_none()
@@ -207,7 +220,7 @@ impl Storage {
             && Instant::now() >= self.not_before
         {
             self.taken = Some(host.checkpoint());
-            self.written = (0, 0);
+            self.written = JournalSize::default();
         }
         if let Some(checkpoint) = self.taken.take_if(|taken| taken.position <= self.durable) {
             let disk = Arc::clone(&self.disk);
@@ -233,7 +246,7 @@ impl Storage {
             Err(error) => {
                 warning!("the checkpoint of the shards cannot be written: {error}. {FREE_SPACE}");
                 self.not_before = Instant::now() + RETRY_PAUSE;
-                self.written.1 = self.limits.1.max(self.checkpoint_bytes);
+                self.written.bytes = self.limits.bytes.max(self.checkpoint_bytes);
                 None
             }
         }
@@ -251,8 +264,10 @@ fn records(entry: &Entry) -> Option<Vec<Record>> {
 
 fn decode(bytes: &[u8]) -> Option<Checkpoint> {
     let (content, checksum) = bytes.split_last_chunk()?;
-    let is_whole = crc32c::crc32c(content) == u32::from_le_bytes(*checksum);
-    postcard::from_bytes(content.strip_prefix(MAGIC).filter(|_| is_whole)?).ok()
+    if crc32c::crc32c(content) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+    postcard::from_bytes(content.strip_prefix(MAGIC)?).ok()
 }
 
 /// Durably replaces the checkpoint, and returns its size.

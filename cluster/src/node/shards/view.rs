@@ -27,7 +27,8 @@ pub(crate) struct MapView {
 impl MapView {
     /// Returns the request that replaces this map with `next`, unless it was replaced already.
     pub(crate) fn replace(&self, next: &ShardMap) -> RequestKind {
-        let (key, from) = (Bytes::from_static(&MAP_KEY), self.stored.clone());
+        let key = Bytes::from_static(&MAP_KEY);
+        let from = self.stored.clone();
         let to = postcard::to_stdvec(next).unwrap_or_default().into();
         let action = Action::Cas { key, from, to, decided: false };
         RequestKind::Command(Command { session: 0, sequence: 0, acknowledged: 0, action })
@@ -48,9 +49,11 @@ pub(crate) fn proposed_map(kind: &RequestKind) -> Option<ShardMap> {
 
 /// Describes a map for the node's log.
 pub(super) fn describe(map: &ShardMap) -> String {
-    let (version, count) = (map.version, map.shards.len());
+    let version = map.version;
+    let count = map.shards.len();
     let Some(handover) = &map.handover else { return format!("map {version} has {count} shards") };
-    let (source, Shard { group, range, nodes }) = (handover.source.group, &handover.target);
+    let source = handover.source.group;
+    let Shard { group, range, nodes } = &handover.target;
     let verb = if handover.is_switched { "has handed" } else { "hands" };
     format!(
         "in map {version}, group {source} {verb} the keys from \"{}\" on over to group {group} on nodes {nodes:?}",

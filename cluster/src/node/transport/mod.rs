@@ -46,9 +46,10 @@ const QUEUE_BYTES: usize = 32 << 20;
 /// The connect timeout.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const TOO_SLOW: &str = "the connection took too long";
-/// The initial and maximum reconnect backoff.
-const RECONNECT_PAUSE: (Duration, Duration) =
-    (Duration::from_millis(20), Duration::from_millis(500));
+/// The initial reconnect backoff.
+const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(20);
+/// The maximum reconnect backoff.
+const RECONNECT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The keep-alive ping interval and timeout.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// How long to stay connected to a non-member after the last message to it.
@@ -148,7 +149,8 @@ impl<M: Streamed> Transport<M> {
         addresses: AddressBook,
     ) -> Transport<M> {
         let Config { id, cluster, election, .. } = *config;
-        let (links, tasks) = (BTreeMap::new(), JoinSet::new());
+        let links = BTreeMap::new();
+        let tasks = JoinSet::new();
         Transport { id, cluster, admission, own, addresses, election, links, tasks }
     }
 
@@ -176,7 +178,8 @@ impl<M: Streamed> Transport<M> {
             let queue = Queue::new();
             let hello =
                 (to, M::hello(self.cluster, self.id, to, self.admission.identities().own()));
-            let (own, admission) = (self.own, self.admission.clone());
+            let own = self.own;
+            let admission = self.admission.clone();
             let work = keep_connected(address, own, admission, hello, queue.clone(), self.election);
             let task = self.tasks.spawn(work);
             Link { address, queue, task, until: None }
@@ -194,8 +197,9 @@ impl Transport {
             link.until.get_or_insert(Instant::now() + LINGER);
         }
         for member in members {
-            let address = self.addresses.get(member).filter(|_| member != self.id);
-            if let Some(address) = address {
+            if let Some(address) = self.addresses.get(member)
+                && member != self.id
+            {
                 self.link(member, address).until = None;
                 // A node stores only the identities of members, and it may not have counted this
                 // node as one when the stream began.
@@ -208,7 +212,8 @@ impl Transport {
     /// address is known: it may have a newer configuration than this node, or it may have to learn
     /// of its removal.
     pub(crate) fn send(&mut self, message: Message) {
-        let (to, weight) = (message.to, weight(&message));
+        let to = message.to;
+        let weight = weight(&message);
         self.enqueue(to, weight, wire::encode(self.cluster, message));
     }
 
@@ -250,10 +255,11 @@ async fn keep_connected<M: Streamed>(
     election: Duration,
 ) {
     let dialable = (!own.peer.ip().is_unspecified()).then_some((PEER_ADDRESS, own.peer));
-    let mut pause = RECONNECT_PAUSE.0;
+    let mut pause = RECONNECT_PAUSE_MIN;
     // A restarted node should hear from the leader before its election timeout ends.
-    let longest_pause = (election / 2).clamp(RECONNECT_PAUSE.0, RECONNECT_PAUSE.1);
-    let (mut last_error, mut was_refused) = (String::new(), false);
+    let longest_pause = (election / 2).clamp(RECONNECT_PAUSE_MIN, RECONNECT_PAUSE_MAX);
+    let mut last_error = String::new();
+    let mut was_refused = false;
     loop {
         let start = Instant::now();
         let connected = timeout(election * 2, connect(address)).await;
@@ -278,12 +284,12 @@ async fn keep_connected<M: Streamed>(
             }
             Err(error) => error,
         };
-        let lasted = start.elapsed() > RECONNECT_PAUSE.1 * 2;
-        if lasted || last_error != ended {
+        let was_stable = start.elapsed() > RECONNECT_PAUSE_MAX * 2;
+        if was_stable || last_error != ended {
             warning!("no connection to node {peer} ({address}): {ended}");
         }
         last_error = ended;
-        pause = if lasted { RECONNECT_PAUSE.0 } else { (pause * 2).min(longest_pause) };
+        pause = if was_stable { RECONNECT_PAUSE_MIN } else { (pause * 2).min(longest_pause) };
         sleep(pause).await;
     }
 }

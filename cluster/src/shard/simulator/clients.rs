@@ -70,7 +70,8 @@ impl Clients {
     }
 
     fn operation(&mut self, may_write: bool) -> Operation {
-        let (key, value) = (self.key(), Bytes::from(format!("{},", self.counter)));
+        let key = self.key();
+        let value = Bytes::from(format!("{},", self.counter));
         match self.random.below(if may_write { 12 } else { 4 }) {
             0 => {
                 let end = if self.random.chance(300) { Bytes::new() } else { self.key() };
@@ -90,7 +91,8 @@ impl Clients {
             let then = vec![Operation::Range(RangeRead { range, limit: 0 })];
             return Transaction { then, ..Transaction::default() };
         }
-        let (may_write, size) = (self.random.chance(700), self.random.one_of(&[1, 1, 2, 2, 3, 4]));
+        let may_write = self.random.chance(700);
+        let size = self.random.one_of(&[1, 1, 2, 2, 3, 4]);
         let then = (0..size).map(|_| self.operation(may_write)).collect();
         let mut transaction = Transaction { then, ..Transaction::default() };
         while self.random.chance(200) {
@@ -113,7 +115,8 @@ impl Clients {
             }
             self.counter += 1;
             let mut invocation = self.clients[place].current.take().unwrap_or_else(|| {
-                let (number, transaction) = (self.counter, self.transaction());
+                let number = self.counter;
+                let transaction = self.transaction();
                 self.oracle.invoke(number, transaction.clone());
                 Invocation { number, transaction, attempts: 0, awaited: None, is_doubtful: false }
             });
@@ -128,14 +131,16 @@ impl Clients {
                 continue;
             }
             let voters: Vec<NodeId> = world.voters.iter().copied().collect();
-            let (sequence, deadline) = (invocation.number, world.now + DEADLINE);
+            let sequence = invocation.number;
+            let deadline = world.now + DEADLINE;
             let session =
                 SessionTag { session: client.session, sequence, acknowledged: sequence - 1 };
             let node = self.random.one_of(&voters);
             world.submit(node, self.counter, session, invocation.transaction.clone(), deadline);
-            (invocation.attempts, invocation.awaited) =
-                (invocation.attempts + 1, Some(self.counter));
-            (client.current, client.wake) = (Some(invocation), deadline + 100 * MS);
+            invocation.attempts += 1;
+            invocation.awaited = Some(self.counter);
+            client.current = Some(invocation);
+            client.wake = deadline + 100 * MS;
         }
         Ok(())
     }

@@ -71,7 +71,8 @@ impl Episode {
         };
         let world =
             World::new(plan.nodes, plan.shards, hardware, plan.bugs, stream(Purpose::Timers));
-        let (clients, random) = (Clients::new(stream(Purpose::Clients)), stream(Purpose::Schedule));
+        let clients = Clients::new(stream(Purpose::Clients));
+        let random = stream(Purpose::Schedule);
         Episode { plan: plan.clone(), world, clients, random }
     }
 
@@ -117,7 +118,8 @@ impl Episode {
     }
 
     fn inject(&mut self, fault: Fault) {
-        let (target, voters) = (self.voter(), self.world.voters.clone());
+        let target = self.voter();
+        let voters = self.world.voters.clone();
         let world = &mut self.world;
         let others = voters.iter().copied().filter(|other| *other != target);
         match fault {
@@ -174,7 +176,8 @@ impl Episode {
     }
 
     fn heal(&mut self) {
-        let (voter, world) = (self.voter(), &mut self.world);
+        let voter = self.voter();
+        let world = &mut self.world;
         world.cuts.clear();
         world.delays.clear();
         world.lagging.clear();

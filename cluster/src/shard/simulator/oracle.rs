@@ -74,7 +74,8 @@ impl Oracle {
         if transaction.is_read() || !self.entries.insert(entry) {
             return Ok(());
         }
-        let what = || format!("entry {} of group {} commits {transaction:?}", entry.1, entry.0);
+        let (group, index) = entry;
+        let what = || format!("entry {index} of group {group} commits {transaction:?}");
         match fate {
             Fate::Committed(_) => return Err(("exactly once", format!("{} again", what()))),
             Fate::Refused => {

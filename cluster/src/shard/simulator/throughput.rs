@@ -31,14 +31,16 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
     let nodes = 3 * u64::from(groups);
     let mut world =
         World::new(nodes, groups, hardware(), Bugs::NONE, Random::new(1, 0, Purpose::Timers));
-    let (value, mut sequence) = (Bytes::from(vec![7; 1024]), 0);
+    let value = Bytes::from(vec![7; 1024]);
+    let mut sequence = 0;
     let mut write = |world: &mut World, client: u64| {
         let start = founding_key(world.random.below(groups.into()) as u32, groups);
         let key = [&start[..], &[b'0' + world.random.below(32) as u8]].concat().into();
         let then = vec![Operation::Write { key, value: value.clone(), lease: 0 }];
         sequence += 1;
         let session = SessionTag { session: client, sequence, acknowledged: sequence - 1 };
-        let (node, deadline) = (1 + world.random.below(nodes), world.now + 5 * SECOND);
+        let node = 1 + world.random.below(nodes);
+        let deadline = world.now + 5 * SECOND;
         world.submit(
             node,
             client,
@@ -63,12 +65,15 @@ fn writes_per_second(groups: u32, measured: Time) -> f64 {
 }
 
 fn assert_nearly_linear(counts: &[u32], measured: Time) {
-    let one = writes_per_second(1, measured);
-    assert!(one > 1500.0 && one < 2000.0, "the leader's link sends each value twice: {one}");
-    println!("1 group: {one:.0} writes/s");
+    let baseline = writes_per_second(1, measured);
+    assert!(
+        baseline > 1500.0 && baseline < 2000.0,
+        "the leader's link sends each value twice: {baseline}"
+    );
+    println!("1 group: {baseline:.0} writes/s");
     for &groups in counts {
         let writes = writes_per_second(groups, measured);
-        let share = writes / one / f64::from(groups);
+        let share = writes / baseline / f64::from(groups);
         println!("{groups} groups: {writes:.0} writes/s, {share:.2} of linear");
         assert!(share >= 0.8);
     }
@@ -83,8 +88,8 @@ fn readers_across_shards_do_not_keep_a_writer_out() {
             0 => vec![Operation::Delete("a".into())],
             _ => vec![Operation::Read("a".into()), Operation::Read("z".into())],
         };
-        let (transaction, deadline) =
-            (Transaction { then, ..Transaction::default() }, world.now + SECOND);
+        let transaction = Transaction { then, ..Transaction::default() };
+        let deadline = world.now + SECOND;
         world.submit(1 + client % 6, client, SessionTag::default(), transaction, deadline);
     };
     world.run_until(WARM_UP);

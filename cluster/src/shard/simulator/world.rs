@@ -210,7 +210,8 @@ impl World {
                 host.submit(tag, session, transaction, deadline);
             }
             Input::Synced(position) => {
-                (node.durable, node.is_syncing) = (position, false);
+                node.durable = position;
+                node.is_syncing = false;
                 host.confirm(position);
             }
             Input::Stored(checkpoint) if checkpoint.position > node.durable => {
@@ -219,7 +220,8 @@ impl World {
             Input::Stored(checkpoint) => {
                 host.checkpoint_stored(&checkpoint);
                 node.journal.drain(..(checkpoint.position - node.checkpoint.position) as usize);
-                (node.checkpoint, node.is_storing) = (*checkpoint, false);
+                node.checkpoint = *checkpoint;
+                node.is_storing = false;
             }
         }
         loop {

@@ -73,7 +73,8 @@ fn plain(results: &[OperationResult]) -> Vec<Option<&[u8]>> {
 impl Protocol {
     /// Two shards that meet at `na`. The keys from `moved` to the end of their shard are handed over.
     fn new(transactions: Vec<Transaction>, moved: Option<&str>, mishaps: u8) -> Protocol {
-        let (voters, mut maps) = ([1].into(), vec![ShardMap::founding(2, &[1].into())]);
+        let voters = [1].into();
+        let mut maps = vec![ShardMap::founding(2, &[1].into())];
         if let Some(key) = moved {
             let split = maps[0].split(bytes(key), vec![], &voters);
             let started =

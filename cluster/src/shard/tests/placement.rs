@@ -72,12 +72,14 @@ fn a_new_voter_gets_its_share_and_a_removed_one_loses_it() {
 
 #[test]
 fn no_new_group_gets_a_silent_voter_and_its_share_waits_for_it() {
-    let (founded, silent) = (ShardMap::founding(8, &voters(6)), Voters::from([2]));
+    let founded = ShardMap::founding(8, &voters(6));
+    let silent = Voters::from([2]);
     let shrunk = rebalanced_without(founded, &voters(5), &silent);
     assert_eq!(loads(&shrunk, 6)[5], 0);
     assert!(shrunk.shards.iter().all(|shard| shard.group <= 8 || !shard.nodes.contains(&2)));
 
-    let (founded, silent) = (ShardMap::founding(8, &voters(3)), Voters::from([4]));
+    let founded = ShardMap::founding(8, &voters(3));
+    let silent = Voters::from([4]);
     let waiting = rebalanced_without(founded, &voters(4), &silent);
     assert_eq!(loads(&waiting, 4), [8, 8, 8, 0]);
     assert_eq!(waiting.rebalanced(&(2..=4).collect(), &silent), None);

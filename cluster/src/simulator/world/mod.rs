@@ -121,7 +121,8 @@ impl World {
                 self.now = end;
                 return;
             };
-            (self.now, self.oracle.now) = (time, time);
+            self.now = time;
+            self.oracle.now = time;
             self.digest = (self.digest ^ time ^ (sequence << 40)).wrapping_mul(0x0100_0000_01b3);
             self.handle(event);
         }
@@ -376,19 +377,20 @@ impl World {
         }
         let Some(newest) = node.disk.newest_ticket() else { return };
         node.disk.syncing = Some(newest);
-        let slow = !self.network.is_reliable && self.disks.chance(self.settings.slow_syncs);
+        let has_spike = !self.network.is_reliable && self.disks.chance(self.settings.slow_syncs);
         let usual = self.disks.between(MS / 5, self.settings.sync[place(id)]);
-        let usual = usual + if self.now < node.slowed.1 { node.slowed.0 } else { 0 };
-        let slow = if slow { self.disks.between(20 * MS, 200 * MS) } else { 0 };
-        let time = (self.now + usual + slow).max(node.stalled_until);
+        let slowdown = if self.now < node.slowed_until { node.slowed_by } else { 0 };
+        let spike = if has_spike { self.disks.between(20 * MS, 200 * MS) } else { 0 };
+        let time = (self.now + usual + slowdown + spike).max(node.stalled_until);
         self.queue.add(time, SimulationEvent::Synced { node: id, incarnation: node.incarnation });
     }
 
     fn synced(&mut self, id: NodeId, incarnation: u64) {
         let node = &mut self.nodes[place(id)];
-        let Some(ticket) = node.disk.syncing.filter(|_| node.incarnation == incarnation) else {
+        if node.incarnation != incarnation {
             return;
-        };
+        }
+        let Some(ticket) = node.disk.syncing else { return };
         if self.now < node.stalled_until {
             self.queue.add(node.stalled_until, SimulationEvent::Synced { node: id, incarnation });
             return;
@@ -466,7 +468,8 @@ impl World {
 
     /// Handles a client request that reaches a node.
     fn receive_request(&mut self, id: NodeId, request: Request) {
-        let (bugs, leader_of_learner) = (self.plan.bugs, self.leader_of_learner(id));
+        let bugs = self.plan.bugs;
+        let leader_of_learner = self.leader_of_learner(id);
         let node = &mut self.nodes[place(id)];
         let Some(raft) = &node.raft else {
             return self.reply(request, Reply::Refused("down"));
@@ -523,7 +526,8 @@ impl World {
         if self.trace.len() == self.plan.trace {
             self.trace.pop_front();
         }
-        let (seconds, millis) = (self.now / SECOND, self.now % SECOND / MS);
+        let seconds = self.now / SECOND;
+        let millis = self.now % SECOND / MS;
         self.trace.push_back(format!("{seconds:>4}.{millis:03} {}", line()));
     }
 }

@@ -11,8 +11,10 @@ use crate::simulator::place;
 impl World {
     /// Creates the layer of a node that starts, if the episode has relays.
     pub(super) fn start_relays(&mut self, id: NodeId) {
-        let (node, bugs) = (&mut self.nodes[place(id)], self.plan.bugs);
-        let (relays, first_request) = (self.layers.relays as usize, node.incarnation << 32);
+        let node = &mut self.nodes[place(id)];
+        let bugs = self.plan.bugs;
+        let relays = self.layers.relays as usize;
+        let first_request = node.incarnation << 32;
         let settings = Settings { id, relays, election: ELECTION_TIMEOUT, first_request, bugs };
         node.relays = self.layers.has_relays(bugs).then(|| Box::new(Relays::new(settings)));
     }
@@ -52,8 +54,11 @@ impl World {
     /// Returns the leader to ask for the read index, if the node is a learner with the layer.
     pub(super) fn leader_of_learner(&self, id: NodeId) -> Option<NodeId> {
         let node = &self.nodes[place(id)];
-        let raft = node.raft.as_ref().filter(|_| node.relays.is_some())?;
-        raft.leader().filter(|leader| *leader != id && raft.configuration().learners.contains(&id))
+        let raft = node.raft.as_ref()?;
+        if node.relays.is_none() || !raft.configuration().learners.contains(&id) {
+            return None;
+        }
+        raft.leader().filter(|leader| *leader != id)
     }
 
     pub(super) fn read_on_learner(&mut self, id: NodeId, tag: u64, leader: NodeId) {

@@ -45,8 +45,10 @@ fn check(name: &str, model: &ClusterModel) {
     let started = Instant::now();
     let checker =
         model.clone().checker().threads(2).target_state_count(STATES_MAX).spawn_dfs().join();
-    let (states, unique) = (checker.state_count(), checker.unique_state_count());
-    let (seconds, memory) = (started.elapsed().as_secs_f64(), peak_memory());
+    let states = checker.state_count();
+    let unique = checker.unique_state_count();
+    let seconds = started.elapsed().as_secs_f64();
+    let memory = peak_memory();
     let truncations = model.truncations.load(Ordering::Relaxed);
     print_uncaptured(&format!(
         "{name}: {states} states, {unique} distinct, {truncations} truncate, {seconds:.1} s, {memory} MB"

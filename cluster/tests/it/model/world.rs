@@ -269,7 +269,8 @@ impl World {
     /// these roles at most once in a term.
     fn is_obsolete(&self, message: &Message) -> bool {
         let receiver = self.at(message.to);
-        let (core, durable) = (receiver.core(), receiver.disk.hard_state.term);
+        let core = receiver.core();
+        let durable = receiver.disk.hard_state.term;
         let waits = match message.body {
             Body::VoteAnswer { .. } => core.role() == Role::Candidate,
             Body::AppendAccepted { .. }

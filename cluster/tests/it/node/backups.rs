@@ -41,7 +41,8 @@ struct Archive {
 /// Starts an archive, and waits until it has the state.
 async fn follow(mut source: Source, file: &Path) -> Archive {
     source.follow = true;
-    let ((stop, stopped), file) = (oneshot::channel(), file.to_owned());
+    let (stop, stopped) = oneshot::channel();
+    let file = file.to_owned();
     let (report, mut has_state) = watch::channel(false);
     let task = tokio::spawn(async move {
         let progress = |progress| {
@@ -56,7 +57,8 @@ async fn follow(mut source: Source, file: &Path) -> Archive {
 #[tokio::test(start_paused = true)]
 async fn an_archive_survives_the_death_of_its_node_and_ends_with_all_acknowledged_writes() {
     simulate_time!();
-    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), Folder::new());
+    let mut nodes = Nodes::start(3, Bugs::NONE);
+    let folder = Folder::new();
     let file = folder.path().join("archive");
     put(&nodes, "before", "1").await;
     let leader = nodes.leader().await;
@@ -76,7 +78,8 @@ async fn an_archive_survives_the_death_of_its_node_and_ends_with_all_acknowledge
 async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
     simulate_time!();
     let nodes = Nodes::start_with(3, Bugs::NONE, |config| config.snapshot_tail = Some(0));
-    let (mut nodes, folder) = (nodes, Folder::new());
+    let mut nodes = nodes;
+    let folder = Folder::new();
     let file = folder.path().join("archive");
     put(&nodes, "k", "1").await;
     let archive = follow(source(&nodes, &[1]), &file).await;
@@ -100,7 +103,8 @@ async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
 #[tokio::test(start_paused = true)]
 async fn an_archive_that_is_stopped_before_it_has_caught_up_says_so() {
     simulate_time!();
-    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), Folder::new());
+    let mut nodes = Nodes::start(3, Bugs::NONE);
+    let folder = Folder::new();
     let file = folder.path().join("archive");
     put(&nodes, "k", "1").await;
     let mut source = source(&nodes, &[1]);
@@ -113,7 +117,8 @@ async fn an_archive_that_is_stopped_before_it_has_caught_up_says_so() {
     assert!(matches!(error, BackupError::Behind { .. }), "{error}");
     assert_eq!(backup::load(&file, None).unwrap().read(b"k"), Some("1".into()));
 
-    let (empty, link) = (folder.path().join("empty"), folder.path().join("link"));
+    let empty = folder.path().join("empty");
+    let link = folder.path().join("link");
     std::fs::create_dir(&empty).and_then(|()| std::os::unix::fs::symlink(&empty, &link)).unwrap();
     backup::restore(&file, &Target::new(&link), |_| {}).unwrap();
     assert!(link.is_symlink() && empty.join("node-1").is_dir());
@@ -143,7 +148,8 @@ async fn with_the_bug_archive_stops_early_an_archive_lacks_the_last_write() {
 async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug() {
     simulate_time!();
     for bugs in [Bugs::NONE, Bugs::NONE.with_layer(LayerBug::BackupFromAnyNode)] {
-        let (mut nodes, folder) = (Nodes::start(3, bugs), Folder::new());
+        let mut nodes = Nodes::start(3, bugs);
+        let folder = Folder::new();
         let file = folder.path().join("backup");
         nodes.stop(1);
         put(&nodes, "k", "1").await;
@@ -167,7 +173,8 @@ async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug
 #[tokio::test(start_paused = true)]
 async fn a_restored_cluster_and_an_old_node_beside_it_leave_each_other_alone() {
     simulate_time!();
-    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), Folder::new());
+    let mut nodes = Nodes::start(3, Bugs::NONE);
+    let folder = Folder::new();
     let file = folder.path().join("backup");
     put(&nodes, "k", "saved").await;
     backup::take(&source(&nodes, &[1]), &file, pending(), |_| {}).await.unwrap();

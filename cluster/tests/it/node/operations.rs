@@ -65,7 +65,8 @@ async fn lock(client: &mut Client, operation: request::Operation) -> LockResult 
 }
 
 fn acquire(lease: u64) -> request::Operation {
-    let (name, value) = (bytes("lock"), bytes("me"));
+    let name = bytes("lock");
+    let value = bytes("me");
     request::Operation::AcquireLock(AcquireLock { name, lease, value })
 }
 
@@ -178,7 +179,7 @@ async fn a_watch_is_resumed_on_another_node_after_a_restart() {
     let (second, _) = changes(&mut watching, 100 - first.len()).await;
     let all = [first, second].concat();
     assert_eq!(values(&all), texts);
-    assert!(all.is_sorted_by(|one, next| one.revision < next.revision));
+    assert!(all.is_sorted_by(|previous, next| previous.revision < next.revision));
 
     let mut client = nodes.client(nodes.leader().await).await;
     let Answer::Other(response::Outcome::Range(both)) = client.execute(range("a", "c")).await

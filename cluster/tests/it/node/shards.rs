@@ -36,7 +36,8 @@ fn options(shards: u32) -> Options {
 /// Starts nodes that take checkpoints often and keep no log before them.
 fn start(nodes: NodeId, shards: u32) -> Nodes {
     Nodes::start_with_options(nodes, Bugs::NONE, options(shards), |config| {
-        (config.snapshot_entries, config.snapshot_tail) = (10, Some(0));
+        config.snapshot_entries = 10;
+        config.snapshot_tail = Some(0);
         config.message_size = 1024;
     })
 }
@@ -142,8 +143,10 @@ async fn any_node_serves_all_shards_through_a_split_a_snapshot_and_a_restart() {
         let digests = |list: ListShardsResponse| {
             list.replicas.iter().map(|r| (r.keys, r.digest)).collect::<Vec<_>>()
         };
-        let (one, three) = (digests(list(&nodes, 1).await), digests(list(&nodes, 3).await));
-        (one == three && one.iter().map(|replica| replica.0).eq([1, 1, 1])).then_some(())
+        let on_first = digests(list(&nodes, 1).await);
+        let on_third = digests(list(&nodes, 3).await);
+        (on_first == on_third && on_first.iter().map(|replica| replica.0).eq([1, 1, 1]))
+            .then_some(())
     })
     .await;
     nodes.restart_all();

@@ -148,7 +148,8 @@ async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
     // writes half as many keys as the limit on outstanding calls, plus a few more because some
     // answers fit into the connection's flow control windows.
     let comes_to_rest = async {
-        let (mut keys, mut unchanged) = (0, 0);
+        let mut keys = 0;
+        let mut unchanged = 0;
         while keys < 500 || unchanged < 20 {
             tokio::time::sleep(Duration::from_millis(50)).await;
             let now = nodes.status(leader).await.unwrap().keys;

@@ -309,7 +309,9 @@ fn how_long_until_each_bug_is_found() {
         if elsewhere || !asked.is_empty() && !asked.split(',').any(|name| name == bug.name()) {
             continue;
         }
-        let (mut times, mut promises, mut marks) = (Vec::new(), BTreeSet::new(), (0, 0));
+        let mut times = Vec::new();
+        let mut promises = BTreeSet::new();
+        let mut marks = (0, 0);
         for seed in 0..RUNS {
             let mut simulated = 0;
             for plan in episodes(seed, nodes, SECONDS_PER_RUN, bug.into()) {

@@ -164,11 +164,13 @@ impl Churn {
 
     fn describe(&self) -> String {
         let cores = self.network.machines.values().filter_map(|machine| machine.raft.as_ref());
-        let one = |core: &Raft| {
-            let (id, role, last) = (core.id(), core.role(), core.last());
+        let describe = |core: &Raft| {
+            let id = core.id();
+            let role = core.role();
+            let last = core.last();
             format!("n{id} {role:?} term {} log to {last} {}", core.term(), core.configuration())
         };
-        cores.map(one).collect::<Vec<_>>().join("; ")
+        cores.map(describe).collect::<Vec<_>>().join("; ")
     }
 
     /// Heals all faults. Returns why the cluster is still stuck, or `None` if it makes progress.

@@ -46,14 +46,18 @@ impl CompactionRun {
     fn new(seed: u64, bugs: Bugs) -> CompactionRun {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut one_of = |choices: [usize; 3]| choices[(random.next_u64() % 3) as usize];
-        let (tail, slice, appends) = (one_of([0, 1, 5]), one_of([1, 3, 1024]), one_of([1, 2, 64]));
+        let tail = one_of([0, 1, 5]);
+        let slice = one_of([1, 3, 1024]);
+        let appends = one_of([1, 2, 64]);
         let network = Network::new(NODES, |config| {
             config.bugs = bugs;
             config.limits.tail_entries = tail as u64;
             config.limits.apply_entries = slice;
             config.limits.append_entries = appends;
         });
-        let (history, lengths, past_transfers) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let history = Vec::new();
+        let lengths = BTreeMap::new();
+        let past_transfers = Vec::new();
         CompactionRun { network, random, history, lengths, past_transfers, facts: Facts::default() }
     }
 
@@ -166,7 +170,8 @@ impl CompactionRun {
         self.network.lines.clear();
         for (id, machine) in &self.network.machines {
             let Some(core) = &machine.raft else { continue };
-            let (state, claimed) = (&machine.applied, core.applied());
+            let state = &machine.applied;
+            let claimed = core.applied();
             if state.len() as u64 != claimed {
                 return Err(format!("n{id} claims {claimed} applied and has {}", state.len()));
             }

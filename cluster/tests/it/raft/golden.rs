@@ -62,7 +62,8 @@ fn there_are_scripts_and_each_says_what_it_guards() {
 }
 
 fn first_difference(before: &str, now: &str) -> Option<(usize, String)> {
-    let (mut before, mut now) = (before.lines(), now.lines());
+    let mut before = before.lines();
+    let mut now = now.lines();
     for number in 1.. {
         match (before.next(), now.next()) {
             (None, None) => return None,

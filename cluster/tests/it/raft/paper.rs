@@ -89,7 +89,8 @@ fn section_5_1_an_answer_of_an_earlier_term_counts_for_nothing() {
     network.isolate(1);
     network.propose(1, &["a"]);
     network.sync(1);
-    let (term, last) = (network.machines[&1].core().term(), network.machines[&1].core().last());
+    let term = network.machines[&1].core().term();
+    let last = network.machines[&1].core().last();
     assert_eq!((term, network.role(1)), (3, Role::Leader));
     receive(&mut network, 2, 1, 1, Body::AppendAccepted { matched: last.index });
     receive(&mut network, 2, 1, 1, Body::HeartbeatAnswer { round: 1 });

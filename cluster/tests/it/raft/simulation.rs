@@ -8,7 +8,8 @@ use cluster::simulator::{
 
 /// Simulates an episode for each seed on two threads, and returns the sum of their counts.
 fn run(seeds: std::ops::Range<u64>, nodes: u64) -> Facts {
-    let (start, half) = (seeds.start, seeds.start.midpoint(seeds.end));
+    let start = seeds.start;
+    let half = seeds.start.midpoint(seeds.end);
     let all = std::thread::scope(|scope| {
         let halves = [start..half, half..seeds.end].map(|seeds| {
             let sum = move |sum: Facts, seed| sum.plus(check(seed, nodes));

@@ -49,7 +49,8 @@ fn voted(vote: NodeId, configurations: &[Configuration]) -> Recovered {
 }
 
 fn with_snapshot(configuration: Configuration) -> Recovered {
-    let (last, configuration) = (Position { term: 1, index: 9 }, Arc::new(configuration));
+    let last = Position { term: 1, index: 9 };
+    let configuration = Arc::new(configuration);
     Recovered { snapshot: Some(Snapshot { last, configuration }), ..voted(2, &[]) }
 }
 
@@ -70,7 +71,8 @@ fn upgrade(
     recovered: &Recovered,
     heard: &[NodeId],
 ) -> Result<(Founders, bool), String> {
-    let (disk, heard) = (MemoryDisk::new(), heard.iter().copied().collect());
+    let disk = MemoryDisk::new();
+    let heard = heard.iter().copied().collect();
     let founders = settle(config, &disk, &Stored::OnlyIdentity, recovered, &heard);
     Ok((founders.map_err(|error| error.to_string())?, FILE.read(&disk).unwrap().is_some()))
 }
@@ -164,7 +166,8 @@ fn a_directory_that_has_lost_a_file_is_refused() {
 
 #[test]
 fn an_older_directory_shows_its_founders_by_the_members_that_it_has_heard() {
-    let (state, right) = (voted(2, &[]), founder(1, &[2, 3]));
+    let state = voted(2, &[]);
+    let right = founder(1, &[2, 3]);
     assert_eq!(upgrade(&right, &state, &[2, 3]), Ok((known(&[1, 2, 3]), true)));
     assert_eq!(upgrade(&right, &state, &[2]), Ok((Founders::Assumed([1, 2, 3].into()), false)));
     for wrong in [founder(1, &[]), founder(1, &[2]), joiner(1)] {
@@ -190,7 +193,9 @@ fn an_older_directory_shows_its_founders_by_its_first_change_but_not_by_a_snapsh
 
 #[test]
 fn an_older_directory_opens_on_a_full_disk_but_a_new_one_does_not() {
-    let (disk, config, heard) = (MemoryDisk::new(), founder(1, &[2]), [2].into());
+    let disk = MemoryDisk::new();
+    let config = founder(1, &[2]);
+    let heard = [2].into();
     disk.fill();
     let settled = |stored, state| settle(&config, &disk, &stored, &state, &heard).ok();
     assert_eq!(settled(Stored::OnlyIdentity, voted(2, &[])), Some(known(&[1, 2])));

@@ -43,14 +43,17 @@ struct Load {
 /// Writes 1, 2, 3 … to its own key until it is aborted. Each value is written once, through
 /// whichever node is the leader.
 async fn keep_writing(number: usize, session: u64, load: Arc<Load>) {
-    let (mut sequence, mut last, mut at) = (1, Instant::now(), 0);
+    let mut sequence = 1;
+    let mut last = Instant::now();
+    let mut at = 0;
     loop {
         let members = load.members.lock().unwrap().clone();
         at += 1;
         let client =
             timeout(Duration::from_millis(500), Client::connect(members[at % members.len()]));
         let Ok(Some(mut client)) = client.await else { continue };
-        (client.forward, client.deadline_ms) = (true, 500);
+        client.forward = true;
+        client.deadline_ms = 500;
         loop {
             load.attempted[number].store(sequence, SeqCst);
             let request = write(&format!("k{number}"), &sequence.to_string());
@@ -62,7 +65,8 @@ async fn keep_writing(number: usize, session: u64, load: Arc<Load>) {
             }
             load.acknowledged[number].store(sequence, SeqCst);
             load.longest.fetch_max(last.elapsed().as_millis() as u64, SeqCst);
-            (sequence, last) = (sequence + 1, Instant::now());
+            sequence += 1;
+            last = Instant::now();
         }
     }
 }
@@ -188,7 +192,8 @@ async fn members_come_and_go_under_load_and_nothing_is_lost() {
     nodes.snapshot_entries = 500;
     nodes.segment_size = 64 << 10;
     nodes.start_all();
-    let (load, mut members) = (Arc::new(Load::default()), vec![1, 2, 3]);
+    let load = Arc::new(Load::default());
+    let mut members = vec![1, 2, 3];
     let addresses = |nodes: &Processes, members: &[u64]| {
         members.iter().map(|id| nodes.client_address(*id)).collect::<Vec<_>>()
     };

@@ -193,7 +193,8 @@ async fn a_wiped_node_elects_nobody() {
     let mut client = nodes.client(leader).await;
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
     let others: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
-    let (behind, wiped) = (others[0], others[1]);
+    let behind = others[0];
+    let wiped = others[1];
     // `behind` and `wiped` are followers, so they have only exchanged `Hello` notices with each
     // other.
     nodes.stop(wiped);

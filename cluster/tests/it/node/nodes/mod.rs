@@ -345,7 +345,8 @@ impl Client {
 
     /// Like [`Client::execute`], but returns `None` if no typed answer arrives in time.
     pub(crate) async fn attempt(&mut self, request: Request) -> Option<Answer> {
-        let (forward, deadline_ms) = (self.forward, self.deadline_ms);
+        let forward = self.forward;
+        let deadline_ms = self.deadline_ms;
         let call = self.kv.execute(Request { forward, deadline_ms, ..request });
         let response = timeout(TIMEOUT, call).await.ok()?.ok()?.into_inner();
         self.last = Some(response.clone());
@@ -373,7 +374,8 @@ impl Client {
     }
 
     pub(crate) async fn open_session(&mut self) -> Result<u64, Error> {
-        let (forward, deadline_ms) = (self.forward, self.deadline_ms);
+        let forward = self.forward;
+        let deadline_ms = self.deadline_ms;
         let call = self.kv.open_session(OpenSessionRequest { forward, deadline_ms });
         match timeout(TIMEOUT, call).await.unwrap().unwrap().into_inner().outcome {
             Some(open_session_response::Outcome::Session(session)) => Ok(session),
@@ -402,7 +404,9 @@ pub(crate) fn write(key: &str, value: &str) -> Request {
 }
 
 pub(crate) fn cas(key: &str, from: Option<&str>, to: &str) -> Request {
-    let (key, from, to) = (bytes(key), from.map(bytes), bytes(to));
+    let key = bytes(key);
+    let from = from.map(bytes);
+    let to = bytes(to);
     request(request::Operation::Cas(Cas { key, from, to }))
 }
 

@@ -66,7 +66,9 @@ impl Processes {
         let peers = child::encode_peers(others.map(|(other, (peer, _))| (other, *peer)));
         let data = self.directory.path().join(format!("n{id}"));
         let data = data.display();
-        let (size, entries, join) = (self.segment_size, self.snapshot_entries, !is_founder(id));
+        let size = self.segment_size;
+        let entries = self.snapshot_entries;
+        let join = !is_founder(id);
         let settings = format!("{id}|{data}|{peer}|{client}|{size}|{entries}|{join}|{peers}");
         let arguments = ["--ignored", "--exact", "node::node_process", "--nocapture"];
         self.running.insert(id, child::start(&arguments, SETTINGS, &settings));

@@ -26,14 +26,16 @@ impl Flags {
         } else if says("add `--shards`") || says("with `--shards`") {
             self.shards = SHARDS;
         } else if says("without `--peer` and `--join`") {
-            (config.peers, config.join) = Default::default();
+            config.peers.clear();
+            config.join = false;
         } else if says("and no other `--peer`") {
             let peer = |word: &str| word.split_once("=ADDRESS")?.0.parse::<NodeId>().ok();
             let peers = refusal.split(' ').filter_map(peer);
             config.peers = peers.map(|peer| (peer, testbed.peer_address(peer))).collect();
             config.join = false;
         } else if says("`--peer` for every other founder") {
-            (config.peers, config.join) = (right.config.peers.clone(), false);
+            config.peers = right.config.peers.clone();
+            config.join = false;
         } else if says("start it with `--join`") {
             config.join = true;
         } else {

@@ -135,7 +135,8 @@ impl Operator {
     }
 
     fn flags(&mut self, id: NodeId, start: Start) -> Flags {
-        let (other, empty) = ((id + self.below(2)) % 3 + 1, format!("empty{}", self.history.len()));
+        let other = (id + self.below(2)) % 3 + 1;
+        let empty = format!("empty{}", self.history.len());
         let other = if other == id { other % 3 + 1 } else { other };
         let testbed = &self.testbed;
         let joins = Config { join: true, cluster: self.cluster, ..testbed.config(OWN, id, &[]) };
@@ -228,7 +229,8 @@ impl Operator {
     }
 
     async fn stop(&mut self, id: NodeId) {
-        let (start, result) = (self.started.remove(&id), self.testbed.stop(id).await);
+        let start = self.started.remove(&id);
+        let result = self.testbed.stop(id).await;
         if let (Some(Start::Right | Start::LoneCluster), Err(error)) = (start, result) {
             panic!("a healthy node stopped: {error}: {:?}", self.history);
         }
@@ -283,7 +285,8 @@ impl Operator {
         if self.started[&3] == WrongShards {
             let has_stopped = async || (!self.testbed.is_running(3)).then_some(());
             until("the node with the wrong `--shards` stops", has_stopped).await;
-            let (flags, refusal) = (self.flags(3, first), self.testbed.stop(3).await.unwrap_err());
+            let flags = self.flags(3, first);
+            let refusal = self.testbed.stop(3).await.unwrap_err();
             self.follow_advice(3, flags, refusal).await;
             return self.testbed.until_acquainted(OWN, &[1, 2, 3]).await;
         }
@@ -407,7 +410,8 @@ impl Operator {
         let Answer::Other(Outcome::Range(range)) = answer else { panic!("{answer:?}") };
         let keys = std::mem::take(&mut *self.writes.acknowledged.lock().unwrap());
         for key in &keys {
-            let is_kept = range.entries.iter().any(|one| one.key == *key && one.value == *key);
+            let is_kept =
+                range.entries.iter().any(|entry| entry.key == *key && entry.value == *key);
             assert!(is_kept, "the write of {key} was lost: {:?}", self.history);
         }
         for id in ids {
@@ -478,8 +482,8 @@ async fn sequence(seed: u64) -> Counts {
         operator.restart(ids.clone(), true).await;
     }
     for _ in 0..if has_fourth { STEPS / 2 } else { STEPS } {
-        let one = vec![ids[operator.below(ids.len() as u64) as usize]];
-        let chosen = if operator.below(6) == 0 { ids.clone() } else { one };
+        let single_node = vec![ids[operator.below(ids.len() as u64) as usize]];
+        let chosen = if operator.below(6) == 0 { ids.clone() } else { single_node };
         operator.restart(chosen, false).await;
     }
     if has_fourth {
@@ -497,7 +501,8 @@ fn wrong_starts_lose_no_write_and_stop_no_healthy_node() {
         return;
     }
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    let (first, count): (u64, u64) = (setting("SEQUENCE", 0), setting("SEQUENCES", 4));
+    let first: u64 = setting("SEQUENCE", 0);
+    let count: u64 = setting("SEQUENCES", 4);
     let run = |seed| {
         let thread = std::thread::Builder::new().name(format!("SEQUENCE={seed}"));
         thread.spawn(move || block_on(sequence(seed))).unwrap().join().map_err(|_| seed)
@@ -507,8 +512,10 @@ fn wrong_starts_lose_no_write_and_stop_no_healthy_node() {
         results.iter().filter_map(|result| result.as_ref().err().copied()).collect();
     assert!(failed.is_empty(), "{} of {count} sequences failed: {failed:?}", failed.len());
     let sum = |count: fn(&Counts) -> usize| results.iter().flatten().map(count).sum::<usize>();
-    let (starts, refusals) = (sum(|counts| counts.wrong_starts), sum(|counts| counts.refusals));
-    let (removals, writes) = (sum(|counts| counts.removals), sum(|counts| counts.writes));
+    let starts = sum(|counts| counts.wrong_starts);
+    let refusals = sum(|counts| counts.refusals);
+    let removals = sum(|counts| counts.removals);
+    let writes = sum(|counts| counts.writes);
     assert!(writes > 0, "no write was acknowledged");
     print_uncaptured(&format!(
         "{count} sequences: {starts} wrong starts, {removals} removals beside a dead node, \

@@ -245,10 +245,12 @@ async fn serve(
     announce: impl FnOnce() -> std::io::Result<()>,
     stopped: oneshot::Receiver<()>,
 ) -> Result<(), NodeError> {
-    let (data, mut options) = (config.data.clone(), Options::default());
+    let data = config.data.clone();
+    let mut options = Options::default();
     options.shards = shards;
     let directory = Arc::new(Directory::open(&data)?);
-    let (before, mut was_ready) = (files(&data), false);
+    let before = files(&data);
+    let mut was_ready = false;
     let ready = |_: &_| {
         was_ready = true;
         announce()
