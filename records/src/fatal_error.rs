@@ -60,7 +60,7 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     let (message, first, last) = match panic {
         Some(first) => rust(&lines, first),
         None => {
-            let uncaught = (0..lines.len()).rev().find_map(|first| other(&lines, first));
+            let uncaught = (0..lines.len()).rev().find_map(|first| other_language(&lines, first));
             let logged = logged_error::find(&lines).filter(|(_, first, _)| {
                 uncaught.as_ref().is_none_or(|(_, _, last)| *first > last + LINES_AFTER_UNCAUGHT)
             });
@@ -144,7 +144,7 @@ pub fn uncaught<T: AsRef<str>>(lines: &[T]) -> Option<Uncaught> {
     } else {
         // This is how Python obeys SIGINT.
         let is_interrupt = message.starts_with("KeyboardInterrupt");
-        (other(&lines, 0).is_some() && !is_interrupt).then_some(Uncaught::Exception)
+        (other_language(&lines, 0).is_some() && !is_interrupt).then_some(Uncaught::Exception)
     }
 }
 
@@ -186,7 +186,7 @@ fn rust(lines: &[&str], first: usize) -> Found {
 }
 
 /// Parses a fatal error that begins in line `first`, for languages other than Rust.
-fn other(lines: &[&str], first: usize) -> Option<Found> {
+fn other_language(lines: &[&str], first: usize) -> Option<Found> {
     let line = lines[first];
     if line == "Traceback (most recent call last):" {
         // Programs often print the trace of an error that they have handled, and continue.
@@ -213,17 +213,24 @@ fn other(lines: &[&str], first: usize) -> Option<Found> {
         return Some(with_place(lines, first, lines[first + 1], java_place));
     }
     if line.starts_with("terminate called after throwing") {
-        let what = lines.get(first + 1).filter(|next| next.trim_start().starts_with("what():"));
-        let message = what.map_or(line.to_owned(), |what| format!("{line} {}", what.trim()));
-        return Some((message, first, first + usize::from(what.is_some())));
+        return Some(match lines.get(first + 1).map(|next| next.trim()) {
+            Some(what) if what.starts_with("what():") => {
+                (format!("{line} {what}"), first, first + 1)
+            }
+            _ => (line.to_owned(), first, first),
+        });
     }
-    let is_alone = is_abort(line)
+    let is_single_line = is_abort(line)
         || EXCEPTION_STARTS.iter().any(|start| line.starts_with(start))
         || line.contains("Sanitizer: ") && line.contains("ERROR")
-        || line.split_once(":in ").is_some_and(|(place, error)| {
-            place.contains(".rb:") && !place.contains(' ') && error.ends_with(')')
-        });
-    is_alone.then(|| (line.to_owned(), first, first))
+        || is_ruby_error(line);
+    is_single_line.then(|| (line.to_owned(), first, first))
+}
+
+/// Returns whether a line is like `main.rb:3:in 'run': no log (RuntimeError)`.
+fn is_ruby_error(line: &str) -> bool {
+    let Some((place, error)) = line.split_once(":in ") else { return false };
+    place.contains(".rb:") && !place.contains(' ') && error.ends_with(')')
 }
 
 /// Parses a Python traceback: the indented trace, followed by the message on an unindented line.

@@ -37,6 +37,7 @@ pub struct Growth {
 impl Growth {
     /// Returns the growth in samples that are spread over `time`, if it looks like a leak.
     pub fn find(node: NodeId, resource: Resource, samples: &[u64], time: Duration) -> Option<Self> {
+        // The lowest sample of each part of the run ignores short peaks.
         let border = |part: usize| samples.len() * part / PARTS;
         let lowest = |part| samples[border(part)..border(part + 1)].iter().min().copied();
         let floors: Vec<u64> = (0..PARTS).map(lowest).collect::<Option<_>>()?;
@@ -47,9 +48,11 @@ impl Growth {
             Resource::MemoryMib => 512,
             Resource::Descriptors => 100,
         };
-        let least_step = increase / PARTS as u64 / 3;
+        let mean_step = increase / PARTS as u64;
+        let least_step = mean_step / 3;
         let is_steady = floors.windows(2).all(|pair| pair[1] > pair[0] + least_step);
-        let is_leak = is_steady && time >= LEAST_TIME && increase >= from.max(least_increase);
+        let has_doubled = increase >= from;
+        let is_leak = is_steady && time >= LEAST_TIME && has_doubled && increase >= least_increase;
         is_leak.then_some(Self { node, resource, from, to, seconds: time.as_secs() })
     }
 }

@@ -79,7 +79,8 @@ pub fn update_shared(
 ) -> Result<(), ResultsError> {
     let folder = Path::new(".").join(path.parent().unwrap_or(path));
     let lock = fs::create_dir_all(&folder).and_then(|()| File::open(&folder));
-    let (lock, start) = (lock.map_err(ResultsError::io("open", &folder))?, Instant::now());
+    let lock = lock.map_err(ResultsError::io("open", &folder))?;
+    let start = Instant::now();
     // Without the lock, the counts of one run may be lost, which only repeats some strikes.
     while matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock))
         && start.elapsed() < LOCK_LIMIT

@@ -165,7 +165,8 @@ pub mod samples {
             node: NodeId(1),
             map: ShardMap::new(version, shards.to_vec(), in_transit),
         };
-        let (whole, halves) = ([shard(1, "", "")], [shard(1, "", "m"), shard(2, "m", "")]);
+        let whole = [shard(1, "", "")];
+        let halves = [shard(1, "", "m"), shard(2, "m", "")];
         vec![
             map(1, &whole, None),
             leading(1, 1, 1),
@@ -189,7 +190,8 @@ mod tests {
         let groups = groups(&timed(split()));
         let leaders: Vec<u16> = groups[&1].leaders.iter().map(|(_, node, _)| node.0).collect();
         assert_eq!((leaders, groups[&1].handover), (vec![1, 2], None));
-        let (start, end) = (Nanos(3_000_000_000), Some(Nanos(6_000_000_000)));
+        let start = Nanos(3_000_000_000);
+        let end = Some(Nanos(6_000_000_000));
         assert_eq!(
             groups[&2].handover,
             Some(HandoverSpan { source: 1, is_split: true, start, end })

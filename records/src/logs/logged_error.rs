@@ -37,7 +37,8 @@ pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
         return Some((lines[index].to_owned(), index, index));
     }
     let records = (0..lines.len()).rev().filter(|index| !is_in_trace(lines, *index));
-    let (mut errors, mut gap) = (Vec::new(), 0);
+    let mut errors = Vec::new();
+    let mut gap = 0;
     for index in records {
         match level(lines[index]).filter(|level| *level >= Level::Error) {
             Some(level) => {
@@ -111,9 +112,9 @@ fn is_exception(lines: &[&str], index: usize) -> bool {
 
 fn level(line: &str) -> Option<Level> {
     for key in ["\"s\":", "\"level\":", "\"severity\":", "\"log.level\":", "level="] {
-        if let Some((_, rest)) =
-            line.split_once(key).filter(|_| line.starts_with('{') == key.starts_with('"'))
-        {
+        // Quoted keys belong to JSON lines, and `level=` to all other lines.
+        let fits_format = line.starts_with('{') == key.starts_with('"');
+        if fits_format && let Some((_, rest)) = line.split_once(key) {
             return named(words(rest).next()?, true);
         }
     }
@@ -121,7 +122,9 @@ fn level(line: &str) -> Option<Level> {
     // In a message, "error" is just a word. It is a level if it is in capitals, or if only a time precedes it.
     let mut words = words(&start).filter(|word| word.len() > 1).enumerate();
     words.find_map(|(place, word)| {
-        named(word, false).filter(|_| place == 0 || word.chars().all(|c| c.is_ascii_uppercase()))
+        let level = named(word, false)?;
+        let is_level = place == 0 || word.chars().all(|c| c.is_ascii_uppercase());
+        is_level.then_some(level)
     })
 }
 

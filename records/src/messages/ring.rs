@@ -76,11 +76,20 @@ pub fn records(segment: &[u8]) -> impl Iterator<Item = Record<'_>> {
         let (record, next) = rest.split_at_checked(length)?;
         let (header, content) = record.split_first_chunk::<RECORD_HEADER>()?;
         rest = next;
-        let short = |at: usize| u16::from_le_bytes([header[at], header[at + 1]]);
-        let long = |at: usize| header[at..].first_chunk().copied().map(u64::from_le_bytes);
-        let step = *[Step::Sent, Step::Delivered, Step::Dropped].get(usize::from(header[4]))?;
-        let id = MessageId { to: short(7), fingerprint: long(17)? };
-        Some(Record { step, from: short(5), id, time: long(9)?, content })
+        // The offsets follow from the layout at the top of this module.
+        let u16_at = |at: usize| u16::from_le_bytes([header[at], header[at + 1]]);
+        let u64_at = |at: usize| header[at..].first_chunk().copied().map(u64::from_le_bytes);
+        let step = match header[4] {
+            0 => Step::Sent,
+            1 => Step::Delivered,
+            2 => Step::Dropped,
+            _ => return None,
+        };
+        let from = u16_at(5);
+        let to = u16_at(7);
+        let time = u64_at(9)?;
+        let fingerprint = u64_at(17)?;
+        Some(Record { step, from, id: MessageId { to, fingerprint }, time, content })
     })
 }
 
@@ -95,7 +104,7 @@ pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::
     for path in numbers(folder).into_iter().map(|number| folder.join(number.to_string())) {
         let mut segment = fs::read(&path)?;
         let all = Vec::from_iter(
-            records(&segment).map(|one| (one.time, RECORD_HEADER + one.content.len())),
+            records(&segment).map(|record| (record.time, RECORD_HEADER + record.content.len())),
         );
         let mut start = SEGMENT_HEADER;
         for (time, length) in all {
@@ -109,7 +118,10 @@ pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::
 
 /// Reads a ring from its oldest record to its newest, and returns the periods for which it lacks records.
 pub fn read(folder: &Path, mut take: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> {
-    let (mut gaps, mut last, mut is_missing, mut has_ended) = (Vec::new(), 0, false, true);
+    let mut gaps = Vec::new();
+    let mut last = 0;
+    let mut is_missing = false;
+    let mut has_ended = true;
     let mut expected = 0;
     for number in numbers(folder) {
         let Ok(segment) = fs::read(folder.join(number.to_string())) else { continue };
@@ -121,7 +133,8 @@ pub fn read(folder: &Path, mut take: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> 
             last = record.time;
             take(record);
         }
-        (expected, has_ended) = (number + 1, is_broken(&segment));
+        expected = number + 1;
+        has_ended = is_broken(&segment);
     }
     gaps.extend((has_ended || is_missing).then_some((last, u64::MAX)));
     gaps

@@ -48,7 +48,7 @@ impl Observation {
     #[doc(hidden)]
     pub fn of_kind<'a>(all: &'a [Self], kind: Option<&NodeKind>) -> Cow<'a, [Self]> {
         let Some(kind) = kind else { return all.into() };
-        let is_kept = |one: &&Self| match &one.what {
+        let is_kept = |observation: &&Self| match &observation.what {
             Observed::Status { node, .. }
             | Observed::Replica { node, .. }
             | Observed::ReplicaUnknown { node, .. } => kind.nodes.contains(node),

@@ -34,7 +34,7 @@ impl PlanRecord {
     /// Returns the system whose client and claims apply: the built-in one that has recognised the containers of a
     /// compose file, or else [`Self::system`].
     pub fn adapter(&self) -> &str {
-        self.containers.as_ref().and_then(|one| one.built_in.as_deref()).unwrap_or(&self.system)
+        self.containers.as_ref().and_then(|plan| plan.built_in.as_deref()).unwrap_or(&self.system)
     }
 
     /// Returns whether the user wrote the client, so that a strange answer may be the client's mistake.

@@ -18,8 +18,8 @@ pub struct KindProfile {
 impl KindProfile {
     /// Returns the nodes of these kinds that serve no clients.
     pub fn without_clients(kinds: &[Self]) -> Vec<NodeId> {
-        let kinds = kinds.iter().filter(|one| one.ports.client.is_none());
-        kinds.flat_map(|one| one.kind.nodes.clone()).collect()
+        let kinds = kinds.iter().filter(|plan| plan.ports.client.is_none());
+        kinds.flat_map(|plan| plan.kind.nodes.clone()).collect()
     }
 }
 
@@ -34,17 +34,17 @@ pub struct Ports {
 impl PlanRecord {
     /// Returns the first of several kinds that faults aim at, or else the main kind. Its changes of leader are counted.
     pub fn watched_kind(&self) -> Option<&NodeKind> {
-        let kinds = Vec::from_iter(self.kinds.iter().map(|one| one.kind.clone()));
+        let kinds = Vec::from_iter(self.kinds.iter().map(|plan| plan.kind.clone()));
         let is_hit = |kind: &&NodeKind| {
             let mut entries = self.schedules().flat_map(|schedule| &schedule.entries);
             entries.any(|entry| NodeKind::of(entry, &kinds) == Some(kind))
         };
-        self.kinds.iter().map(|one| &one.kind).find(is_hit).or_else(|| self.main_kind())
+        self.kinds.iter().map(|plan| &plan.kind).find(is_hit).or_else(|| self.main_kind())
     }
 
     /// Returns the first of several kinds.
     pub fn main_kind(&self) -> Option<&NodeKind> {
-        self.kinds.first().map(|one| &one.kind)
+        self.kinds.first().map(|plan| &plan.kind)
     }
 
     /// Returns the number of nodes that serve clients.

@@ -217,7 +217,7 @@ impl PlanRecord {
     #[must_use]
     pub fn functions(&self, workload: &dyn Workload) -> Vec<&'static str> {
         let is_asked =
-            |f: &&str| self.operations.is_empty() || self.operations.iter().any(|one| one == f);
+            |f: &&str| self.operations.is_empty() || self.operations.iter().any(|name| name == f);
         workload.functions().iter().copied().filter(is_asked).collect()
     }
 
@@ -250,9 +250,11 @@ impl PlanRecord {
 
     /// Returns the entries of the user's schedule that wait for a moment.
     pub fn written_moments(&self) -> Vec<(&Entry, Aim)> {
+        if self.pacing.strikes_moments {
+            return Vec::new();
+        }
         let entries = self.schedules().flat_map(|schedule| &schedule.entries);
-        let written = entries.filter(|_| !self.pacing.strikes_moments);
-        written.filter_map(|entry| Some((entry, entry.aim()?))).collect()
+        entries.filter_map(|entry| Some((entry, entry.aim()?))).collect()
     }
 
     pub fn has_written_disk_moment(&self) -> bool {

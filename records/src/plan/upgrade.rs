@@ -59,9 +59,9 @@ impl PlanRecord {
 
     /// Returns whether the harness's own steps are meant to upgrade this node.
     pub fn is_due_for_upgrade(&self, node: NodeId) -> bool {
-        let own = self.kinds.iter().find(|one| one.kind.nodes.contains(&node));
+        let own = self.kinds.iter().find(|plan| plan.kind.nodes.contains(&node));
         let reaches = |step: &Entry| {
-            step.kind().is_none_or(|kind| own.is_some_and(|one| one.kind.name == kind))
+            step.kind().is_none_or(|kind| own.is_some_and(|plan| plan.kind.name == kind))
         };
         self.timed_faults().iter().any(reaches)
     }

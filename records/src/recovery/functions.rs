@@ -126,9 +126,10 @@ impl FunctionDuties {
         let delay = |(subject, streak): (&Subject, &Streak)| {
             let wait = streak.long_wait(claim.limit)?;
             let (function, is_explained) = subject.clone();
-            let counts = streak.failures() >= least(subject) && !claim.may_wait(&function.name);
-            counts
-                .then(|| Delay { wait, ..streak.delay(Duty::Function { function, is_explained }) })
+            if streak.failures() < least_failures(subject) || claim.may_wait(&function.name) {
+                return None;
+            }
+            Some(Delay { wait, ..streak.delay(Duty::Function { function, is_explained }) })
         };
         self.streaks.iter().filter_map(delay).collect()
     }
@@ -137,7 +138,7 @@ impl FunctionDuties {
     pub(super) fn suspects(&self, limit: Duration, lost: &LostTime) -> Vec<Function> {
         let is_decided = |subject: &Subject| {
             self.streaks.get(subject).is_some_and(|streak| {
-                streak.failures() >= least(subject)
+                streak.failures() >= least_failures(subject)
                     && lost.has_expired(streak.from, streak.failed_until, limit)
             })
         };
@@ -147,7 +148,8 @@ impl FunctionDuties {
 
     /// Returns the functions whose last attempts failed, too many of them for chance.
     pub(super) fn failing(&self) -> impl Iterator<Item = (&Function, u64)> {
-        let frequent = self.failures.iter().filter(|(subject, count)| **count >= least(subject));
+        let frequent =
+            self.failures.iter().filter(|(subject, count)| **count >= least_failures(subject));
         frequent.map(|((function, _), count)| (function, *count))
     }
 
@@ -162,7 +164,7 @@ impl FunctionDuties {
     }
 }
 
-fn least((_, is_explained): &Subject) -> u64 {
+fn least_failures((_, is_explained): &Subject) -> u64 {
     if *is_explained { LEAST_EXPLAINED.into() } else { LEAST_UNEXPLAINED }
 }
 

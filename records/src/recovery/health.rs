@@ -65,19 +65,21 @@ impl Health {
 
     pub(super) fn update(&mut self, now: Nanos, claim: &Claim, service: &ServiceDuties) {
         let replicas = || claim.replicas.iter().map(|node| self.statuses.get(node));
-        let commit = replicas().flatten().map(|one| one.commit).max().unwrap_or(0);
+        let commit = replicas().flatten().map(|status| status.commit).max().unwrap_or(0);
         // After all nodes have restarted, their last status may be older than the first commit.
-        let is_stale = commit == 0 && replicas().flatten().any(|one| one.last > 0);
+        let is_stale = commit == 0 && replicas().flatten().any(|status| status.last > 0);
         if self.target.is_none() && !is_stale && self.serves_again(claim, service) {
             self.target = Some((now, commit));
         }
         // A restore from a backup sets the indexes back.
-        if let Some((_, index)) = self.target.as_mut().filter(|_| commit > 0) {
+        if let Some((_, index)) = &mut self.target
+            && commit > 0
+        {
             *index = commit.min(*index);
         }
         let has_caught_up = self.target.is_some_and(|(since, index)| match index {
             0 => self.has_its_roles() || time_between(since, now) >= ROLES_LIMIT,
-            _ => replicas().all(|one| one.is_some_and(|one| one.applied >= index)),
+            _ => replicas().all(|replica| replica.is_some_and(|status| status.applied >= index)),
         });
         self.is_restored = has_caught_up && self.are_shards_settled != Some(false);
     }
@@ -89,7 +91,7 @@ impl Health {
         let serves = |node: &NodeId| {
             [Access::Write, Access::Read]
                 .iter()
-                .any(|one| service.has_served(*node, *one) == Some(true))
+                .any(|access| service.has_served(*node, *access) == Some(true))
         };
         // The next fault must not repair a node that is about to miss its limit.
         let fails =
@@ -102,7 +104,8 @@ impl Health {
     /// Returns whether every node has a settled role, and every deposed leader has stepped down.
     fn has_its_roles(&self) -> bool {
         self.baseline.leaders.iter().all(|(nodes, usual)| {
-            let roles = || nodes.iter().map(|node| self.statuses.get(node).map(|one| one.role));
+            let roles =
+                || nodes.iter().map(|node| self.statuses.get(node).map(|status| status.role));
             let leaders = roles().filter(|role| *role == Some(Role::Leader)).count();
             roles().all(|role| role.is_some_and(|role| role != Role::Candidate))
                 && ((*usual).min(1)..=(*usual).max(1)).contains(&leaders)
@@ -111,7 +114,8 @@ impl Health {
 
     /// Returns since when `node` should catch up, its index, and the index that it lacks.
     pub(super) fn lag(&self, node: NodeId) -> Option<(Nanos, u64, u64)> {
-        let ((since, target), applied) = (self.target?, self.statuses.get(&node)?.applied);
+        let (since, target) = self.target?;
+        let applied = self.statuses.get(&node)?.applied;
         (applied < target).then_some((since, applied, target))
     }
 }

@@ -13,6 +13,13 @@ use std::time::Duration;
 /// At each multiple of this many streaks, those that clients have left are dropped.
 const PRUNE_EVERY: usize = 1024;
 
+/// The keys of an attempt, and whether it reads or writes them.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Subject {
+    keys: Vec<String>,
+    access: Access,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct KeyDuties {
     /// When the last successful write and the last successful read of each key began.
@@ -22,7 +29,7 @@ pub(super) struct KeyDuties {
     reads_null: bool,
     deleted: BTreeSet<String>,
     /// The failures that no success has followed, and whether they are a relapse.
-    streaks: BTreeMap<(Vec<String>, Access), (Streak, bool)>,
+    streaks: BTreeMap<Subject, (Streak, bool)>,
     /// The longest delay of this period that has ended.
     served_late: Option<Delay>,
 }
@@ -31,21 +38,22 @@ impl KeyDuties {
     /// `period` is the calm period in which the whole attempt lies.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
         let is_read = attempt.only_reads(claim);
-        let subject = (keys_of(attempt), Access::new(is_read));
+        let subject = Subject { keys: keys_of(attempt), access: Access::new(is_read) };
         if attempt.f == "delete" && !self.reads_null {
-            self.deleted.extend(subject.0.iter().cloned());
+            self.deleted.extend(subject.keys.iter().cloned());
         }
         if attempt.is_ok() || [workloads::MISMATCH, DECLINED].contains(&attempt.error) {
             return self.succeed(attempt, subject, claim.limit);
         }
         let may_be_gone = |key| is_read && !self.reads_null && self.deleted.contains(key);
         let exists =
-            subject.0.iter().any(|key| self.successes.contains_key(key) && !may_be_gone(key));
+            subject.keys.iter().any(|key| self.successes.contains_key(key) && !may_be_gone(key));
         // Other functions, such as a compare-and-set or an acquire, may rightly fail for ever.
         let must_succeed = exists && (is_read || attempt.f == "write" && self.can_write);
-        let Some(period) = period.filter(|_| must_succeed && !attempt.was_redirected()) else {
+        let Some(period) = period else { return };
+        if !must_succeed || attempt.was_redirected() {
             return;
-        };
+        }
         let has_lapsed = |streak: &Streak| streak.has_lapsed(attempt.invoked, claim.limit);
         if self.streaks.get(&subject).is_none_or(|(streak, _)| has_lapsed(streak)) {
             if self.streaks.len().is_multiple_of(PRUNE_EVERY) {
@@ -57,25 +65,26 @@ impl KeyDuties {
         self.streaks.entry(subject).and_modify(|(streak, _)| streak.add(attempt, false));
     }
 
-    fn succeed(&mut self, attempt: &Attempt<'_>, subject: (Vec<String>, Access), limit: Duration) {
+    fn succeed(&mut self, attempt: &Attempt<'_>, subject: Subject, limit: Duration) {
         self.can_write |= attempt.f == "write";
         self.reads_null |= attempt.f == "read" && attempt.found_nothing;
         let longest = self.served_late.as_ref().map_or(limit, |delay| delay.wait.length());
-        if let Some((mut streak, false)) = self.streaks.remove(&subject)
+        if let Some((mut streak, is_relapse)) = self.streaks.remove(&subject)
+            && !is_relapse
             && streak.wait().length() >= longest
             && !self.is_served(&subject, streak.from)
         {
             streak.add(attempt, true);
-            self.served_late = Some(streak.delay(Duty::Key(subject.0.clone(), subject.1)));
+            self.served_late = Some(streak.delay(Duty::Key(subject.keys.clone(), subject.access)));
         }
-        for key in subject.0 {
-            let last = &mut self.successes.entry(key).or_default()[subject.1 as usize];
+        for key in subject.keys {
+            let last = &mut self.successes.entry(key).or_default()[subject.access as usize];
             *last = (*last).max(Some(attempt.invoked));
         }
     }
 
     /// Transactions on several keys may keep conflicting, while others read each of these keys.
-    fn is_served(&self, (keys, access): &(Vec<String>, Access), since: Nanos) -> bool {
+    fn is_served(&self, Subject { keys, access }: &Subject, since: Nanos) -> bool {
         let last = |key| self.successes.get(key).and_then(|last| last[*access as usize]);
         keys.iter().all(|key: &String| last(key) >= Some(since))
     }
@@ -86,8 +95,9 @@ impl KeyDuties {
                 && streak.wait().length() >= limit
                 && !self.is_served(subject, streak.from)
         });
-        let delays = stuck
-            .map(|((keys, access), (streak, _))| streak.delay(Duty::Key(keys.clone(), *access)));
+        let delays = stuck.map(|(Subject { keys, access }, (streak, _))| {
+            streak.delay(Duty::Key(keys.clone(), *access))
+        });
         // A single attempt may hang on its connection.
         let is_repeated = |streak: &Streak| streak.errors.values().sum::<u64>() > 1;
         delays
@@ -105,7 +115,8 @@ impl KeyDuties {
     }
 
     pub(super) fn begin_period(&mut self) {
-        (self.streaks, self.served_late) = Default::default();
+        self.streaks.clear();
+        self.served_late = None;
     }
 }
 

@@ -64,7 +64,9 @@ impl LostTime {
     /// Estimates the losses of a run without `waits.jsonl` from its late timers, as the release that recorded it did.
     pub fn estimated(observations: &[Observation]) -> Self {
         const SHARE_PER_MS: f64 = 0.005;
-        let (mut losses, mut from, mut was_late) = (Vec::new(), Nanos(0), false);
+        let mut losses = Vec::new();
+        let mut from = Nanos(0);
+        let mut was_late = false;
         for Observation { time: to, what } in observations {
             let Observed::Harness { stall_p99_ms, stall_max_ms, cpu_steal, starved, .. } = *what
             else {
@@ -72,10 +74,16 @@ impl LostTime {
             };
             let is_late = starved && stall_p99_ms / 1000.0 >= STARVED_P99.as_secs_f64();
             let share = stall_p99_ms * SHARE_PER_MS + cpu_steal.unwrap_or(0.0);
+            // The whole interval between two late observations is lost.
             let share = if was_late && is_late { 1.0 } else { share };
-            let lost = share * to.0.saturating_sub(from.0) as f64 + stall_max_ms * 1e6;
-            losses.extend(starved.then_some(Loss { from, to: *to, lost: Nanos(lost as u64) }));
-            (from, was_late) = (*to, is_late);
+            if starved {
+                let interval_ns = to.0.saturating_sub(from.0) as f64;
+                let longest_stall_ns = stall_max_ms * 1e6;
+                let lost_ns = share * interval_ns + longest_stall_ns;
+                losses.push(Loss { from, to: *to, lost: Nanos(lost_ns as u64) });
+            }
+            from = *to;
+            was_late = is_late;
         }
         Self { losses, is_estimated: true }
     }

@@ -248,8 +248,8 @@ impl Recovery {
             Input::Completed(attempt) => self.complete(time, &attempt),
             Input::Observed(what) => self.observe(time, what),
             Input::Shards(event) => {
-                let since = Some(self.period.from).filter(|_| self.is_calm());
-                let since = since.filter(|_| self.period.after.is_some());
+                let is_calm_after_fault = self.is_calm() && self.period.after.is_some();
+                let since = is_calm_after_fault.then_some(self.period.from);
                 self.shards.add(time, event, since, self.claim.limit, &self.lost);
             }
             Input::Lost(loss) => self.lost.add(loss),
@@ -268,7 +268,8 @@ impl Recovery {
             self.earlier.push((CalmPeriod { to: Some(time), ..self.period }, delays));
         }
         self.period = CalmPeriod { from: time.max(self.period.from), to: None, after };
-        (self.service, self.given_up) = Default::default();
+        self.service = ServiceDuties::default();
+        self.given_up.clear();
         self.keys.begin_period();
         self.functions.begin_period();
         self.shards.begin_period();
@@ -281,14 +282,14 @@ impl Recovery {
         if !attempt.was_sent() {
             return;
         }
-        let counts = self.is_calm() && attempt.invoked >= self.period.from;
-        let is_undisturbed = counts && self.active.is_empty();
+        let is_in_calm_period = self.is_calm() && attempt.invoked >= self.period.from;
+        let is_undisturbed = is_in_calm_period && self.active.is_empty();
         self.functions.add(attempt, is_undisturbed.then_some(self.period), &self.claim);
         if attempt.may_have_waited(&self.claim) {
             return;
         }
-        self.keys.add(attempt, counts.then_some(self.period), &self.claim);
-        self.health.add(attempt, counts);
+        self.keys.add(attempt, is_in_calm_period.then_some(self.period), &self.claim);
+        self.health.add(attempt, is_in_calm_period);
         if is_undisturbed {
             self.service.add(attempt, self.is_working, &self.claim);
         }
@@ -460,7 +461,7 @@ impl Recovery {
             && self.claim.replicas.contains(&node)
             && !self.claim.may_redirect
             && !self.given_up.iter().any(is_recorded);
-        (is_judged && self.lost.has_expired(since, self.now, self.claim.limit))
-            .then_some(Observed::Behind { node, index, target })
+        let is_overdue = is_judged && self.lost.has_expired(since, self.now, self.claim.limit);
+        is_overdue.then_some(Observed::Behind { node, index, target })
     }
 }

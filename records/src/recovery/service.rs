@@ -28,18 +28,22 @@ pub(super) struct ServiceDuties {
 impl ServiceDuties {
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_working: bool, claim: &Claim) {
         let access = Access::new(claim.reads.contains(&attempt.f));
-        let (only_reads, is_redirect) = (attempt.only_reads(claim), attempt.was_redirected());
+        let only_reads = attempt.only_reads(claim);
+        let is_redirect = attempt.was_redirected();
         // An error that plain writes get too is no answer to the condition of a change.
         let streak =
             attempt.node.and_then(|node| self.streaks.get(&Service::Through(node, access)));
-        let is_known = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));
-        let must_succeed = only_reads || is_known || UNCONDITIONAL.contains(&attempt.f);
-        let is_outage =
-            attempt.kind == Kind::Info || must_succeed && is_refusal(attempt.error) && !is_redirect;
+        let is_known_error = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));
+        let must_succeed = only_reads || is_known_error || UNCONDITIONAL.contains(&attempt.f);
+        let is_refused = must_succeed && is_refusal(attempt.error) && !is_redirect;
+        let is_outage = attempt.kind == Kind::Info || is_refused;
         let limit = is_working.then_some(claim.limit);
-        let asked = attempt.asked.filter(|_| claim.may_redirect && attempt.asked != attempt.node);
+        // The attempt counts for the node that answered, and for a node that redirected it there.
+        let has_changed_node = claim.may_redirect && attempt.asked != attempt.node;
+        let asked = if has_changed_node { attempt.asked } else { None };
         for node in attempt.node.into_iter().chain(asked) {
-            let redirects = is_redirect || attempt.kind == Kind::Fail && attempt.node != Some(node);
+            let has_failed_elsewhere = attempt.kind == Kind::Fail && attempt.node != Some(node);
+            let redirects = is_redirect || has_failed_elsewhere;
             let serves = attempt.is_ok() || claim.may_redirect && redirects;
             if serves || is_outage || !is_working {
                 self.count(Service::Through(node, access), attempt, serves, limit);
@@ -89,7 +93,7 @@ impl ServiceDuties {
             Service::Anywhere(access) => Service::Anywhere(other(access)),
             Service::Change | Service::ConditionalChange => return,
         };
-        if let Some(sibling) = self.streaks.get_mut(&sibling).filter(|one| !has_lapsed(one)) {
+        if let Some(sibling) = self.streaks.get_mut(&sibling).filter(|streak| !has_lapsed(streak)) {
             sibling.asked_until = sibling.asked_until.max(attempt.ended);
         }
     }

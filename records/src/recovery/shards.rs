@@ -35,8 +35,10 @@ pub(super) struct ShardDuties {
     /// The last long time in which no operation was open.
     last_idle: (Nanos, Nanos),
     maps: Vec<ShardRecord>,
-    /// The latest delay of each variant of [`ShardDuty`].
-    delays: [Option<Delay>; 3],
+    // The latest delay of each variant of `ShardDuty`.
+    transaction_delay: Option<Delay>,
+    handover_delay: Option<Delay>,
+    rest_delay: Option<Delay>,
 }
 
 impl ShardDuties {
@@ -69,38 +71,50 @@ impl ShardDuties {
         if let ShardEvent::Map { .. } = event {
             self.maps.push(ShardRecord { time, what: event.clone() });
         }
+        let Some(calm) = calm else { return };
         let long_wait = |since: Nanos| {
-            let wait = Wait { from: since.max(calm?), to: time, has_ended: false };
+            let wait = Wait { from: since.max(calm), to: time, has_ended: false };
             (wait.length() >= limit).then_some(wait)
         };
-        let find = || match event {
+        let delay = |duty, wait| Delay { duty: Duty::Shard(duty), wait, attempts: None };
+        match event {
             ShardEvent::Replica { node, replica } => {
-                let wait = long_wait(replica.busy_since?)?;
-                let idle = time_between(self.last_idle.0.max(wait.from), self.last_idle.1);
-                let duty = ShardDuty::Transaction { node: *node, replica: replica.clone(), idle };
-                (idle >= IDLE_TIME).then_some((0, duty, wait))
+                let Some(wait) = replica.busy_since.and_then(long_wait) else { return };
+                let (idle_from, idle_to) = self.last_idle;
+                let idle = time_between(idle_from.max(wait.from), idle_to);
+                if idle >= IDLE_TIME {
+                    let duty =
+                        ShardDuty::Transaction { node: *node, replica: replica.clone(), idle };
+                    self.transaction_delay = Some(delay(duty, wait));
+                }
             }
             ShardEvent::Map { node, map } => {
-                let target = long_wait(Nanos(0)).and(map.in_transit.clone())?;
-                let span = groups(&self.maps).get(&target.group)?.handover?;
-                Some((1, ShardDuty::Handover { node: *node, span, target }, long_wait(span.start)?))
+                if long_wait(calm).is_some()
+                    && let Some(target) = map.in_transit.clone()
+                    && let Some(group) = groups(&self.maps).get(&target.group)
+                    && let Some(span) = group.handover
+                    && let Some(wait) = long_wait(span.start)
+                {
+                    let duty = ShardDuty::Handover { node: *node, span, target };
+                    self.handover_delay = Some(delay(duty, wait));
+                }
             }
             ShardEvent::End { unfinished: Some(what), is_stuck: true } => {
-                Some((2, ShardDuty::Rest(what.clone()), lost.given_up(calm?, time, limit)))
+                let wait = lost.given_up(calm, time, limit);
+                self.rest_delay = Some(delay(ShardDuty::Rest(what.clone()), wait));
             }
-            ShardEvent::End { .. } | ShardEvent::Fault { .. } => None,
-        };
-        let found: Option<(usize, _, _)> = find();
-        if let Some((place, duty, wait)) = found {
-            self.delays[place] = Some(Delay { duty: Duty::Shard(duty), wait, attempts: None });
+            ShardEvent::End { .. } | ShardEvent::Fault { .. } => {}
         }
     }
 
     pub(super) fn delays(&self) -> Vec<Delay> {
-        self.delays.iter().flatten().cloned().collect()
+        let delays = [&self.transaction_delay, &self.handover_delay, &self.rest_delay];
+        delays.into_iter().flatten().cloned().collect()
     }
 
     pub(super) fn begin_period(&mut self) {
-        self.delays = Default::default();
+        self.transaction_delay = None;
+        self.handover_delay = None;
+        self.rest_delay = None;
     }
 }

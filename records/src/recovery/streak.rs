@@ -76,7 +76,10 @@ impl Attempt<'_> {
 
     /// Returns the steps of a transaction.
     pub(super) fn steps(&self) -> Option<&[Value]> {
-        (self.f == "txn").then(|| self.input.as_array().map_or(&[][..], Vec::as_slice))
+        if self.f != "txn" {
+            return None;
+        }
+        Some(self.input.as_array().map(Vec::as_slice).unwrap_or_default())
     }
 
     /// Returns whether this is a read or a read-only transaction.
@@ -184,10 +187,13 @@ impl Streak {
 
     /// Returns the wait that the attempts prove. It leaves out a pause before the success.
     pub fn wait(&self) -> Wait {
-        let proven = |(invoked, ended): (Nanos, Nanos)| {
-            Nanos(ended.0.saturating_sub(invoked.0.saturating_sub(self.failed_until.0)))
+        let to = match self.success {
+            Some((invoked, ended)) => {
+                let pause_ns = invoked.0.saturating_sub(self.failed_until.0);
+                Nanos(ended.0.saturating_sub(pause_ns))
+            }
+            None => self.failed_until,
         };
-        let to = self.success.map_or(self.failed_until, proven);
         Wait { from: self.from, to, has_ended: self.success.is_some() }
     }
 

@@ -70,8 +70,10 @@ impl Lookalike {
             let is_dash = matches!(c, '\u{2010}'..='\u{2015}' | '\u{2212}');
             // Emoji contain joiners and variation selectors.
             let is_emoji = matches!(c, '\u{200d}' | '\u{fe0f}');
-            Self::of(c).filter(|one| {
-                c.is_whitespace() || one.meant.is_none() && !is_emoji || is_dash && is_option(at, c)
+            Self::of(c).filter(|class| {
+                c.is_whitespace()
+                    || class.meant.is_none() && !is_emoji
+                    || is_dash && is_option(at, c)
             })
         })
     }

@@ -60,7 +60,8 @@ fn bucket(duration: Duration) -> usize {
 }
 
 fn upper(place: usize) -> Duration {
-    let (power, step) = (place / STEPS, place % STEPS);
+    let power = place / STEPS;
+    let step = place % STEPS;
     Duration::from_micros((((STEPS + step + 1) as u64) << power).div_ceil(STEPS as u64))
 }
 

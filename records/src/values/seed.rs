@@ -57,9 +57,9 @@ impl Seed {
 
 /// Returns the 64-bit FNV-1a hash. It must never change, because it selects the streams.
 fn fnv1a(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-    })
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01b3;
+    bytes.iter().fold(OFFSET_BASIS, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
 }
 
 impl fmt::Display for Seed {
@@ -67,8 +67,8 @@ impl fmt::Display for Seed {
         if self.0 < FIRST_HEX {
             return write!(f, "{}", self.0);
         }
-        let hex =
-            if self.0 < 1 << 48 { format!("{:012x}", self.0) } else { format!("{:016x}", self.0) };
+        let digits: usize = if self.0 < 1 << 48 { 12 } else { 16 };
+        let hex = format!("{:0digits$x}", self.0);
         for (at, digit) in hex.chars().enumerate() {
             if at > 0 && at % 4 == 0 {
                 f.write_str("-")?;
@@ -90,15 +90,18 @@ impl FromStr for Seed {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let error = || ParseSeedError(text.to_owned());
         if !text.contains('-') {
-            let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-            let number = digits.then(|| text.parse().ok()).flatten();
-            return number.map(Self).ok_or_else(error);
+            if !text.bytes().all(|byte| byte.is_ascii_digit()) {
+                return Err(error());
+            }
+            return text.parse().map(Self).map_err(|_| error());
         }
         let groups: Vec<&str> = text.split('-').collect();
-        let shaped = groups.len() <= 4
-            && groups.iter().all(|g| g.len() == 4 && g.bytes().all(|b| b.is_ascii_hexdigit()));
-        let number = shaped.then(|| u64::from_str_radix(&groups.concat(), 16).ok()).flatten();
-        number.map(Self).ok_or_else(error)
+        let is_hex_group =
+            |group: &&str| group.len() == 4 && group.bytes().all(|byte| byte.is_ascii_hexdigit());
+        if groups.len() > 4 || !groups.iter().all(is_hex_group) {
+            return Err(error());
+        }
+        u64::from_str_radix(&groups.concat(), 16).map(Self).map_err(|_| error())
     }
 }
 

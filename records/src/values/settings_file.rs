@@ -38,8 +38,8 @@ pub fn toml_error(text: &str, error: &toml::de::Error) -> (usize, String) {
     let nearest = found.min_by_key(|(column, _)| error_column.abs_diff(*column));
     let why = error.message();
     let why = match nearest {
-        Some((column, one)) => {
-            format!("column {column} has {}; {} ({why})", one.name(), one.remedy())
+        Some((column, class)) => {
+            format!("column {column} has {}; {} ({why})", class.name(), class.remedy())
         }
         None => why.to_owned(),
     };

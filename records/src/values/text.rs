@@ -62,9 +62,12 @@ fn shorten(text: &str, limit: usize) -> String {
     if text.len() <= limit || text.chars().nth(limit).is_none() {
         return text.to_owned();
     }
-    let head: String = text.chars().take(limit * 2 / 3 - 1).collect();
-    let tail = text.char_indices().nth_back(limit / 3 - 1).map_or(0, |(at, _)| at);
-    let is_short = |part: &str| part.chars().count() < CUT_WORD_LIMIT.min(limit / 3);
+    let head_chars = limit * 2 / 3 - 1;
+    let tail_chars = limit / 3;
+    let head: String = text.chars().take(head_chars).collect();
+    let tail = text.char_indices().nth_back(tail_chars - 1).map_or(0, |(at, _)| at);
+    // Each cut moves to a space, if that drops only a short part of a word.
+    let is_short = |part: &str| part.chars().count() < CUT_WORD_LIMIT.min(tail_chars);
     let head = match head.rfind(' ') {
         Some(space) if is_short(&head[space + 1..]) => &head[..=space],
         _ => &head,
@@ -109,7 +112,8 @@ pub fn escape(text: &str) -> String {
 
 /// Like [`escape`], but for a name or a command, which must be neither shortened nor given direction marks.
 pub fn escape_whole(text: &str) -> String {
-    let (mut escaped, mut controls) = (String::new(), Controls::default());
+    let mut escaped = String::new();
+    let mut controls = Controls::default();
     for (at, c) in text.char_indices() {
         match c {
             '&' => escaped.push_str("&amp;"),

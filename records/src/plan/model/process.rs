@@ -51,7 +51,8 @@ impl ModelProcess {
     }
 
     fn spawn(program: PathBuf, bind: Option<Bind>) -> io::Result<Self> {
-        let ((owner, dropped), (report, spawned)) = (mpsc::channel::<()>(), mpsc::channel());
+        let (owner, dropped) = mpsc::channel::<()>();
+        let (report, spawned) = mpsc::channel();
         std::thread::Builder::new().name("model".to_owned()).spawn(move || {
             let mut command = bind.unwrap_or(Command::new)(program);
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -95,7 +96,8 @@ impl ModelProcess {
     }
 
     fn send_and_receive(&mut self, mut request: &[u8]) -> Result<String, String> {
-        let (deadline, mut line) = (Instant::now() + self.limit, Vec::new());
+        let deadline = Instant::now() + self.limit;
+        let mut line = Vec::new();
         loop {
             if !request.is_empty() {
                 request = match self.stdin.write(request) {
@@ -134,7 +136,8 @@ impl ModelProcess {
             Err(error) => return Err(unreadable(error.into())),
         }
         let is_ready = |place: usize| pipes[place].any() == Some(true);
-        let (has_output, has_errors) = (is_ready(0), self.stderr.is_some() && is_ready(1));
+        let has_output = is_ready(0);
+        let has_errors = self.stderr.is_some() && is_ready(1);
         if has_errors {
             self.read_stderr();
         }

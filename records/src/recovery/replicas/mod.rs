@@ -193,8 +193,12 @@ impl Group {
         let target = if self.recent.len() == RECENT_INDEXES { self.recent[0] } else { 0 };
         let has_index = !node.is_silent && node.has_index;
         if has_index && index < target && node.has_moved && !node.is_retired {
-            deficits.extend((!node.is_moving).then_some(Deficit::Stalled { index, target }));
-            deficits.extend(have_writes_ended.then_some(Deficit::Slow { index, target }));
+            if !node.is_moving {
+                deficits.push(Deficit::Stalled { index, target });
+            }
+            if have_writes_ended {
+                deficits.push(Deficit::Slow { index, target });
+            }
         }
         deficits
     }

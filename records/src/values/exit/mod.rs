@@ -81,8 +81,8 @@ impl Exit {
 }
 
 impl From<Verdict> for Exit {
-    fn from(ruling: Verdict) -> Self {
-        match ruling {
+    fn from(verdict: Verdict) -> Self {
+        match verdict {
             Verdict::Valid => Self::Valid,
             Verdict::Unknown => Self::Unknown,
             Verdict::Error => Self::Error,

@@ -21,8 +21,10 @@ fn settings(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
         let follows_option = before.starts_with('-') && is_name(before) && !word.starts_with('-');
         let option = if follows_option { before } else { "" };
         // A value in Base64 may end with `=`.
-        let own = word.trim_end_matches('=').find('=').filter(|at| is_name(&word[..*at]));
-        let (name, value) = own.map_or((option, &word[..]), |at| (&word[..at], &word[at + 1..]));
+        let (name, value) = match word.trim_end_matches('=').find('=') {
+            Some(at) if is_name(&word[..at]) => (&word[..at], &word[at + 1..]),
+            _ => (option, word.as_str()),
+        };
         (name.trim_start_matches('-'), value)
     })
 }

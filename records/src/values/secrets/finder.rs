@@ -58,12 +58,12 @@ impl Finder {
         for (name, value) in variables {
             let name = name.as_ref();
             let value = value.as_ref();
-            let is_place = || {
+            let is_existing_path = || {
                 matches!(name, "PWD" | "OLDPWD") || value.contains('/') && Path::new(value).exists()
             };
             let is_setting =
                 || is_common_setting(name, value) || !is_password(name) && finder.is_setting(value);
-            if is_confidential(name) && !is_place() && !is_setting() {
+            if is_confidential(name) && !is_existing_path() && !is_setting() {
                 finder.add(name, value, true);
             } else {
                 value.split_whitespace().for_each(|word| finder.add_logins(name, word));
@@ -113,19 +113,26 @@ impl Finder {
 
     /// Returns whether a value is a word, a path, options, or made of numbers and ordinary words.
     fn is_setting(&self, value: &str) -> bool {
+        const SECRET_BYTES_MIN: usize = 6;
+        const WORD_BYTES_MAX: usize = 8;
+        const QUANTITY_DIGITS_MAX: usize = 11;
         let is_word = |word: &str| {
-            let is_plain = word.bytes().all(|byte| byte.is_ascii_lowercase())
+            let has_one_case = word.bytes().all(|byte| byte.is_ascii_lowercase())
                 || word.bytes().all(|byte| byte.is_ascii_uppercase());
-            is_plain && word.len() <= 8
+            has_one_case && word.len() <= WORD_BYTES_MAX
         };
-        let has_words = value.starts_with(['/', '.', '-']) && !is_confidential_anywhere(value);
+        if value.len() < SECRET_BYTES_MIN || is_word(value) {
+            return true;
+        }
+        let is_path_or_option =
+            value.starts_with(['/', '.', '-']) && !is_confidential_anywhere(value);
         let is_ordinary = |word: &str| {
             word.len() < 3
-                || is_quantity(word, 11)
+                || is_quantity(word, QUANTITY_DIGITS_MAX)
                 || self.known.contains(&word.to_lowercase())
-                || has_words && is_word(word)
+                || is_path_or_option && is_word(word)
         };
-        value.len() < 6 || is_word(value) || value.is_ascii() && words(value).all(is_ordinary)
+        value.is_ascii() && words(value).all(is_ordinary)
     }
 }
 

@@ -46,21 +46,27 @@ fn spelling(character: char, text: &[u8]) -> Option<usize> {
     let mut units = [0; 2];
     let units = character.encode_utf16(&mut units).iter().copied();
     let bytes = || own.iter().copied().map(u16::from);
+    // Numeric escapes: `%2F`, `\x2f` and `\u002f`.
+    let numeric = hexadecimal(bytes(), b'%', 2, text)
+        .or_else(|| hexadecimal(bytes(), b'x', 2, text))
+        .or_else(|| hexadecimal(units, b'u', 4, text));
+    if numeric.is_some() {
+        return numeric;
+    }
+    let entity = ENTITIES
+        .iter()
+        .find(|(escaped, name)| *escaped == character && text.starts_with(name.as_bytes()));
+    if let Some((_, name)) = entity {
+        return Some(name.len());
+    }
     // Text that was escaped twice has more backslashes.
     let slashes = text.iter().take(16).take_while(|byte| **byte == b'\\').count();
-    let entity =
-        ENTITIES.iter().find(|(one, name)| *one == character && text.starts_with(name.as_bytes()));
-    let short = match (character, &text[slashes..]) {
+    match (character, &text[slashes..]) {
         ('\\', _) if slashes > 0 => Some(slashes),
         ('\t', [b't', ..]) if slashes > 0 => Some(slashes + 1),
         (' ', [b'+', ..]) => Some(slashes + 1),
         (_, rest) => plain(rest).map(|length| slashes + length),
-    };
-    hexadecimal(bytes(), b'%', 2, text)
-        .or_else(|| hexadecimal(bytes(), b'x', 2, text))
-        .or_else(|| hexadecimal(units, b'u', 4, text))
-        .or(entity.map(|(_, name)| name.len()))
-        .or(short)
+    }
 }
 
 /// Returns the length of these numbers at the start of a text, each written as in `%2F`, `\x2f` or `\u002f`.

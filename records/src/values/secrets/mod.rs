@@ -173,7 +173,8 @@ impl Secrets {
 
     fn mask_some(&self, text: &mut String, is_chosen: impl Fn(&str) -> bool) {
         if !self.is_empty() {
-            let found = self.find(text.as_bytes()).filter(|one| is_chosen(&one.secret.value));
+            let found =
+                self.find(text.as_bytes()).filter(|occurrence| is_chosen(&occurrence.secret.value));
             *text = String::from_utf8_lossy(&replace(text.as_bytes(), found)).into_owned();
         }
     }
@@ -201,14 +202,15 @@ impl Index {
                 && !is_within_word(&secret.value, &text[..start], &text[end..]);
             is_secret.then_some(Occurrence { start, end, secret })
         });
-        found.max_by_key(|one| one.end)
+        found.max_by_key(|occurrence| occurrence.end)
     }
 }
 
 /// Returns whether a number or a short word is only a part of a longer one.
 fn is_within_word(value: &str, before: &[u8], after: &[u8]) -> bool {
     let is_escaped = matches!(before, [.., b'\\', _] | [.., b'%', _, _] | [.., b'0'..=b'9', b'm']);
-    let mut neighbours = before.last().filter(|_| !is_escaped).into_iter().chain(after.first());
+    let previous = if is_escaped { None } else { before.last() };
+    let mut neighbours = previous.into_iter().chain(after.first());
     (is_word(value, RARE_BYTES - 1) || is_number(value))
         && neighbours.any(u8::is_ascii_alphanumeric)
 }
@@ -226,7 +228,8 @@ fn is_code(text: &str) -> bool {
 }
 
 fn replace<'a>(text: &[u8], found: impl Iterator<Item = Occurrence<'a>>) -> Vec<u8> {
-    let (mut masked, mut from) = (Vec::with_capacity(text.len()), 0);
+    let mut masked = Vec::with_capacity(text.len());
+    let mut from = 0;
     for Occurrence { start, end, secret } in found {
         masked.extend_from_slice(&text[from..start]);
         masked.extend_from_slice(format!("{MARK}{}]", secret.name).as_bytes());

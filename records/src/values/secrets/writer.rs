@@ -44,8 +44,9 @@ impl<W: Write> MaskedWriter<W> {
 
     /// Writes the first `length` bytes, and the rest of a secret that begins in them.
     fn pass_on(&mut self, length: usize) -> io::Result<()> {
-        let found =
-            Vec::from_iter(self.secrets.find(&self.held).take_while(|one| one.start < length));
+        let found = Vec::from_iter(
+            self.secrets.find(&self.held).take_while(|occurrence| occurrence.start < length),
+        );
         let length = found.last().map_or(length, |last| last.end.max(length));
         let masked = replace(&self.held[..length], found.into_iter());
         self.held.drain(..length);
