@@ -13,7 +13,8 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 /// Returns the outcome of an operation. After an error, the outcome is unknown.
 fn perform(address: &str, timeout: Duration, operation: &Value) -> Result<Value> {
-    let (key, value) = (operation["key"].as_str().ok_or("no key")?, &operation["value"]);
+    let key = operation["key"].as_str().ok_or("no key")?;
+    let value = &operation["value"];
     let request = match operation["f"].as_str() {
         Some("read") => format!("GET {key}\n"),
         Some("write") => format!("SET {key} {value}\n"),

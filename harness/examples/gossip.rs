@@ -100,7 +100,8 @@ struct Node {
 impl Node {
     /// Handles one message and returns the messages to send.
     fn take(&mut self, message: &Value) -> Vec<Value> {
-        let (src, body) = (&message["src"], &message["body"]);
+        let src = &message["src"];
+        let body = &message["body"];
         let answer = match body["type"].as_str().unwrap_or_default() {
             "init" => {
                 self.id = text(&body["node_id"]);
@@ -140,7 +141,9 @@ impl Node {
 
     /// Returns a message for each peer, with the elements that the peer has not acknowledged.
     fn tell(&self) -> Vec<Value> {
-        let others = self.others.iter().filter(|_| !self.silent);
+        if self.silent {
+            return Vec::new();
+        }
         let message = |other: &String| {
             let nothing = BTreeSet::new();
             let known = self.known.get(other).unwrap_or(&nothing);
@@ -148,7 +151,7 @@ impl Node {
             let body = json!({"type": "tell", "elements": missing});
             (!missing.is_empty()).then(|| self.to(&json!(other), body))
         };
-        others.filter_map(message).collect()
+        self.others.iter().filter_map(message).collect()
     }
 
     /// Treats all elements as acknowledged by every peer.

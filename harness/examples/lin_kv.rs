@@ -71,7 +71,8 @@ struct Node {
 impl Node {
     /// Handles one message and returns the message to send, if any.
     fn take(&mut self, message: &Value) -> Option<Value> {
-        let (src, body) = (&message["src"], &message["body"]);
+        let src = &message["src"];
+        let body = &message["body"];
         match body["type"].as_str()? {
             "init" => {
                 self.id = body["node_id"].as_str()?.to_owned();

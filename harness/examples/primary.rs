@@ -32,10 +32,13 @@ pub(crate) fn serve(
     if let Some(other) = arguments.iter().find(|argument| *argument != "--local") {
         return Err(io::Error::other(format!("unknown argument `{other}`")));
     }
-    let (is_local, mut node) = (!arguments.is_empty(), Node::default());
+    let is_local = !arguments.is_empty();
+    let mut node = Node::default();
     for line in input.lines() {
         let message: Value = serde_json::from_str(&line?)?;
-        let (client, own, request) = (&message["src"], &message["dest"], &message["body"]);
+        let client = &message["src"];
+        let own = &message["dest"];
+        let request = &message["body"];
         let sent = if is_local || own == PRIMARY || request["type"] == "init" {
             let mut body = node.answer(request);
             body["in_reply_to"] = request["msg_id"].clone();

@@ -245,7 +245,7 @@ fn the_parts_of_the_program_depend_in_one_direction() {
         }
         for (index, part) in parts.iter().enumerate() {
             let later =
-                Vec::from_iter(parts[index + 1..].iter().map(|one| format!("crate::{one}")));
+                Vec::from_iter(parts[index + 1..].iter().map(|module| format!("crate::{module}")));
             let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
             // A grouped import would hide the name of a part.
             words.extend((*part != "released").then_some("crate::{"));

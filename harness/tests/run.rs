@@ -86,7 +86,7 @@ impl Place {
         serde_json::from_slice(&fs::read(self.folder().join("verdict.json")).unwrap()).unwrap()
     }
 
-    fn ruling(&self, check: &str) -> String {
+    fn verdict_of(&self, check: &str) -> String {
         let verdict = self.verdict();
         let found = verdict["checks"].as_array().unwrap().iter().find(|c| c["name"] == check);
         found.map_or("missing", |c| c["verdict"].as_str().unwrap()).to_owned()
@@ -142,7 +142,7 @@ fn without_faults_a_small_cluster_is_valid_and_says_so() {
     assert_eq!(verdict["verdict"], "valid");
     let coverage = &verdict["checks"][3];
     assert_eq!(coverage["message"], "no faults were asked for");
-    assert_eq!(place.ruling("replicas"), "valid");
+    assert_eq!(place.verdict_of("replicas"), "valid");
     assert!(place.folder().join("report.html").is_file());
     assert_eq!(place.audits(), 2, "once there is a leader, and before the end");
     assert!(!place.folder().join("nodes/n1/data").exists(), "data of a valid run is not kept");
@@ -153,8 +153,8 @@ fn without_faults_a_small_cluster_is_valid_and_says_so() {
 fn a_correct_cluster_survives_every_fault() {
     let place = Place::new();
     place.valid("--faults partition,kill,pause --min-time 4s --seed 11");
-    assert_eq!(place.ruling("linearizable"), "valid");
-    assert_eq!(place.ruling("crashes"), "valid");
+    assert_eq!(place.verdict_of("linearizable"), "valid");
+    assert_eq!(place.verdict_of("crashes"), "valid");
     let receipts = fs::read_to_string(place.folder().join("faults.jsonl")).unwrap();
     assert!(receipts.lines().count() >= 4, "{receipts}");
     assert!(place.audits() >= 3, "also after heals");
@@ -169,8 +169,8 @@ fn a_correct_cluster_survives_bad_links() {
     let classes = ["slow", "flap", "unreachable", "client-cut"];
     let words = format!("--faults {} --nodes 3 --min-time 4s --seed 5", classes.join(","));
     place.valid(&words);
-    assert_eq!(place.ruling("linearizable"), "valid");
-    assert_eq!(place.ruling("crashes"), "valid");
+    assert_eq!(place.verdict_of("linearizable"), "valid");
+    assert_eq!(place.verdict_of("crashes"), "valid");
     let receipts = fs::read_to_string(place.folder().join("faults.jsonl")).unwrap();
     let lines = receipts.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let bit: Vec<String> = lines
@@ -178,7 +178,10 @@ fn a_correct_cluster_survives_bad_links() {
         .map(|receipt| receipt["fault"].as_str().unwrap().to_owned())
         .collect();
     assert!(classes.iter().all(|class| receipts.contains(class)), "{receipts}");
-    assert!(["slow", "flap"].iter().all(|class| bit.iter().any(|one| one == class)), "{receipts}");
+    assert!(
+        ["slow", "flap"].iter().all(|class| bit.iter().any(|effective| effective == class)),
+        "{receipts}"
+    );
     place.expect_nothing_left();
 }
 
@@ -187,7 +190,7 @@ fn a_seeded_bug_is_found_at_once_and_its_proof_stands_alone() {
     let place = Place::new();
     let words = "--bug follower-read --faults partition,pause --time 5m --seed 3 --fail-fast";
     assert_eq!(place.run(words), 1);
-    assert_eq!(place.ruling("linearizable"), "invalid");
+    assert_eq!(place.verdict_of("linearizable"), "invalid");
     assert!(place.verdict()["coverage"]["marks"]["follower-read"]["triggered"].as_u64() > Some(0));
     assert!(place.folder().join("nodes/n1/data").is_dir(), "data of an invalid run is kept");
     let proof = place.folder().join("counterexample.jsonl");
@@ -229,7 +232,7 @@ fn the_first_signal_heals_stops_and_judges() {
         place.await_history(ANSWERED_READ);
         run.signal(sent);
         assert_eq!(run.exit_code(), Some(130));
-        assert_eq!(place.ruling("linearizable"), "valid");
+        assert_eq!(place.verdict_of("linearizable"), "valid");
         let history = fs::read_to_string(place.folder().join("history.jsonl")).unwrap();
         assert!(history.contains("\"phase\":\"end\""), "the fault was healed");
         place.expect_nothing_left();
@@ -287,7 +290,7 @@ fn a_signal_ends_all_runs_of_a_parallel_series() {
             .start("--faults none --nodes 1 --clients 1 --rate 50 --time 5m --count 9 --jobs 2");
         let with = |file: &str, text: &str| {
             let entries =
-                fs::read_dir(place.results.path()).unwrap().flatten().map(|one| one.path());
+                fs::read_dir(place.results.path()).unwrap().flatten().map(|entry| entry.path());
             entries.filter(|run| !run.is_symlink() && holds(&run.join(file), text)).count()
         };
         // On a single processor, the second run may have to wait.
@@ -312,7 +315,7 @@ fn a_killed_harness_leaves_no_process_and_a_folder_that_can_be_judged() {
     let mut check = Command::new(env!("CARGO_BIN_EXE_harness"));
     let judged = check.arg("check").arg(place.folder()).stdout(Stdio::null()).status().unwrap();
     assert_eq!(judged.code(), Some(2), "nothing wrong was seen, and too little was");
-    assert_eq!(place.ruling("linearizable"), "valid");
+    assert_eq!(place.verdict_of("linearizable"), "valid");
 }
 
 /// Returns whether this machine allows clock faults. If not, reports that the test is skipped.
@@ -333,8 +336,8 @@ fn clocks_and_crashes_bite_and_a_correct_cluster_survives_them() {
     let words =
         "--faults clock,crash --nodes 3 --clients 6 --min-time 4s --seed 5 --lease-drift 50000";
     place.valid(words);
-    assert_eq!(place.ruling("linearizable"), "valid");
-    assert_eq!(place.ruling("crashes"), "valid");
+    assert_eq!(place.verdict_of("linearizable"), "valid");
+    assert_eq!(place.verdict_of("crashes"), "valid");
     for class in ["clock", "crash"] {
         let seen = &place.verdict()["coverage"]["faults"][class];
         assert!(seen["effective"].as_u64() > Some(0), "{class}: {seen:#}");
@@ -368,9 +371,9 @@ fn workloads_for_stores_run_and_find_their_bugs() {
         ("watch --min-time 1s", "watches"),
     ] {
         place.valid(&format!("{calm} {words}"));
-        assert_eq!(place.ruling(check), "valid", "{}", place.verdict());
+        assert_eq!(place.verdict_of(check), "valid", "{}", place.verdict());
     }
     assert_eq!(run("append --bug transaction-at-leader --time 5m --fail-fast"), 1);
-    assert_eq!(place.ruling("isolation"), "invalid");
+    assert_eq!(place.verdict_of("isolation"), "invalid");
     assert_eq!(run("kv --bug transaction-at-leader"), 254);
 }

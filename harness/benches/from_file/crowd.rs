@@ -157,7 +157,8 @@ impl Crowd {
         let mut moments: BinaryHeap<Reverse<(u64, Stage, usize)>> = (0..CLIENTS)
             .map(|client| Reverse((1_000_000 + client as u64, Stage::Begin, client)))
             .collect();
-        let (mut begun, mut index) = (0, 0..);
+        let mut begun = 0;
+        let mut index = 0..;
         while let Some(Reverse((time, stage, number))) = moments.pop() {
             let client = &mut clients[number];
             let event = match stage {

@@ -40,7 +40,8 @@ fn man_page(mut command: Command, out: &mut Vec<u8>) -> io::Result<()> {
     page.render_name_section(out)?;
     page.render_synopsis_section(out)?;
     for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
-        let (page, mut sections) = (Man::new(verb.clone()), Vec::new());
+        let page = Man::new(verb.clone());
+        let mut sections = Vec::new();
         page.render_synopsis_section(&mut sections)?;
         page.render_description_section(&mut sections)?;
         page.render_options_section(&mut sections)?;

@@ -90,12 +90,12 @@ struct Client {
 impl Client {
     fn built_in(template: &'static [File]) -> Self {
         let is_of_client = |line: &&str| line.trim_start_matches("# ").starts_with("client.");
-        let line = Vec::from_iter(template[0].1.lines().filter(is_of_client)).join("\n");
+        let (_, system_file) = template[0];
+        let mut line = Vec::from_iter(system_file.lines().filter(is_of_client)).join("\n");
         // These lines are for containers, which bring their own certificates.
-        let line =
-            ["authority", "client_certificate", "client_key"].iter().fold(line, |line, name| {
-                line.replace(&format!("{{{name}}}"), &format!("{{here}}/{name}.pem"))
-            });
+        for name in ["authority", "client_certificate", "client_key"] {
+            line = line.replace(&format!("{{{name}}}"), &format!("{{here}}/{name}.pem"));
+        }
         Self { template, files: Vec::new(), line, build: None }
     }
 }
@@ -136,7 +136,9 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let is_program = !client.files.is_empty();
     let mut outline = args.from.as_deref().map(compose::outline).transpose()?;
     // A protocol that the user names replaces the client of a system that the harness recognises.
-    outline.iter_mut().for_each(|found| found.built_in = found.built_in.filter(|_| is_program));
+    if !is_program && let Some(outline) = &mut outline {
+        outline.built_in = None;
+    }
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
     let (mut files, page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
@@ -160,8 +162,10 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     }
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     let folder = shell_path(&args.folder.to_string_lossy());
-    let build = client.build.filter(|_| needs_client);
-    let build = build.map(|build| format!("  {build}\n")).unwrap_or_default();
+    let build = match client.build {
+        Some(build) if needs_client => format!("  {build}\n"),
+        _ => String::new(),
+    };
     let step = match outline.is_some() && needs_client && is_program {
         true => {
             "Make the client speak your system's protocol, and check system.toml. Then run them"
@@ -169,7 +173,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         false => "To run them",
     };
     let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
-    let (written, system) = (names.join(", "), names[0]);
+    let written = names.join(", ");
+    let system = names[0];
     terminal::to_stdout(&format!(
         "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  harness run --system {system}{model} --rate 100\n\n\
          `harness help {page}` explains the files.\n"
@@ -191,44 +196,57 @@ fn write(path: &Path, text: &str) -> std::io::Result<()> {
 fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) -> String {
     let quoted = |text: &str| serde_json::json!(text).to_string();
     let list = |names: &[String]| Vec::from_iter(names.iter().map(|name| quoted(name))).join(", ");
-    let nodes = match outline.nodes.is_empty() {
-        true => format!("[{}]  # remove those that are no nodes", list(&outline.services)),
-        false => format!("[{}]", list(&outline.nodes)),
+    let nodes = if outline.nodes.is_empty() {
+        format!("[{}]  # remove those that are no nodes", list(&outline.services))
+    } else {
+        format!("[{}]", list(&outline.nodes))
     };
-    let kind =
-        |(name, services): (_, &Vec<_>)| format!("kind.{name}.services = [{}]\n", list(services));
-    let kinds: String = outline.kinds.iter().map(kind).collect();
-    let port = outline.port.map_or("7001 }  # a guess".to_owned(), |port| format!("{port} }}"));
-    let lines = COMPOSE_TEMPLATE.lines().filter_map(|line| match line.split_at_checked(1) {
-        Some(("?", rest)) => outline.built_in.is_none().then_some(rest),
-        Some(("%", rest)) => (outline.built_in.is_none() && is_program).then_some(rest),
-        Some(("!", rest)) => outline.built_in.is_some().then_some(rest),
-        _ => Some(line),
-    });
-    let fill = |line: &str| match line.split_once(" = ") {
-        Some((key, "NAME")) => format!("{key} = {}\n", quoted(&outline.name)),
-        Some((key, "FILE")) => format!("{key} = {}\n", quoted(&path_from(folder, file))),
-        Some((key, "NODES")) => format!("{key} = {nodes}\n{kinds}"),
-        Some((key, "PORTS")) => format!("{key} = {{ client = {port}\n"),
-        _ => line.replace("SYSTEM", outline.built_in.unwrap_or_default()) + "\n",
+    let mut kinds = String::new();
+    for (name, services) in &outline.kinds {
+        kinds += &format!("kind.{name}.services = [{}]\n", list(services));
+    }
+    let ports = match outline.port {
+        Some(port) => format!("{{ client = {port} }}"),
+        None => "{ client = 7001 }  # a guess".to_owned(),
     };
-    lines.map(fill).collect()
+    let has_client = outline.built_in.is_none();
+    let mut text = String::new();
+    for line in COMPOSE_TEMPLATE.lines() {
+        let line = match line.split_at_checked(1) {
+            Some(("?", rest)) if has_client => rest,
+            Some(("%", rest)) if has_client && is_program => rest,
+            Some(("!", rest)) if !has_client => rest,
+            Some(("?" | "%" | "!", _)) => continue,
+            _ => line,
+        };
+        let filled = match line.split_once(" = ") {
+            Some((key, "NAME")) => format!("{key} = {}\n", quoted(&outline.name)),
+            Some((key, "FILE")) => format!("{key} = {}\n", quoted(&path_from(folder, file))),
+            Some((key, "NODES")) => format!("{key} = {nodes}\n{kinds}"),
+            Some((key, "PORTS")) => format!("{key} = {ports}\n"),
+            _ => line.replace("SYSTEM", outline.built_in.unwrap_or_default()) + "\n",
+        };
+        text += &filled;
+    }
+    text
 }
 
 /// Returns the path that leads from `folder` to `file`. The file itself may be a link, and is not resolved.
 fn path_from(folder: &Path, file: &str) -> String {
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let file = Path::new(".").join(file);
-    let (from, to) = (real(folder), real(file.parent().unwrap_or(&file)));
+    let from = real(folder);
+    let to = real(file.parent().unwrap_or(&file));
     let shared = from.iter().zip(&to).take_while(|(a, b)| a == b).count();
     let up = from.iter().skip(shared).map(|_| "..".as_ref());
-    let path: PathBuf = up.chain(to.iter().skip(shared)).chain(file.file_name()).collect();
+    let down = to.iter().skip(shared);
+    let path: PathBuf = up.chain(down).chain(file.file_name()).collect();
     path.display().to_string()
 }
 
 fn example(name: &str) -> Result<&'static [File], Failure> {
     let known: Vec<&str> = EXAMPLES.iter().map(|(name, _)| *name).collect();
-    let found = EXAMPLES.iter().find(|(one, _)| *one == name).map(|(_, files)| *files);
+    let found = EXAMPLES.iter().find(|(example, _)| *example == name).map(|(_, files)| *files);
     found.ok_or_else(|| Failure::unknown_name("example", name, "--example", &known))
 }
 
@@ -254,7 +272,8 @@ mod tests {
     #[test]
     fn the_file_for_containers_has_a_client_unless_one_is_built_in() {
         let folder = tempfile::tempdir().unwrap();
-        let (file, new) = (folder.path().join("a \"b\".yaml"), folder.path().join("new"));
+        let file = folder.path().join("a \"b\".yaml");
+        let new = folder.path().join("new");
         std::fs::create_dir(&new).unwrap();
         for built_in in [None, Some("a")] {
             let services = vec!["db".to_owned()];

@@ -24,24 +24,25 @@ pub(super) fn execute(args: &ListArgs) -> Result<Exit, Failure> {
 pub fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Failure> {
     let named = |name: &str, about: &str| (name.to_owned(), about.to_owned());
     Ok(match what {
-        ListTopic::Workloads => {
-            workloads::all().iter().map(|one| named(one.name(), one.about())).collect()
-        }
+        ListTopic::Workloads => workloads::all()
+            .iter()
+            .map(|workload| named(workload.name(), workload.about()))
+            .collect(),
         ListTopic::Faults => {
-            let here = |one: &&dyn Fault| (one.name().to_owned(), about_fault(*one));
+            let here = |fault: &&dyn Fault| (fault.name().to_owned(), about_fault(*fault));
             faults::registry::all().iter().map(here).collect()
         }
         ListTopic::Systems => {
             let own = named("FILE.toml", "yours, described in a file: `harness help systems`");
             systems::all()
                 .iter()
-                .map(|one| named(one.name(), &one.profile().about))
+                .map(|system| named(system.name(), &system.profile().about))
                 .chain([own])
                 .collect()
         }
         ListTopic::Bugs => systems::all()
             .iter()
-            .flat_map(|one| &one.profile().bugs)
+            .flat_map(|system| &system.profile().bugs)
             .map(|bug| named(bug.name, bug.about))
             .collect(),
         ListTopic::Runs => {

@@ -30,7 +30,8 @@ pub(super) fn merge(
     quiet: bool,
 ) -> Result<NightJournal, Failure> {
     let shards = read_shards(paths, results)?;
-    let Some(first) = shards.values().map(|shard| &shard.header).min_by_key(|one| &one.started)
+    let Some(first) =
+        shards.values().map(|shard| &shard.header).min_by_key(|header| &header.started)
     else {
         return Err(Failure::usage("these folders contain no shard of a night").hint(
             "name the `--results` folders of `harness nightly --shard I/N`, with N above 1",
@@ -44,7 +45,7 @@ pub(super) fn merge(
     }
     let total: usize = shards.values().map(|shard| shard.runs.len()).sum();
     if let Some(fuller) = NightJournal::similar(results, &header)
-        .find(|one| one.header == header && one.runs.len() > total)
+        .find(|night| night.header == header && night.runs.len() > total)
     {
         return Err(Failure::usage(format!(
             "{} already has more runs of this night",
@@ -125,9 +126,10 @@ fn read_shards(
                 (a, b) if a.shard == b.shard => "they are the same shard",
                 _ => "their numbers of shards differ",
             };
-            let (one, other) = (folder.display(), other.folder.display());
+            let current = folder.display();
+            let other = other.folder.display();
             return Err(Failure::usage(format!(
-                "{other} and {one} are not two parts of one night: {why}"
+                "{other} and {current} are not two parts of one night: {why}"
             ))
             .hint("`DIR/latest` names only the newest shard in a folder"));
         }
@@ -149,7 +151,9 @@ fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
     fs::create_dir_all(target)?;
     for entry in fs::read_dir(source)? {
         let entry = entry?;
-        let (kind, from, to) = (entry.file_type()?, entry.path(), target.join(entry.file_name()));
+        let kind = entry.file_type()?;
+        let from = entry.path();
+        let to = target.join(entry.file_name());
         if kind.is_dir() {
             link_tree(&from, &to)?;
         } else if kind.is_file() && !to.exists() && fs::hard_link(&from, &to).is_err() {

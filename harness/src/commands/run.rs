@@ -83,10 +83,15 @@ fn is_series(args: &RunArgs) -> bool {
 }
 
 fn moments_file(args: &RunArgs) -> Option<std::path::PathBuf> {
-    let learns = is_series(args) && args.replay.is_none() && args.request.schedule.is_none();
-    let usual = || learns.then(|| moments::usual_shared_file(&args.results));
     // Nothing may enter an emulated machine while it runs.
-    args.moments.clone().or_else(usual).filter(|_| !args.exact.is_on)
+    if args.exact.is_on {
+        return None;
+    }
+    if let Some(file) = &args.moments {
+        return Some(file.clone());
+    }
+    let learns = is_series(args) && args.replay.is_none() && args.request.schedule.is_none();
+    learns.then(|| moments::usual_shared_file(&args.results))
 }
 
 fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
@@ -187,11 +192,11 @@ fn single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failur
 }
 
 fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
-    let at = |path: &Path| path.is_file().then(|| path.display().to_string());
+    let if_written = |path: &Path| path.is_file().then(|| path.display().to_string());
     summary::Context {
         workload: summary::subject(&plan.workload, plan.bug.as_deref()),
-        counterexample: at(&folder.counterexample()),
-        report: at(&folder.report()),
+        counterexample: if_written(&folder.counterexample()),
+        report: if_written(&folder.report()),
         replay: Some(folder.root().display().to_string()),
         // The summary says that a seed does not fix the timing.
         seed: (!plan.subject.is_emulated).then(|| plan.seed.to_string()),
@@ -271,8 +276,10 @@ impl Series<'_> {
 
     /// Prints the line of a judged run, and the first violation of the series.
     fn show(&mut self, number: u64, document: &VerdictDocument, plan: &Plan, folder: &RunFolder) {
-        let (style, is_json) = (Style::stdout(), self.args.output.json);
-        let (seed, place) = (self.seed(number).to_string(), folder.root().display().to_string());
+        let style = Style::stdout();
+        let is_json = self.args.output.json;
+        let seed = self.seed(number).to_string();
+        let place = folder.root().display().to_string();
         exact::show_comparison(folder, self.args.output.quiet);
         let line = match is_json {
             true => summary::json_line(document),
@@ -311,7 +318,9 @@ impl Series<'_> {
     }
 
     fn run_here(&mut self, number: u64) -> Result<RunResult, Failure> {
-        let (args, first, seed) = (self.args, self.first, self.seed(number));
+        let args = self.args;
+        let first = self.first;
+        let seed = self.seed(number);
         let plan = if number == 0 || args.replay.is_some() {
             first.clone()
         } else if args.request.schedule.is_some() {
@@ -325,16 +334,21 @@ impl Series<'_> {
     }
 
     fn run_in_parallel(&mut self) -> Result<(), Failure> {
-        let (args, quiet, command) = (self.args, self.args.output.quiet, child_command(self.args)?);
+        let args = self.args;
+        let quiet = self.args.output.quiet;
+        let command = child_command(self.args)?;
         announce(self.first, &Terminal::new(quiet));
         let mut pool = RunPool::new(&args.results, args.jobs, self.signals)?;
         let mut throttle = Throttle::new(args.jobs.into(), judging::threads());
-        let (mut meter, mut measured) = (WaitMeter::start(), Instant::now());
-        let (mut waiting, mut decisive) = (0..args.count.unwrap_or(u64::MAX), None::<String>);
+        let mut meter = WaitMeter::start();
+        let mut measured = Instant::now();
+        let mut waiting = 0..args.count.unwrap_or(u64::MAX);
+        let mut decisive = None::<String>;
         let mut is_stopping = false;
         loop {
             if !is_stopping && (decisive.is_some() || self.signals.any()) {
-                (is_stopping, waiting.end) = (true, 0);
+                is_stopping = true;
+                waiting.end = 0;
                 pool.stop();
                 if pool.running() > 0 {
                     terminal::announce(
@@ -531,8 +545,8 @@ fn announce(plan: &Plan, screen: &dyn Sink) {
         }
     }
     let mut omitted: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for one in &plan.omitted {
-        omitted.entry(&one.reason).or_default().push(&one.fault);
+    for omission in &plan.omitted {
+        omitted.entry(&omission.reason).or_default().push(&omission.fault);
     }
     for (reason, faults) in omitted {
         let omitted = Event::Omitted { fault: faults.join(", "), reason: reason.to_owned() };

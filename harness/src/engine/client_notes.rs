@@ -117,8 +117,8 @@ impl RunNotes {
 
     /// Returns whether the findings prove that the program is not a client, provided that it has never answered.
     fn are_conclusive(&self) -> bool {
-        let (wrong, late) =
-            (self.findings.load(Ordering::Relaxed), self.late.load(Ordering::Relaxed));
+        let wrong = self.findings.load(Ordering::Relaxed);
+        let late = self.late.load(Ordering::Relaxed);
         wrong >= (CONCLUSIVE_ERRORS_PER_CLIENT * self.clients).min(CONCLUSIVE_ERRORS)
             || wrong + late >= CONCLUSIVE_FINDINGS_PER_CLIENT * self.clients
     }

@@ -5,7 +5,7 @@ use super::client_notes::RunNotes;
 use super::limits::LimitWatch;
 use super::load::Load;
 use super::nemesis_hooks::NemesisHooks;
-use super::promises::Collector;
+use super::promises::AssertionCollector;
 use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, Options};
@@ -47,7 +47,7 @@ pub(super) struct RunContext<'a> {
     pub(super) journal: Arc<Journal>,
     pub(super) revisions: Option<Arc<RevisionLog>>,
     pub(super) notes: Arc<RunNotes>,
-    pub(super) collector: Arc<Collector>,
+    pub(super) collector: Arc<AssertionCollector>,
     pub(super) observer: Observer,
     pub(super) view: Arc<ClusterView>,
     pub(super) nemesis_hooks: NemesisHooks,
@@ -125,7 +125,7 @@ pub(super) async fn showing<T>(step: impl Future<Output = T>, show: impl Fn()) -
 pub(super) fn record_node_events(
     deployment: &Deployment,
     journal: Arc<Journal>,
-    collector: Arc<Collector>,
+    collector: Arc<AssertionCollector>,
 ) {
     let restart_codes = deployment.restart_codes();
     deployment.set_listener(Box::new(move |event| {

@@ -123,8 +123,10 @@ mod tests {
         let recorder = Arc::new(Recorder::start(file(), &Header::new("kv")).unwrap());
         let log = Arc::new(RevisionLog::start(recorder, file()).unwrap());
         let answer = |time: u64, revision: u64| {
-            let (begin, end, f, key) =
-                (Nanos(time), Nanos(time), "read".to_owned(), "k".to_owned());
+            let begin = Nanos(time);
+            let end = Nanos(time);
+            let f = "read".to_owned();
+            let key = "k".to_owned();
             log.append(&Revision { begin, end, node: NodeId(1), f, key, revision, wrote: false });
         };
         let mut watch = Box::pin(watch_revisions(Some(Arc::clone(&log))));

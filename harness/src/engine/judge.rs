@@ -135,7 +135,8 @@ async fn run_check(
         cancelled: Arc::clone(&cancelled),
         ..CheckOptions::default()
     };
-    let (folder, own) = (run.folder.clone(), run.plan.own_workload);
+    let folder = run.folder.clone();
+    let own = run.plan.own_workload;
     let mut checking =
         tokio::task::spawn_blocking(move || judging::judge_folder_of(&folder, own, &options));
     let started = Instant::now();
@@ -171,7 +172,8 @@ async fn interrupt_deadline(run: &RunContext<'_>) {
 /// Fetches the nodes' files that are not in the run folder yet, and warns if that fails.
 pub(super) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
     let Some(fetcher) = run.deployment.launcher().fetcher(kind) else { return };
-    let (started, with) = (Instant::now(), "a copy of the nodes' files");
+    let started = Instant::now();
+    let with = "a copy of the nodes' files";
     let busy =
         || Event::Busy { word: "Fetching", with: with.to_owned(), elapsed: started.elapsed() };
     showing(write(run, with, fetcher), || run.emit(busy())).await;
@@ -244,8 +246,8 @@ mod tests {
     fn a_failure_hides_no_violation_and_nothing_else_hides_a_failure() {
         let found = outcome(Err(failed()), judged(Verdict::Invalid), false).unwrap();
         assert_eq!(found.exit, Exit::Invalid);
-        for ruling in [Verdict::Valid, Verdict::Unknown, Verdict::Error] {
-            let failure = outcome(Err(failed()), judged(ruling), true).unwrap_err();
+        for verdict in [Verdict::Valid, Verdict::Unknown, Verdict::Error] {
+            let failure = outcome(Err(failed()), judged(verdict), true).unwrap_err();
             assert_eq!(failure, failed());
         }
         assert!(outcome(Ok(EndReason::Complete), Err(failed()), false).is_err());
@@ -253,14 +255,14 @@ mod tests {
 
     #[test]
     fn an_interrupted_run_is_invalid_or_interrupted() {
-        for (ruling, exit) in [
+        for (verdict, exit) in [
             (Verdict::Valid, Exit::Interrupted),
             (Verdict::Unknown, Exit::Interrupted),
             (Verdict::Invalid, Exit::Invalid),
         ] {
             // The exit code is the same whether the signal arrived during the work or while the files were judged.
             for ending in [EndReason::Complete, EndReason::Interrupted] {
-                assert_eq!(outcome(Ok(ending), judged(ruling), true).unwrap().exit, exit);
+                assert_eq!(outcome(Ok(ending), judged(verdict), true).unwrap().exit, exit);
             }
         }
         let violated = outcome(Ok(EndReason::Violated), judged(Verdict::Unknown), false);

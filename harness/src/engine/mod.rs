@@ -190,7 +190,8 @@ fn execute_in(
     write_plan(plan, folder)?;
     let plan = &mut plan.clone();
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
-    let mounts = mounts(&*system, plan.host_setup().as_ref()).filter(|_| plan.has_disk_faults());
+    let mounts = mounts(&*system, plan.host_setup().as_ref());
+    let mounts = if plan.has_disk_faults() { mounts } else { None };
     // The project's own store prints no secrets, so its logs are spared the way through the supervisor.
     let runs_only_own_code = plan.system == "reference" && plan.programs.is_empty();
     let secrets = if runs_only_own_code { Default::default() } else { system.secrets() };
@@ -232,7 +233,8 @@ fn write_plan(plan: &Plan, folder: &RunFolder) -> Result<(), Failure> {
 
 /// Runs the phases, unless a second signal arrives.
 async fn run(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
-    let (folder, twice) = (setup.folder, setup.signals.reached(2));
+    let folder = setup.folder;
+    let twice = setup.signals.reached(2);
     tokio::select! {
         biased;
         () = twice => Ok(interrupted(folder)),
@@ -242,7 +244,9 @@ async fn run(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
 
 /// Runs all phases in order.
 async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
-    let (folder, sink, clock) = (setup.folder, Arc::clone(&setup.sink), setup.clock.clone());
+    let folder = setup.folder;
+    let sink = Arc::clone(&setup.sink);
+    let clock = setup.clock.clone();
     let early = setup.signals.reached(1);
     let secrets = setup.secrets.clone();
     let mask = |failure| secrets.mask_failure(failure);
@@ -329,7 +333,8 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
         }
     };
     let nodes = Arc::new(run.deployment.clone());
-    let (view, journal) = (Arc::clone(&run.view), Arc::clone(&run.journal));
+    let view = Arc::clone(&run.view);
+    let journal = Arc::clone(&run.journal);
     let comparisons = replicas::compare(&run.nodes, nodes, view, journal, run.plan.rate_per_second);
     let drivers = programs.drive(run);
     let moments = moments::RunMoments::load(run)?;
@@ -346,7 +351,8 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     if let Some(failure) = run.notes.never_answered() {
         return Err(failure);
     }
-    let (interrupted, stuck) = (run.signals.reached(1), run.nemesis_hooks.overdue());
+    let interrupted = run.signals.reached(1);
+    let stuck = run.nemesis_hooks.overdue();
     tokio::select! {
         biased;
         () = interrupted => {
@@ -385,7 +391,7 @@ async fn conclude(
         debug!("asking the nodes for digests");
         let is_late = (!run.plan.has_client_program()).then_some(is_late);
         let observed = replicas::observe(&nodes, &live, is_late).await;
-        observed.into_iter().for_each(|one| run.journal.observe(one));
+        observed.into_iter().for_each(|observation| run.journal.observe(observation));
     }
     if run.load.has_history() {
         replicas::await_rejoin(&run.worker_context.recorder, run.plan.recovery_limit).await;
@@ -404,7 +410,11 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
     // The first fault that cannot be healed is mostly the cause of the others.
     let Some(((id, why), others)) = played.unhealed.split_first() else { return };
     let mut text = format!("fault {id}: {why}");
-    let nodes = played.receipts.iter().filter(|one| one.id == *id).flat_map(|one| &one.nodes);
+    let nodes = played
+        .receipts
+        .iter()
+        .filter(|receipt| receipt.id == *id)
+        .flat_map(|receipt| &receipt.nodes);
     let live = run.deployment.live();
     let last_line = |node: &history::NodeId| Some((*node, run.deployment.log_tail(*node).pop()?));
     // The verdict quotes the error of a crash.

@@ -44,7 +44,8 @@ impl SharedCatalog {
     fn exchange(&self) -> Result<(), ResultsError> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let log = || self.log.lock().unwrap_or_else(PoisonError::into_inner);
-        let (own, mut merged) = (log().catalog.clone(), Catalog::default());
+        let own = log().catalog.clone();
+        let mut merged = Catalog::default();
         moments::update_shared(&self.path, &self.system, |shared, played| {
             played.extend(log().played.iter().cloned());
             log().played.extend(played.iter().cloned());

@@ -49,10 +49,12 @@ const SETUP_LOG_LIMIT_BYTES: u64 = 1 << 20;
 /// Waits until the cluster can take work, and audits its sockets. Returns the user's programs.
 pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> {
     run.enter(Phase::Elect);
-    let (run, system) = (&*run, run.deployment.tested_system());
+    let run = &*run;
+    let system = run.deployment.tested_system();
     let limit = system.lifecycle().map_or(ELECTION_LIMIT, |lifecycle| lifecycle.start_limit());
     if let Some(lifecycle) = system.lifecycle() {
-        let (addresses, host) = (run.deployment.own_addresses(), run.deployment.clients_host());
+        let addresses = run.deployment.own_addresses();
+        let host = run.deployment.clients_host();
         lifecycle.hosts.set_addresses(addresses.clone());
         let data = run.folder.node_data(NodeId(1));
         let data = std::path::absolute(&data).unwrap_or(data);
@@ -114,7 +116,8 @@ pub(super) async fn wait<T>(
             return Ok(Some(done));
         }
         if let Some(exit) = run.deployment.exits().into_iter().next() {
-            let (node, log) = (exit.node, run.folder.node_log(exit.node));
+            let node = exit.node;
+            let log = run.folder.node_log(exit.node);
             let message = format!("{node} exited before the work began ({})", exit.status);
             return Err(Failure::environment(message)
                 .details(run.deployment.log_tail(node))
@@ -130,21 +133,21 @@ async fn set_up(
     command: RetriedCommand,
     limit: Duration,
 ) -> Result<(), Failure> {
-    let (log, last) = (run.folder.setup_log(), Arc::new(Mutex::new(None::<String>)));
+    let log = run.folder.setup_log();
+    let last = Arc::new(Mutex::new(None::<String>));
     // The command is ended when the receiver is dropped, however this function ends.
     let (sender, result) = tokio::sync::oneshot::channel();
-    let (path, failure) = (log.clone(), Arc::clone(&last));
+    let path = log.clone();
+    let failure = Arc::clone(&last);
     let secrets = run.journal.secrets().clone();
     tokio::task::spawn_blocking(move || {
         let is_done = repeat_setup(&command, &path, secrets, &failure, &|| sender.is_closed());
         let _ = sender.send(is_done);
     });
     let last_failure = || last.lock().clone();
-    let what = || {
-        format!(
-            "for `setup`{}",
-            last_failure().map_or(String::new(), |why| format!(", which {why}"))
-        )
+    let what = || match last_failure() {
+        Some(why) => format!("for `setup`, which {why}"),
+        None => "for `setup`".to_owned(),
     };
     let message = match (wait(run, limit, what, result).await?, last_failure()) {
         (Some(Ok(true)), _) => return Ok(()),
@@ -173,7 +176,9 @@ fn repeat_setup(
     let written = std::cell::Cell::new(0);
     let write = |bytes: &[u8]| {
         written.set(written.get() + bytes.len() as u64);
-        let _ = file.as_ref().map(|file| file.lock().append(bytes));
+        if let Ok(file) = &file {
+            let _ = file.lock().append(bytes);
+        }
     };
     let is_full = || written.get() >= SETUP_LOG_LIMIT_BYTES;
     let log = |bytes: &[u8]| {
@@ -286,16 +291,18 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
             failure = access::denied(run, last_error) => Err(failure),
         }
     };
-    wait(run, limit, what, step).await?.unwrap_or_else(|| {
-        let ((function, error), limit) = (so_far(), limit.as_secs());
+    let Some(served) = wait(run, limit, what, step).await? else {
+        let (function, error) = so_far();
+        let limit = limit.as_secs();
         let failure = Failure::environment(format!(
             "no {function} succeeded within {limit} s{error}"
         ))
         .details(stop::log_lines(run))
         .hint(format!("the history and all logs are in {}", run.folder.root().display()))
         .hint("a cluster that must be formed needs `setup`, and a slow one a longer `start_limit`");
-        Err(run.notes.never_answered().unwrap_or(failure))
-    })?;
+        return Err(run.notes.never_answered().unwrap_or(failure));
+    };
+    served?;
     access::check_certificates(run).await
 }
 
@@ -310,7 +317,8 @@ async fn repeat_operations(
     let mut routes =
         run.deployment.serving(run.nodes.clone()).into_iter().map(Some).chain([None]).cycle();
     let mut session = Session::open(run.worker_context.clone(), None);
-    let (mut done, mut failed) = (0, 0);
+    let mut done = 0;
+    let mut failed = 0;
     for attempt in 1.. {
         let steps = run.workload.recovery(NodeId(0), attempt);
         let mut steps = steps.iter().filter(|step: &&Invocation| functions.contains(&step.f));

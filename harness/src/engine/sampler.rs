@@ -41,8 +41,10 @@ struct SamplerState {
 impl Sampler {
     /// Starts on the current runtime, which must be the one that the clients use.
     pub(super) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
-        let (monitor, due) = (StallMonitor::start()?, Some(Instant::now() + INTERVAL));
-        let (meter, sampled) = (WaitMeter::start(), journal.now());
+        let monitor = StallMonitor::start()?;
+        let due = Some(Instant::now() + INTERVAL);
+        let meter = WaitMeter::start();
+        let sampled = journal.now();
         let resources = ResourceMeter::default();
         let state = SamplerState {
             monitor,
@@ -82,7 +84,8 @@ impl Sampler {
     pub(super) fn finish(&self) -> Vec<Growth> {
         let mut state = self.0.lock();
         state.sample();
-        (state.due, state.deployment) = (None, None);
+        state.due = None;
+        state.deployment = None;
         state.resources.growth()
     }
 }
@@ -95,13 +98,16 @@ impl SamplerState {
     }
 
     fn sample(&mut self) {
-        let (own, launcher) =
-            (self.monitor.sample(), self.deployment.as_ref().map(Deployment::launcher));
-        let waits = self
-            .meter
-            .sample(&launcher.map(|one| one.foreign_processes()).unwrap_or_default(), &own);
-        let (of_hosts, lost_on_hosts) = launcher.map(|one| one.take_stalls()).unwrap_or_default();
-        let (stalls, to) = (own.worst(of_hosts), self.journal.now());
+        let own = self.monitor.sample();
+        let launcher = self.deployment.as_ref().map(Deployment::launcher);
+        let waits = self.meter.sample(
+            &launcher.map(|launcher| launcher.foreign_processes()).unwrap_or_default(),
+            &own,
+        );
+        let (of_hosts, lost_on_hosts) =
+            launcher.map(|launcher| launcher.take_stalls()).unwrap_or_default();
+        let stalls = own.worst(of_hosts);
+        let to = self.journal.now();
         // A long wait is counted when it ends, so it may have begun before the last sample.
         let began = Wait::until(to, waits.longest.max(stalls.longest())).from;
         let from = std::mem::replace(&mut self.sampled, to).min(began);

@@ -73,13 +73,15 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     recorder.recovery().set_claim(claim(plan, workload));
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
-    let (journal, receipts) = (journal(folder, &recorder)?, receipts(folder, &recorder)?);
+    let journal = journal(folder, &recorder)?;
+    let receipts = receipts(folder, &recorder)?;
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let is_real = !recorder.clock().is_simulated();
     let sampler = is_real.then(|| Sampler::start(Arc::clone(&journal))).transpose();
     let stamper = is_real.then(|| stamper(&settings, folder, Arc::clone(&recorder))).transpose();
-    let (sampler, stamper) = (sampler.map_err(no_thread)?, stamper.map_err(no_thread)?);
+    let sampler = sampler.map_err(no_thread)?;
+    let stamper = stamper.map_err(no_thread)?;
 
     tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
     journal.observe(Observed::Phase { phase: Phase::Deploy });
@@ -88,18 +90,22 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         super::promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
     let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await;
     let deployment = deployment.map_err(|error| note_starvation(sampler.as_deref(), error))?;
-    sampler.iter().for_each(|sampler| sampler.include(deployment.clone()));
+    if let Some(sampler) = &sampler {
+        sampler.include(deployment.clone());
+    }
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;
 
     let observer = observer(plan, &deployment, &journal);
-    let (view, clients) = (observer.view(), plan.clients.total());
+    let view = observer.view();
+    let clients = plan.clients.total();
     let notes = Arc::new(RunNotes::new(Arc::clone(&journal), clients, folder.clients_log()));
     let observers = ClientObservers { notes: notes.clone(), revisions: revisions.clone() };
     let worker_context =
         worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
     let groups = groups(plan, &deployment, folder, &view, &recorder)?;
-    let (kinds, events) = (observer.kinds.clone(), Arc::clone(&sink));
+    let kinds = observer.kinds.clone();
+    let events = Arc::clone(&sink);
     let nemesis_hooks = NemesisHooks::new(recorder, kinds, groups, receipts, events, plan.time);
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
     let run = RunContext {
@@ -156,7 +162,8 @@ fn observer(plan: &Plan, deployment: &Deployment, journal: &Arc<Journal>) -> Obs
 }
 
 fn claim(plan: &Plan, workload: &dyn Workload) -> Claim {
-    let (nodes, properties) = (|| (1..=plan.nodes).map(NodeId), workload.properties());
+    let nodes = || (1..=plan.nodes).map(NodeId);
+    let properties = workload.properties();
     let without_clients = KindProfile::without_clients(&plan.kinds);
     Claim {
         limit: plan.recovery_limit,
@@ -200,8 +207,11 @@ fn stamper(
     folder: &RunFolder,
     clock: Arc<Recorder>,
 ) -> std::io::Result<Stamper> {
-    let stamped = settings.nodes.keys().filter(|_| settings.has_stamped_logs());
-    let skipped = stamped.map(|node| folder.node_log(*node)).collect();
+    let skipped = if settings.has_stamped_logs() {
+        settings.nodes.keys().map(|node| folder.node_log(*node)).collect()
+    } else {
+        Vec::new()
+    };
     Stamper::start(folder.clone(), skipped, move || clock.now())
 }
 
@@ -253,7 +263,8 @@ async fn deploy(
 ) -> Result<Deployment, Failure> {
     let clock = recorder.clock().clone();
     let start = move || {
-        let (began, clock) = (Instant::now(), Arc::clone(&recorder));
+        let began = Instant::now();
+        let clock = Arc::clone(&recorder);
         let on_wait = |what| show_wait(&*sink, Duration::from_nanos(recorder.now().0), began, what);
         launch(settings, Arc::new(move || clock.now()), &on_wait)
             .inspect(|deployment| deployment.time_restarts_by(Arc::clone(&recorder)))
@@ -293,7 +304,8 @@ fn worker_context(
     recorder: Arc<Recorder>,
     observers: ClientObservers,
 ) -> WorkerContext {
-    let (system, addresses) = (deployment.tested_system().clone(), deployment.client_addresses());
+    let system = deployment.tested_system().clone();
+    let addresses = deployment.client_addresses();
     let stays = affinity::judges_sessions(
         workload,
         plan.consistency.as_deref(),

@@ -68,7 +68,8 @@ fn write_hosts(run: &RunContext<'_>) -> Result<(), Failure> {
         return Ok(());
     }
     for host in hosts.iter().filter(|host| host.dropped_datagrams > 0) {
-        let (name, dropped) = (&host.name, host.dropped_datagrams);
+        let name = &host.name;
+        let dropped = host.dropped_datagrams;
         run.warn(format!(
             "the host {name} dropped datagrams that lacked this run's key or came twice: {dropped}"
         ));
@@ -101,7 +102,9 @@ fn warn_of_failing_probe(run: &RunContext<'_>) {
     for kind in run.observer.kinds.iter().filter(|kind| kind.is_polled && nodes.is_probe_a_program)
     {
         let is_failing = |node| live.contains(node) && kind.view.status(*node).is_none();
-        if let Some(why) = kind.view.last_error().filter(|_| kind.nodes.iter().any(is_failing)) {
+        if let Some(why) = kind.view.last_error()
+            && kind.nodes.iter().any(is_failing)
+        {
             run.warn(format!("a role was unknown at the end of the run; {why}"));
         }
     }

@@ -36,7 +36,8 @@ pub(super) async fn work(
     drivers: &Drivers,
     moments: Option<&RunMoments>,
 ) -> Result<(EndReason, Option<PlayedSchedule>), Failure> {
-    let (workers, interrupted) = (run.load.workers(run)?, run.signals.reached(1));
+    let workers = run.load.workers(run)?;
+    let interrupted = run.signals.reached(1);
     let ready = tokio::select! {
         ready = prepare(workers) => ready,
         // The work then ends at once.
@@ -113,7 +114,8 @@ fn spawn_workers(
     stopped: &watch::Receiver<bool>,
 ) -> JoinSet<Result<(), RecordError>> {
     let plan = run.plan;
-    let mut workers: JoinSet<_> = ready.into_iter().map(|one| one.run(stopped.clone())).collect();
+    let mut workers: JoinSet<_> =
+        ready.into_iter().map(|worker| worker.run(stopped.clone())).collect();
     if plan.has_brief_rounds() && run.workload.is_key_value() && plan.tuning().follows_handovers {
         let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
         let repeats_values = plan.workload == "register" && plan.consistency.is_none();
@@ -137,8 +139,10 @@ fn spawn_nemesis(
 ) -> JoinHandle<PlayedSchedule> {
     let schedule = run.plan.schedule.clone();
     let rounds = run.plan.rounds.clone();
-    let (repeats, budget) = (run.plan.repeat_ineffective, run.plan.fault_budget);
-    let (mut playback, settings) = (run.plan.playback(), run.plan.schedule_settings());
+    let repeats = run.plan.repeat_ineffective;
+    let budget = run.plan.fault_budget;
+    let mut playback = run.plan.playback();
+    let settings = run.plan.schedule_settings();
     playback.election = run.plan.has_brief_rounds().then_some(run.plan.election);
     let hooks = run.nemesis_hooks.clone();
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())
@@ -147,7 +151,8 @@ fn spawn_nemesis(
         .with_shares(run.plan.shares.clone())
         .with_timed_faults(run.plan.timed_faults().to_vec());
     let has_rounds = extension::has_rounds(run.plan);
-    let (mut stopped, wait) = (stopped.clone(), extension::schedule_wait(run.plan));
+    let mut stopped = stopped.clone();
+    let wait = extension::schedule_wait(run.plan);
     tokio::spawn(run.plan.system().own_classes().scope(async move {
         tokio::select! {
             biased;
@@ -190,7 +195,8 @@ async fn await_end(
     let fail_fast = run.options.fail_fast;
     let mut watching = fail_fast && run.load.has_history();
     let broken_assertion = Arc::clone(&run.collector).violation();
-    let (leak, not_a_client) = (run.audits.leak(), run.notes.not_a_client());
+    let leak = run.audits.leak();
+    let not_a_client = run.notes.not_a_client();
     tokio::pin!(end, interrupted, watch_nodes, watch, leak, not_a_client, broken_assertion);
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let mut checks = tokio::time::interval(CHECK_INTERVAL);

@@ -167,7 +167,8 @@ impl RustClient {
     /// Reports a mistake of the client itself. The run can then not be valid.
     fn finding(&self, code: &'static str, what: String, op: &Invocation) -> ClientError {
         let text = format!("{what}{}`{}`", records::WHEN_ASKED, op.fields());
-        let (node, stderr_lines) = (self.asked, Vec::new());
+        let node = self.asked;
+        let stderr_lines = Vec::new();
         self.notes.finding(Finding {
             node,
             what,

@@ -57,7 +57,8 @@ impl Test {
     /// Tests a built-in system; see `harness list systems`.
     pub fn built_in(name: &str) -> Self {
         let mut request = Request::default();
-        (request.system, request.min_time) = (name.to_owned(), Some(request.time));
+        request.system = name.to_owned();
+        request.min_time = Some(request.time);
         Self {
             request,
             subject: Subject::default(),
@@ -137,13 +138,17 @@ impl Test {
     /// Sets how long the clients work at least, by default 30 s. A run that has tested too little goes on.
     pub fn min_time(self, time: Duration) -> Self {
         self.configure(|request| {
-            (request.time, request.min_time) = (Request::default().time, Some(time))
+            request.time = Request::default().time;
+            request.min_time = Some(time);
         })
     }
 
     /// Sets how long the clients work exactly.
     pub fn time(self, time: Duration) -> Self {
-        self.configure(|request| (request.time, request.min_time) = (time, None))
+        self.configure(|request| {
+            request.time = time;
+            request.min_time = None;
+        })
     }
 
     /// Sets how long a client may take for one operation, before its outcome counts as unknown.

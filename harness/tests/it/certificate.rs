@@ -13,8 +13,11 @@ fn replay(history: &str, certificate: &str) -> Result<(), String> {
     let parse = |text: &str| -> Vec<Value> {
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     };
-    let (history, certificate) = (parse(history), parse(certificate));
-    let (mut open, mut calls, mut due) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+    let history = parse(history);
+    let certificate = parse(certificate);
+    let mut open = BTreeMap::new();
+    let mut calls = BTreeMap::new();
+    let mut due = BTreeSet::new();
     for event in &history[1..] {
         let process = event["process"].as_u64().unwrap();
         if event["type"] == "invoke" {
@@ -31,13 +34,15 @@ fn replay(history: &str, certificate: &str) -> Result<(), String> {
         }
     }
     for line in &certificate[1..] {
-        let (mut state, mut now) = (history[0]["initial"].clone(), 0);
+        let mut state = history[0]["initial"].clone();
+        let mut now = 0;
         for index in line["order"].as_array().unwrap() {
             let index = index.as_u64().unwrap();
             let (call, answer) = calls.remove(&index).ok_or("an operation twice, or none")?;
             let end = answer.map_or(u64::MAX, |answer| answer["time"].as_u64().unwrap());
             now = now.max(call["time"].as_u64().unwrap());
-            let (input, cas) = (&call["value"], call["f"] == "cas");
+            let input = &call["value"];
+            let cas = call["f"] == "cas";
             let fits = match call["f"].as_str().unwrap() {
                 "read" => answer.is_none_or(|answer| answer["value"] == state),
                 "cas" => answer.is_none_or(|a| (a["type"] == "ok") == (state == input[0])),
@@ -76,7 +81,8 @@ fn drawn(seed: u64, operations: usize) -> String {
         let client = ready[below(ready.len() as u64) as usize];
         let from = free[client].max(effect.saturating_sub(1 + below(40))) + 1;
         let to = effect + 1 + below(40);
-        let (key, value) = (below(3), json!(below(4)));
+        let key = below(3);
+        let value = json!(below(4));
         let state = store.get(&key).cloned().unwrap_or_default();
         let (f, input) = match below(8) {
             0..3 => ("read", Value::Null),
@@ -129,7 +135,9 @@ fn drawn(seed: u64, operations: usize) -> String {
 #[test]
 fn certificates_can_be_replayed_by_anybody() {
     let place = Place::new();
-    let (mut unknown, mut deletes, mut mismatches) = (0, 0, 0);
+    let mut unknown = 0;
+    let mut deletes = 0;
+    let mut mismatches = 0;
     for seed in 0..40 {
         let text = drawn(seed, 20 + 4 * seed as usize);
         unknown += text.matches("\"info\"").count();
@@ -164,7 +172,8 @@ fn the_replayer_refuses_what_is_not_a_certificate() {
         assert!(good.contains(from), "{good}");
         assert!(replay(&text, &good.replace(from, to)).is_err(), "{what}");
     }
-    let (three, seven) = (read_after_two_writes("3"), read_after_two_writes("7"));
+    let three = read_after_two_writes("3");
+    let seven = read_after_two_writes("7");
     assert!(replay(&three, &good).is_err() && replay(&seven, &good).is_ok());
 }
 

@@ -223,7 +223,8 @@ fn nobody_is_accused_on_an_assumption() {
 
 #[test]
 fn reading_stops_at_the_memory_limit() {
-    let (place, value) = (Place::new(), "x".repeat(10_000));
+    let place = Place::new();
+    let value = "x".repeat(10_000);
     let event = |n| {
         format!(
             r#"{{"index":{n},"time":{n},"process":{n},"type":"invoke","f":"write","value":"{value}"}}"#

@@ -88,8 +88,8 @@ fn every_answer_and_every_error_is_one_line_of_json() {
 async fn relay_until(listener: TcpListener, node: String, marker: String) {
     while let Ok((mut client, _)) = listener.accept().await {
         let mut node = TcpStream::connect(&node).await.unwrap();
-        let ((mut from_client, mut to_client), (mut from_node, mut to_node)) =
-            (client.split(), node.split());
+        let (mut from_client, mut to_client) = client.split();
+        let (mut from_node, mut to_node) = node.split();
         let mut requests = Vec::new();
         let forward = async {
             let mut sent = 0;
@@ -140,7 +140,8 @@ fn a_lock_passes_on_and_its_old_token_is_refused() {
     let write =
         |token: &str| place.harness(&format!("{client} txn --if-held door={token} put a 1")).code;
     let first = lock();
-    let (old, second) = (token(&first), lock());
+    let old = token(&first);
+    let second = lock();
     assert_eq!(write(&old), 0);
     first.signal(Signal::SIGINT);
     assert_eq!([write(&token(&second)), write(&old)], [0, 1]);
@@ -148,7 +149,8 @@ fn a_lock_passes_on_and_its_old_token_is_refused() {
 
 #[test]
 fn a_start_that_fails_leaves_no_directory() {
-    let (place, taken) = (Place::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let place = Place::new();
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap();
     let left = place.harness(&format!("node --id 1 --data new/data --listen-client {taken}"));
     assert!(left.stderr.contains("cannot listen"), "{left:?}");

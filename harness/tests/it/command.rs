@@ -19,7 +19,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 /// The `PATH` of all commands. It prefers the system's Python if that can run the examples: the tests start hundreds of
 /// interpreters, and each takes several times as long through a version manager such as pyenv.
 pub(crate) static PATH: LazyLock<String> = LazyLock::new(|| {
-    let (python, usual) = ("/usr/bin/python3", std::env::var("PATH").unwrap());
+    let python = "/usr/bin/python3";
+    let usual = std::env::var("PATH").unwrap();
     let check = ["-c", "import sys; sys.exit(sys.version_info < (3, 11))"];
     if !Command::new(python).args(check).status().is_ok_and(|status| status.success()) {
         return usual;
@@ -220,7 +221,8 @@ pub(crate) fn code_blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 /// Makes the kernel forbid network namespaces to `command`. In its own user namespace, a process
 /// can set the limit of network namespaces to zero.
 fn forbid_namespaces(command: &mut Command) {
-    let (user, group) = (nix::unistd::geteuid(), nix::unistd::getegid());
+    let user = nix::unistd::geteuid();
+    let group = nix::unistd::getegid();
     let files = [
         ("/proc/self/setgroups", "deny".to_owned()),
         ("/proc/self/uid_map", format!("{user} {user} 1")),

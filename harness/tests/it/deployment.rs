@@ -32,7 +32,9 @@ pub(crate) fn paths(folder: &Path, nodes: u16) -> BTreeMap<NodeId, NodePaths> {
         let place = folder.join(node.to_string());
         std::fs::create_dir_all(&place).unwrap();
         let file = |name: &str| place.join(name);
-        let (log, data, marks) = (file("log"), file("data"), file("marks"));
+        let log = file("log");
+        let data = file("data");
+        let marks = file("marks");
         (node, NodePaths { log, data, marks, clock: file("clock") })
     };
     (1..=nodes).map(NodeId).map(of).collect()
@@ -174,7 +176,8 @@ async fn a_killed_node_comes_back_with_its_data_on_other_ports() {
     let mut client = cluster.client(Route::Leader);
     assert_eq!(eventually(&mut *client, write("k", 7)).await, KvAnswer::Done);
     let leader = cluster.leader().await;
-    let (pid, address) = (cluster.process(leader), deployment.address(leader));
+    let pid = cluster.process(leader);
+    let address = deployment.address(leader);
 
     let sighting = deployment.kill(leader).unwrap();
     assert_eq!((sighting.node, sighting.state), (leader, ProcessState::Gone));

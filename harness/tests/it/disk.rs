@@ -130,7 +130,8 @@ fn without_fuse_the_run_is_refused_with_a_hint() {
     }
     let refused = std::thread::spawn(|| {
         IdMaps::new().enter().unwrap();
-        let (from, none) = (Some("/dev/null"), None::<&str>);
+        let from = Some("/dev/null");
+        let none = None::<&str>;
         mount(from, "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
         Place::new().harness("run --faults disk-slow --time 5s")
     });
@@ -154,8 +155,10 @@ fn an_ordinary_user_gets_disk_faults() {
     }
     let run = std::thread::spawn(|| {
         IdMaps::new().enter().unwrap();
-        let (place, none) = (Place::new(), None::<&str>);
-        let (here, open) = (place.directory.path(), std::fs::Permissions::from_mode(0o777));
+        let place = Place::new();
+        let none = None::<&str>;
+        let here = place.directory.path();
+        let open = std::fs::Permissions::from_mode(0o777);
         mount(Some("tmpfs"), here, Some("tmpfs"), MsFlags::empty(), Some("mode=777")).unwrap();
         mknod(&here.join("fuse"), SFlag::S_IFCHR, Mode::empty(), makedev(10, 229)).unwrap();
         std::fs::set_permissions(here.join("fuse"), open).unwrap();

@@ -55,7 +55,8 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
     }
     let place = Place::new();
     place.valid(&format!("{RUN} --faults kill,pause,partition"));
-    let (verdict, plan) = (value(&place, "verdict.json"), value(&place, "plan.json"));
+    let verdict = value(&place, "verdict.json");
+    let plan = value(&place, "plan.json");
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
         assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
@@ -130,7 +131,8 @@ fn etcd_survives_where_namespaces_are_forbidden() {
     place.file("my.toml", SCHEDULE);
     let words = format!("{RUN} --schedule my.toml");
     let left = place.valid_by("results", || place.harness_without_namespaces(&words));
-    let (verdict, plan) = (value(&place, "verdict.json"), value(&place, "plan.json"));
+    let verdict = value(&place, "verdict.json");
+    let plan = value(&place, "plan.json");
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
         assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
     }
@@ -180,7 +182,8 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
         run.join().unwrap()
     });
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
-    let (verdict, plan) = (value(&place, "verdict.json"), value(&place, "plan.json"));
+    let verdict = value(&place, "verdict.json");
+    let plan = value(&place, "plan.json");
     let crashes = check(&verdict, "crashes");
     assert_eq!(crashes["verdict"], "invalid");
     let said = crashes["message"].as_str().unwrap();

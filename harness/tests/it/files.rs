@@ -56,7 +56,8 @@ fn programs_get_one_document_a_line() {
     assert_eq!(left.code, 1, "{left:?}");
     let documents: Vec<Value> =
         left.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let told: Vec<_> = documents.iter().map(|one| (&one["run"], &one["verdict"])).collect();
+    let told: Vec<_> =
+        documents.iter().map(|document| (&document["run"], &document["verdict"])).collect();
     let expected = [("good.jsonl", "valid"), ("text", "error"), ("bad.jsonl", "invalid")]
         .map(|(name, verdict)| (Value::from(name), Value::from(verdict)));
     assert_eq!(told, expected.iter().map(|(name, verdict)| (name, verdict)).collect::<Vec<_>>());
@@ -87,7 +88,8 @@ fn output_flags_mean_the_same_everywhere() {
     assert_eq!(help("run"), help("check"));
     assert_eq!(help("run"), help("simulate"));
     for words in ["check good.jsonl", "simulate --seed 1 --nodes 3 --seconds 10"] {
-        let (loud, quiet) = (place.harness(words), place.harness(&format!("{words} -q")));
+        let loud = place.harness(words);
+        let quiet = place.harness(&format!("{words} -q"));
         assert_eq!((quiet.stderr.as_str(), loud.code), ("", quiet.code));
         assert_eq!(loud.stdout.is_empty(), quiet.stdout.is_empty(), "it silences stderr only");
     }

@@ -93,7 +93,7 @@ files.conf = "{node} in {folder}"
                 .as_array()
                 .unwrap()
                 .iter()
-                .map(|one| one["name"].clone()),
+                .map(|check| check["name"].clone()),
         )
     };
     valid(&place, words);

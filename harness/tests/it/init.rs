@@ -133,10 +133,12 @@ fn the_rust_client_runs() {
 fn every_real_server_is_written_with_all_its_files() {
     let servers = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/servers");
     let names = |folder: &Path| -> BTreeSet<String> {
-        let files = std::fs::read_dir(folder).unwrap().flatten().filter(|one| one.path().is_file());
-        files.map(|one| one.file_name().into_string().unwrap()).collect()
+        let files =
+            std::fs::read_dir(folder).unwrap().flatten().filter(|entry| entry.path().is_file());
+        files.map(|entry| entry.file_name().into_string().unwrap()).collect()
     };
-    let (place, mut written) = (Place::new(), BTreeSet::new());
+    let place = Place::new();
+    let mut written = BTreeSet::new();
     for name in names(&servers).iter().filter_map(|file| file.strip_suffix(".toml")) {
         assert_eq!(place.harness(&format!("init {name} --example {name}")).code, 0, "{name}");
         written.extend(names(&place.directory.path().join(name)));

@@ -13,7 +13,8 @@ fn check_endless(flags: &str, start: &[u8], repeated: &[u8]) -> Left {
     let mut command = place.command(&format!("check - {flags}"));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
-    let (mut input, block) = (child.stdin.take().unwrap(), repeated.repeat(1 << 14));
+    let mut input = child.stdin.take().unwrap();
+    let block = repeated.repeat(1 << 14);
     input.write_all(start).unwrap();
     // The number of blocks only ends a test that has failed.
     let has_ended = (0..100_000).any(|_| input.write_all(&block).is_err());

@@ -200,7 +200,8 @@ fn run(place: &Place, workload: &str, words: &str) -> (i32, Value) {
 fn last_change_and_first_final_read(place: &Place) -> (Duration, Duration) {
     let history = place.read("results/latest/history.jsonl");
     let events = history.lines().skip(1).map(|line| serde_json::from_str(line).unwrap());
-    let (mut last, mut first) = (Duration::ZERO, Duration::MAX);
+    let mut last = Duration::ZERO;
+    let mut first = Duration::MAX;
     for event in events.filter(|event: &Value| event["type"] == "invoke") {
         let time = Duration::from_nanos(event["time"].as_u64().unwrap());
         match event["value"] == "final" {

@@ -43,8 +43,11 @@ fn a_torn_record_is_found_remembered_and_replayed() {
     let shared = json(&place, "results/moments.json");
     let catalog = shared["systems"].as_object().unwrap().values().next().unwrap();
     assert!(catalog["during write log"]["seen"].as_u64() > Some(0), "{shared}");
-    let is_remembered =
-        catalog.as_object().unwrap().values().any(|one| one["struck"] != serde_json::json!({}));
+    let is_remembered = catalog
+        .as_object()
+        .unwrap()
+        .values()
+        .any(|moment| moment["struck"] != serde_json::json!({}));
     let count = |file: &Value| file["strikes"].as_array().map_or(0, Vec::len);
     // A power loss may tear a record before any strike, or while a recorded strike waits for its moment.
     assert!(!has_struck || (is_remembered && count(&found) > 0), "{found}\n{shared}");

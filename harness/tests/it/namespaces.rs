@@ -307,7 +307,7 @@ fn users_of(networks: &BTreeSet<&str>) -> Vec<String> {
         std::fs::read_link(place.join("ns/net"))
             .is_ok_and(|to| networks.contains(to.to_str().unwrap_or_default()))
     };
-    let named = processes.map(|one| one.path()).filter(|place| is_in(place));
+    let named = processes.map(|process| process.path()).filter(|place| is_in(place));
     named.map(|place| place.display().to_string()).collect()
 }
 

@@ -113,7 +113,8 @@ fn a_schedule_must_name_an_existing_node_and_its_pass_is_proved() {
     assert!(place.harness(run).stderr.contains("there is no n4"));
     place.file("s.toml", schedule("n2"));
     let verdict = document(&place.valid(&format!("{run} --min-time 1s --prove --json")));
-    let planted = verdict["checks"].as_array().unwrap().iter().find(|one| one["name"] == "planted");
+    let planted =
+        verdict["checks"].as_array().unwrap().iter().find(|check| check["name"] == "planted");
     assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
     assert_eq!(place.harness("shrink results/latest").code, 254);
 }

@@ -50,7 +50,8 @@ impl Shell {
 
     fn harness(&mut self, line: &str, shown: &[&str]) {
         let (words, job) = line.split_once(" & ").map_or((line, None), |(a, b)| (a, Some(b)));
-        let (words, host) = (words.split(" 2>>").next().unwrap(), &self.host);
+        let words = words.split(" 2>>").next().unwrap();
+        let host = &self.host;
         let words = match words.split_once(' ').unwrap() {
             ("node", _) => format!("{words} --parent-death-signal"),
             ("client", rest) => {

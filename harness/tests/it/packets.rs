@@ -40,7 +40,8 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
 }
 
 fn assert_tshark_reads_the_capture(place: &Place) {
-    let fields = ["frame.interface_name", "ip.src_host", "_ws.malformed"].map(|one| ["-e", one]);
+    let fields =
+        ["frame.interface_name", "ip.src_host", "_ws.malformed"].map(|field| ["-e", field]);
     let mut tshark = std::process::Command::new("tshark");
     // Names come from the file alone. The store's ports are random, so no protocol is guessed from them.
     tshark.args([
@@ -81,7 +82,7 @@ fn a_client_reaches_only_what_the_file_allows() {
         .file("udp.toml", format!("{}reach = [\"localhost:{allowed}\"]\n", place.read("udp.toml")));
     let service = ports[0].try_clone().unwrap();
     std::thread::spawn(move || {
-        service.incoming().flatten().for_each(|mut one| drop(one.write(b"hi")))
+        service.incoming().flatten().for_each(|mut stream| drop(stream.write(b"hi")))
     });
     place.valid("run --system udp.toml --faults none --clients 2 --rate 200 --min-time 100ms");
     let log = place.read("results/latest/clients.log");
@@ -94,11 +95,10 @@ fn a_client_reaches_only_what_the_file_allows() {
 /// The node needs a reboot to remove its lock, and its probe never ends by itself.
 #[test]
 fn a_node_and_its_probe_return_on_a_new_machine() {
-    let Some(place) =
-        place_to_run().filter(|_| has_root("disk faults in namespaces") && has_disks())
-    else {
+    let Some(place) = place_to_run() else { return };
+    if !has_root("disk faults in namespaces") || !has_disks() {
         return;
-    };
+    }
     let boot = "$(cat /proc/sys/kernel/random/boot_id)";
     let start = format!(
         "mkdir /run/store /dev/shm/store /tmp/store && echo {boot} >>$HARNESS_HERE/node.boots && \

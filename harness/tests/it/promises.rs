@@ -18,8 +18,10 @@ fn script(place: &Place, name: &str, body: &str) {
 fn verdicts(place: &Place) -> String {
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     let checks = verdict["checks"].as_array().unwrap().iter();
-    Vec::from_iter(checks.map(|one| format!("{} {}", one["name"], one["verdict"]).replace('"', "")))
-        .join(", ")
+    Vec::from_iter(
+        checks.map(|check| format!("{} {}", check["name"], check["verdict"]).replace('"', "")),
+    )
+    .join(", ")
 }
 
 #[test]

@@ -113,7 +113,8 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
         violation.explanation.as_mut().unwrap().circumstances.clear();
         violation
     };
-    let (whole, again) = (violation(RUN), violation(&format!("{RUN}/counterexample.jsonl")));
+    let whole = violation(RUN);
+    let again = violation(&format!("{RUN}/counterexample.jsonl"));
     assert_eq!(whole.operations.len(), 2);
     let first = "30 operations that began earlier are left out; by then the value had reached 30.";
     assert_eq!(whole.sentences[0], first);

@@ -31,7 +31,8 @@ fn written(place: &Place, words: &str) -> String {
 #[test]
 fn a_run_with_a_cut_or_missing_file_is_reported() {
     for name in FILES {
-        let (place, path) = (place(), format!("results/old/{name}"));
+        let place = place();
+        let path = format!("results/old/{name}");
         let text = place.read(&path);
         place.file(&path, &text.as_bytes()[..text.len() / 3]);
         assert!(written(&place, "results/old").contains("<title>INVALID: "), "{name}");
@@ -51,10 +52,8 @@ fn an_exported_history_is_judged_and_reported_like_the_original() {
     let place = place();
     place.file("h.edn", written(&place, "results/old --as edn"));
     let verdict = |words| serde_json::from_str::<Value>(&place.harness(words).stdout).unwrap();
-    let (original, exported) = (
-        verdict("check results/old/history.jsonl --json"),
-        verdict("check h.edn --independent --json"),
-    );
+    let original = verdict("check results/old/history.jsonl --json");
+    let exported = verdict("check h.edn --independent --json");
     assert_eq!(original["checks"][0]["message"], exported["checks"][0]["message"]);
     assert_eq!(original["counts"]["read"], exported["counts"]["read"]);
     let checked = place.harness("check h.edn --independent").stdout;

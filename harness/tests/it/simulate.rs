@@ -37,7 +37,8 @@ fn a_broken_promise_is_invalid_and_shrinks_to_a_few_actions() {
 
 #[test]
 fn relays_change_the_run_and_their_bug_is_found() {
-    let (place, words) = (Place::new(), "simulate --seed 1 --nodes 5 --seconds 60");
+    let place = Place::new();
+    let words = "simulate --seed 1 --nodes 5 --seconds 60";
     let [direct, relayed] =
         ["", " --relays 2"].map(|flag| place.harness(&format!("{words}{flag} --verbose")));
     assert!(

@@ -89,7 +89,8 @@ fn looks_stopped(pid: i32) -> usize {
 
 #[test]
 fn a_server_behind_a_shell_may_shut_down_until_it_is_killed() {
-    let (folder, supervisor) = (Folder::new(), supervisor());
+    let folder = Folder::new();
+    let supervisor = supervisor();
     for (node, wrapper, is_killed) in [(1, "", false), (2, "setsid", false), (3, "env -i", true)] {
         let go = folder.path().join(format!("go{node}"));
         let save = format!(
@@ -128,9 +129,11 @@ fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
     supervisor.await_ready(pid, PATIENCE).unwrap();
     let ration = CpuShare { run_ms: 20, stop_ms: 80 };
     assert_eq!(supervisor.ration(NodeId(1), Some(ration)).unwrap(), pid);
-    let (mut stopped, mut looks) = (0, 0);
+    let mut stopped = 0;
+    let mut looks = 0;
     let is_mostly_stopped = comes_true(|| {
-        (stopped, looks) = (stopped + looks_stopped(pid), looks + 50);
+        stopped += looks_stopped(pid);
+        looks += 50;
         (looks / 2..looks).contains(&stopped)
     });
     assert!(is_mostly_stopped, "stopped in {stopped} of {looks} looks");
@@ -164,7 +167,8 @@ fn pauses_and_kills_reach_children_in_sessions_of_their_own() {
 fn files_to_sweep_are_gone_with_the_processes() {
     let folder = Folder::new();
     let supervisor = supervisor();
-    let (early, late) = (folder.path().join("early"), folder.path().join("late"));
+    let early = folder.path().join("early");
+    let late = folder.path().join("late");
     std::fs::write(&early, "").unwrap();
     supervisor
         .remove_at_end(vec![early.clone(), late.clone(), folder.path().join("never")])

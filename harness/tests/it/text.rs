@@ -59,7 +59,8 @@ fn names_and_contents_of_files_stay_text() {
 
 /// Returns both ends of a new terminal: the one that shows output, and the one that a program writes to.
 fn open_terminal() -> (File, File) {
-    let (mut screen, mut terminal) = (0, 0);
+    let mut screen = 0;
+    let mut terminal = 0;
     // SAFETY: both pointers are valid, the others may be null, and the new descriptors have no other owner.
     unsafe {
         assert_eq!(
@@ -78,7 +79,8 @@ fn a_terminal_gets_only_the_colours_of_the_harness() {
     command.env("TERM", "xterm").env_remove("NO_COLOR").stderr(terminal).status().unwrap();
     drop(command);
     // A terminal passes output on in pieces, even after the process has ended. Reading fails once it is closed and empty.
-    let (mut shown, mut piece) = (String::new(), [0; 4096]);
+    let mut shown = String::new();
+    let mut piece = [0; 4096];
     while !shown.contains("cannot read a\\u{1b}[36mb")
         && let Ok(length @ 1..) = screen.read(&mut piece)
     {

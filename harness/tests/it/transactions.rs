@@ -56,7 +56,8 @@ fn history_of<'a>(workload: &str, transactions: impl Iterator<Item = &'a str>) -
 
 #[test]
 fn every_kind_of_anomaly_is_explained_in_plain_words() {
-    let (place, mut screens) = (Place::new(), String::new());
+    let place = Place::new();
+    let mut screens = String::new();
     for case in include_str!("../../testdata/anomalies.txt").split("\n\n").skip(1) {
         let mut lines = case.lines();
         let words: Vec<&str> = lines.next().unwrap().split(' ').collect();
@@ -66,7 +67,9 @@ fn every_kind_of_anomaly_is_explained_in_plain_words() {
         let document = document(&place.harness(&format!("{command} --json")));
         let violations = document["checks"][0]["violations"].as_array().expect(case);
         let name = format!("known as {},", words[0]);
-        let number = violations.iter().position(|one| one["sentences"].to_string().contains(&name));
+        let number = violations
+            .iter()
+            .position(|violation| violation["sentences"].to_string().contains(&name));
         screens += &format!("==== {}\n", words[0]);
         match number.unwrap_or_else(|| panic!("{case}\n{violations:#?}")) {
             0 => {
@@ -121,7 +124,8 @@ fn a_counterexample_holds_only_the_transactions_of_the_cycle() {
     assert_eq!(file.lines().count(), 5, "two transactions of three: {file}");
     let again = place.harness(&format!("check {RUN}/counterexample.jsonl --json"));
     assert_eq!(again.code, 1, "{again:?}");
-    let (whole, again) = (&whole["checks"][0], &document(&again)["checks"][0]);
+    let whole = &whole["checks"][0];
+    let again = &document(&again)["checks"][0];
     assert_eq!(again["promise"], "serializable");
     for part in ["sentences", "cycle"] {
         assert_eq!(again["violations"][0][part], whole["violations"][0][part]);

@@ -31,14 +31,12 @@ impl RunCommand {
         let typed = matches.as_ref().and_then(|matches| matches.subcommand_matches("run"));
         let typed =
             typed.ok_or_else(|| Failure::usage("`--jobs` needs the command `harness run`"))?;
-        let text = |value: &OsStr| {
-            let refuse = || {
-                Failure::usage(format!(
-                    "`--jobs` needs arguments in UTF-8, not {}",
-                    value.display()
-                ))
-            };
-            value.to_str().map(str::to_owned).ok_or_else(refuse)
+        let text = |value: &OsStr| match value.to_str() {
+            Some(text) => Ok(text.to_owned()),
+            None => Err(Failure::usage(format!(
+                "`--jobs` needs arguments in UTF-8, not {}",
+                value.display()
+            ))),
         };
         let mut command = Self::default();
         for flag in RunArgs::augment_args(clap::Command::new("run")).get_arguments() {

@@ -57,7 +57,9 @@ impl<T: Send + 'static> RunPool<T> {
             .enable_all()
             .build()
             .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
-        let (results, jobs, signals) = (results.to_owned(), jobs.into(), signals.clone());
+        let results = results.to_owned();
+        let jobs = jobs.into();
+        let signals = signals.clone();
         Ok(Self {
             running: JoinSet::new(),
             runtime,
@@ -176,7 +178,8 @@ async fn execute(
 
 /// Collects the output of a child, and passes on the request to stop.
 async fn output(mut child: Child, is_stopping: &mut watch::Receiver<bool>) -> io::Result<Output> {
-    let (stdout, stderr) = (read_all(child.stdout.take()), read_all(child.stderr.take()));
+    let stdout = read_all(child.stdout.take());
+    let stderr = read_all(child.stderr.take());
     let status = async {
         tokio::select! {
             status = child.wait() => return status,

@@ -57,13 +57,17 @@ impl Symptom {
     /// Returns whether both are the same failure. With equal reasons they are, however their messages are worded.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let has_same_reason = self.reason.is_some() && self.reason == other.reason;
-        let was = |new: &Self, old: &Self| new.released_kind.as_ref() == Some(&old.kind);
+        let has_same_kind = self.kind == other.kind
+            || self.released_kind.as_ref() == Some(&other.kind)
+            || other.released_kind.as_ref() == Some(&self.kind);
+        let may_have_same_file =
+            self.file == other.file || self.file.is_none() || other.file.is_none();
         // Earlier releases gave the report of a sanitizer the promise of any other crash.
         let has_same_promise = self.promise == other.promise || self.check == "crashes";
         self.check == other.check
             && has_same_promise
-            && (self.file == other.file || self.file.is_none() || other.file.is_none())
-            && (has_same_reason || self.kind == other.kind || was(self, other) || was(other, self))
+            && may_have_same_file
+            && (has_same_reason || has_same_kind)
     }
 }
 
@@ -206,10 +210,10 @@ pub(crate) fn failure_time(
         let answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
         answered.filter_map(|row| row.completed).max()
     });
-    let seen = observations.iter().filter(|one| {
+    let seen = observations.iter().filter(|observation| {
         // Before the end of the run, replica states are recorded only if they differ.
         matches!(
-            one.what,
+            observation.what,
             Observed::Unsafe { .. }
                 | Observed::Replica { .. }
                 | Observed::Exit { cause: ExitCause::Unexplained, .. }
@@ -218,7 +222,7 @@ pub(crate) fn failure_time(
     // A check runs at the end, long after the failure that it shows.
     let asserted = document.checks.iter().filter(|check| check.is(CheckName::Assertions));
     answers
-        .chain(seen.map(|one| one.time))
+        .chain(seen.map(|observation| observation.time))
         .chain(asserted.filter_map(|check| check.moment(0)))
         .min()
 }

@@ -32,11 +32,16 @@ impl Throttle {
 
     /// Takes in that a process of `running` runs has waited for `lost` out of `time`. Returns whether the limit fell.
     pub(crate) fn measure(&mut self, lost: Duration, time: Duration, running: usize) -> bool {
-        let (share, before) = (lost.div_duration_f64(time).min(1.0), self.limit);
-        self.lost_share += (share - self.lost_share) * time.div_duration_f64(MEMORY).min(1.0);
-        if self.lost_share.min(share) > STARVED {
+        let share = lost.div_duration_f64(time).min(1.0);
+        let before = self.limit;
+        let weight = time.div_duration_f64(MEMORY).min(1.0);
+        self.lost_share += (share - self.lost_share) * weight;
+        // The moving average and the latest measurement must agree.
+        let is_starved = self.lost_share.min(share) > STARVED;
+        let is_calm = self.lost_share.max(share) < CALM;
+        if is_starved {
             self.limit = (running * 3 / 4).clamp(1, before);
-        } else if self.lost_share.max(share) < CALM && running >= before {
+        } else if is_calm && running >= before {
             self.limit = self.jobs.min(before + 1);
         }
         self.limit < before

@@ -31,9 +31,9 @@ pub(crate) fn command() -> Command {
     let mut listing = String::new();
     for (heading, names) in COMMANDS {
         listing += &format!("{heading}:\n");
-        for one in names.split(' ').filter_map(|name| command.find_subcommand(name)) {
-            let about = one.get_about().map(ToString::to_string).unwrap_or_default();
-            listing += &format!("  {:<10}{about}\n", one.get_name());
+        for subcommand in names.split(' ').filter_map(|name| command.find_subcommand(name)) {
+            let about = subcommand.get_about().map(ToString::to_string).unwrap_or_default();
+            listing += &format!("  {:<10}{about}\n", subcommand.get_name());
         }
         listing += "\n";
     }
@@ -71,8 +71,11 @@ mod tests {
     fn every_command_and_every_flag_of_run_is_in_a_group() {
         let mut all = command();
         let help = all.render_help().to_string();
-        for one in all.get_subcommands().filter(|one| !one.is_hide_set()) {
-            assert!(help.contains(&format!("\n  {} ", one.get_name())), "{one}: {help}");
+        for subcommand in all.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+            assert!(
+                help.contains(&format!("\n  {} ", subcommand.get_name())),
+                "{subcommand}: {help}"
+            );
         }
         for flag in command().find_subcommand("run").unwrap().get_arguments() {
             assert!(flag.get_help_heading().is_some(), "{}", flag.get_id());

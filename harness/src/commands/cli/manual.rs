@@ -16,7 +16,8 @@ fn check_files(pattern: &str, check: impl Fn(&str, &str) -> Vec<Result<(), Strin
     let Some(listing) = listing.ok().filter(|listing| listing.status.success()) else {
         return writeln!(std::io::stderr(), "skipped: git cannot list the sources").unwrap();
     };
-    let (mut checked, mut errors) = (0, String::new());
+    let mut checked = 0;
+    let mut errors = String::new();
     for path in String::from_utf8(listing.stdout).unwrap().split_terminator('\0') {
         let Ok(text) = fs::read_to_string(Path::new(ROOT).join(path)) else { continue };
         for result in check(path, &text) {
@@ -30,7 +31,8 @@ fn check_files(pattern: &str, check: impl Fn(&str, &str) -> Vec<Result<(), Strin
 
 /// Splits a page into the text outside of code blocks and the text inside.
 fn prose_and_code(page: &str) -> [String; 2] {
-    let (mut parts, mut is_code) = ([String::new(), String::new()], false);
+    let mut parts = [String::new(), String::new()];
+    let mut is_code = false;
     for line in page.split_inclusive('\n') {
         if line.trim_start().starts_with("```") {
             is_code = !is_code;
@@ -43,13 +45,15 @@ fn prose_and_code(page: &str) -> [String; 2] {
 
 /// Returns the anchors that GitHub gives to the headings of a page.
 fn anchors(page: &str) -> Vec<String> {
-    let ([prose, _], mut anchors) = (prose_and_code(page), Vec::new());
+    let [prose, _] = prose_and_code(page);
+    let mut anchors = Vec::new();
     for heading in prose.lines().filter(|line| line.starts_with('#')) {
         let mut plain = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
         plain.retain(|c| c.is_alphanumeric() || "-_".contains(c));
         let numbered = (1..).map(|number| format!("{plain}-{number}"));
-        let free =
-            std::iter::once(plain.clone()).chain(numbered).find(|one| !anchors.contains(one));
+        let free = std::iter::once(plain.clone())
+            .chain(numbered)
+            .find(|candidate| !anchors.contains(candidate));
         anchors.extend(free);
     }
     anchors
@@ -59,7 +63,7 @@ fn check_link(page: &str, link: &str) -> Result<(), String> {
     let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
     let page = Path::new(ROOT).join(page);
     let target = if file.is_empty() { page } else { page.with_file_name(file) };
-    let has_anchor = |text: String| anchors(&text).iter().any(|one| one == anchor);
+    let has_anchor = |text: String| anchors(&text).iter().any(|defined| defined == anchor);
     let exists = if anchor.is_empty() {
         target.exists()
     } else {

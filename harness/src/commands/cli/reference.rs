@@ -21,7 +21,8 @@ fn describe(command: &mut Command, inherited: &[Arg], page: &mut String) {
     *page += &format!("\n## {name}\n\n{}.\n", command.get_about().unwrap());
     page.extend(command.get_before_help().map(|examples| format!("\n```text\n{examples}\n```\n")));
     let arguments: Vec<Arg> = command.get_arguments().cloned().collect();
-    let is_own = |argument: &&Arg| !inherited.iter().any(|one| one.get_id() == argument.get_id());
+    let is_own =
+        |argument: &&Arg| !inherited.iter().any(|global| global.get_id() == argument.get_id());
     let own = arguments.iter().filter(|argument| !argument.is_hide_set()).filter(is_own);
     let rows: String = own.map(row).collect();
     if !rows.is_empty() {
@@ -33,8 +34,10 @@ fn describe(command: &mut Command, inherited: &[Arg], page: &mut String) {
         .into_iter()
         .filter(|argument| argument.is_global_set() || argument.get_id() == "help")
         .collect();
-    let mut shown = Vec::from_iter(command.get_subcommands_mut().filter(|one| !one.is_hide_set()));
-    shown.sort_by_key(|one| one.get_display_order());
+    let mut shown = Vec::from_iter(
+        command.get_subcommands_mut().filter(|subcommand| !subcommand.is_hide_set()),
+    );
+    shown.sort_by_key(|subcommand| subcommand.get_display_order());
     for subcommand in shown {
         describe(subcommand, &inherited, page);
     }

@@ -93,7 +93,8 @@ impl BenchTarget {
         operation: BenchOperation,
         time: Duration,
     ) -> Result<BenchRound, Failure> {
-        let (start, timeout) = (Instant::now(), self.leader.timeout);
+        let start = Instant::now();
+        let timeout = self.leader.timeout;
         let shared = Arc::new(Mutex::new(BenchRound::default()));
         let mut tasks = JoinSet::new();
         for (mut number, mut client) in (0..).step_by(2).zip(self.clients.drain(..)) {
@@ -137,18 +138,18 @@ pub(super) async fn compare(
     ));
     let mut targets = vec![BenchTarget::connect(endpoints, clients).await?];
     if !etcd.is_empty() {
-        targets.push(
-            BenchTarget::connect(&Endpoints::new("etcd", etcd, endpoints.timeout)?, clients)
-                .await?,
-        );
+        let etcd = Endpoints::new("etcd", etcd, endpoints.timeout)?;
+        targets.push(BenchTarget::connect(&etcd, clients).await?);
     }
     if !printer.is_json {
         to_stdout("operation    system     per second    p50 ms    p99 ms  errors\n")?;
     }
     for (name, operation) in OPERATIONS {
         let mut results: Vec<Vec<BenchRound>> = targets.iter().map(|_| Vec::new()).collect();
-        for turn in (0..targets.len()).cycle().take(ROUNDS * targets.len()) {
-            results[turn].push(targets[turn].round(operation, time).await?);
+        for _ in 0..ROUNDS {
+            for (target, rounds) in targets.iter_mut().zip(&mut results) {
+                rounds.push(target.round(operation, time).await?);
+            }
         }
         for (target, rounds) in targets.iter().zip(&mut results) {
             rounds.sort_by(|a, b| a.per_second.total_cmp(&b.per_second));

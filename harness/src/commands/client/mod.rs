@@ -81,7 +81,8 @@ async fn dispatch(args: ClientArgs) -> Result<Exit, Failure> {
 }
 
 async fn status(endpoints: &Endpoints, printer: Printer) -> Result<Exit, Failure> {
-    let (mut nodes, mut has_answer) = (Vec::new(), false);
+    let mut nodes = Vec::new();
+    let mut has_answer = false;
     for address in &endpoints.addresses {
         let status = endpoints.system.probe(None, *address).status(endpoints.attempt()).await.ok();
         has_answer |= status.is_some();
@@ -137,10 +138,13 @@ async fn transact(
         StoreStep::Read(key) => Some(key),
         _ => None,
     });
-    let (mut text, mut reads) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut reads = Vec::new();
     for (key, entry) in keys.zip(&committed.reads) {
-        let missing = || format!("{} does not exist\n", key.escape_debug());
-        text += &entry.as_ref().map_or_else(missing, entry_line);
+        match entry {
+            Some(entry) => text += &entry_line(entry),
+            None => text += &format!("{} does not exist\n", key.escape_debug()),
+        }
         reads.push(read_json(key, entry.as_ref()));
     }
     let revision = committed.revision;

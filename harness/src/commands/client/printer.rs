@@ -33,7 +33,8 @@ pub(super) fn entry_json(entry: &StoreEntry) -> Value {
 
 /// Formats a key or a change as one line, with control characters escaped.
 pub(super) fn entry_line(entry: &StoreEntry) -> String {
-    let (key, revision) = (entry.key.escape_debug(), entry.revision);
+    let key = entry.key.escape_debug();
+    let revision = entry.revision;
     if is_deletion(entry) {
         format!("{key} deleted  (revision {revision})\n")
     } else {

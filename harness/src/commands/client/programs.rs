@@ -68,14 +68,17 @@ pub(super) async fn answer(endpoints: &Endpoints) -> Result<Exit, Failure> {
             to_stdout(&format!("{}\n", json!({"id": id, "type": "fail", "error": "unsupported"})))?;
             continue;
         };
-        let (invocation, deadline) = (Invocation { f, key, value }, settings.attempt * ATTEMPTS);
+        let invocation = Invocation { f, key, value };
+        let deadline = settings.attempt * ATTEMPTS;
         let completion = workloads::perform(workload, client.as_mut(), &invocation, deadline).await;
         let mut line = match &completion {
             Completion::Ok(value) => json!({"type": "ok", "value": value}),
             Completion::Fail { error } => json!({"type": "fail", "error": error}),
             Completion::Info { error } => json!({"type": "info", "error": error}),
         };
-        (line["id"], line["node"], line["reuse"]) = (id.into(), json!(client.node()), true.into());
+        line["id"] = id.into();
+        line["node"] = json!(client.node());
+        line["reuse"] = true.into();
         to_stdout(&format!("{line}\n"))?;
         if matches!(completion, Completion::Info { .. }) {
             // A new session keeps the open request apart from the next one.
@@ -100,8 +103,10 @@ async fn read_line<T: DeserializeOwned>() -> Result<Option<T>, Failure> {
 pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
     let address = *endpoints.addresses.first().ok_or_else(|| endpoints.failure("no node"))?;
     let mut probe = endpoints.system.probe(None, address);
-    let (mut last, mut printed) = (Value::Null, Instant::now());
-    let (mut digest, mut due) = (None, Instant::now());
+    let mut last = Value::Null;
+    let mut printed = Instant::now();
+    let mut digest = None;
+    let mut due = Instant::now();
     loop {
         let asked = Instant::now();
         if asked >= due {
@@ -123,7 +128,8 @@ pub(super) async fn role(endpoints: &Endpoints) -> Result<Exit, Failure> {
         };
         if line != last || printed.elapsed() >= ROLE_REPEAT {
             to_stdout(&format!("{line}\n"))?;
-            (last, printed) = (line, Instant::now());
+            last = line;
+            printed = Instant::now();
         }
         sleep(ROLE_POLL).await;
     }

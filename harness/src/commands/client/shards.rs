@@ -70,7 +70,9 @@ struct ShardRow {
 }
 
 /// The answers of the nodes, the one with the newest map first. Never empty.
-struct Listings(Vec<ListShardsResponse>);
+struct Listings {
+    answers: Vec<ListShardsResponse>,
+}
 
 pub(super) async fn execute(
     endpoints: &Endpoints,
@@ -104,7 +106,7 @@ pub(super) async fn execute(
         }
     };
     drop(progress);
-    let shard = listings.0[0].shards.iter().find(|shard| shard.group == group);
+    let shard = listings.newest().shards.iter().find(|shard| shard.group == group);
     let row = shard.map(|shard| listings.row(shard));
     let text =
         row.as_ref().map_or(format!("group {group} has handed its keys on again\n"), |row| {
@@ -159,6 +161,11 @@ pub(super) async fn leaderless(endpoints: &Endpoints, survey: &Survey) -> Vec<St
 }
 
 impl Listings {
+    /// Returns the answer with the newest map.
+    fn newest(&self) -> &ListShardsResponse {
+        &self.answers[0]
+    }
+
     /// Reads the listings. A cluster that has just been founded gets the time of one operation to agree on its map, and
     /// to elect the leaders of its shards.
     async fn await_leaders(endpoints: &Endpoints) -> Result<Self, Failure> {
@@ -166,7 +173,9 @@ impl Listings {
         loop {
             match Self::read(endpoints).await {
                 read if Instant::now() >= deadline => return read,
-                Ok(all) if all.0[0].shards.iter().all(|shard| all.row(shard).leader.is_some()) => {
+                Ok(all)
+                    if all.newest().shards.iter().all(|shard| all.row(shard).leader.is_some()) =>
+                {
                     return Ok(all);
                 }
                 Err(failure) if failure.exit == Exit::Usage => return Err(failure),
@@ -193,38 +202,42 @@ impl Listings {
             None => Err(Failure::usage("the cluster has no shards")
                 .hint("its nodes must be founded with `--shards`; `harness help scaling`")),
             Some(newest) if newest.version == 0 => Err(endpoints.failure("no node has a map yet")),
-            Some(_) => Ok(Self(listings)),
+            Some(_) => Ok(Self { answers: listings }),
         }
     }
 
     /// Describes the first shards without a leader.
     fn leaderless(&self) -> Vec<String> {
         let describe = |ShardPlacement { group, nodes, .. }: &ShardPlacement| {
-            let is_silent = |id: &&u64| self.0.iter().all(|listing| listing.node != **id);
+            let is_silent = |id: &&u64| self.answers.iter().all(|listing| listing.node != **id);
             let silent: Vec<&u64> = nodes.iter().filter(is_silent).collect();
             let line = format!("group {group} on nodes {nodes:?} has no leader");
-            match 2 * silent.len() >= nodes.len() {
-                true => format!("{line}: start nodes {silent:?}, even if they were removed"),
-                false => line,
+            let lacks_quorum = 2 * silent.len() >= nodes.len();
+            if lacks_quorum {
+                format!("{line}: start nodes {silent:?}, even if they were removed")
+            } else {
+                line
             }
         };
-        let shards = self.0[0].shards.iter().filter(|shard| self.row(shard).leader.is_none());
+        let shards = self.newest().shards.iter().filter(|shard| self.row(shard).leader.is_none());
         shards.take(LEADERLESS_MAX).map(describe).collect()
     }
 
     fn in_transit(&self) -> Option<&ShardPlacement> {
-        self.0[0].handover.as_ref()?.target.as_ref()
+        self.newest().handover.as_ref()?.target.as_ref()
     }
 
     /// Groups are numbered in the order of their handovers.
     fn has_completed(&self, group: u64) -> bool {
-        self.0[0].shards.iter().any(|shard| shard.group >= group)
+        self.newest().shards.iter().any(|shard| shard.group >= group)
             && self.in_transit().is_none_or(|target| target.group != group)
     }
 
     fn row(&self, shard: &ShardPlacement) -> ShardRow {
-        let replicas =
-            self.0.iter().flat_map(|node| node.replicas.iter().map(|one| (node.node, one)));
+        let replicas = self
+            .answers
+            .iter()
+            .flat_map(|listing| listing.replicas.iter().map(|replica| (listing.node, replica)));
         let leaders = replicas.filter(|(_, replica)| replica.group == shard.group && replica.leads);
         let (leader, replica) = leaders.max_by_key(|(_, replica)| replica.term).unzip();
         let text = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
@@ -242,12 +255,13 @@ impl Listings {
 
     /// Prints the table. The exit code is 1 if a shard has no leader.
     fn print(&self, printer: Printer) -> Result<Exit, Failure> {
-        let newest = &self.0[0];
+        let newest = self.newest();
         let rows: Vec<ShardRow> = newest.shards.iter().map(|shard| self.row(shard)).collect();
         let mut text = table(HEADINGS, rows.iter().map(ShardRow::cells));
         let mut handover = None;
         if let Some((status, target)) = newest.handover.as_ref().zip(self.in_transit()) {
-            let (source, target) = (status.source, self.row(target));
+            let source = status.source;
+            let target = self.row(target);
             let [group, from, until, nodes, ..] = target.cells();
             text += &format!(
                 "group {source} hands the keys from {from} until {until} over to group {group} on nodes {nodes}\n"

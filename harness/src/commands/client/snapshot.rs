@@ -24,7 +24,8 @@ pub(super) async fn execute(
     wait: Duration,
 ) -> Result<Exit, Failure> {
     endpoints.require_reference("snapshots")?;
-    let (mut lines, mut nodes) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut nodes = Vec::new();
     let mut is_unknown = false;
     for address in &endpoints.addresses {
         let _progress = Progress::start(false, busy("Writing", format!("a snapshot at {address}")));

@@ -42,7 +42,8 @@ pub(super) async fn watch(
                 for change in &batch.changes {
                     printer.print(&entry_line(change), &entry_json(change))?;
                 }
-                (from, was_answered) = (batch.through.saturating_add(1), true);
+                from = batch.through.saturating_add(1);
+                was_answered = true;
             }
             Err(error) if error.code == COMPACTED => {
                 let failure =
@@ -82,8 +83,8 @@ pub(super) async fn lock(
     let listen = |kind| {
         signal(kind).map_err(|e| Failure::environment(format!("cannot handle signals: {e}")))
     };
-    let (mut interrupt, mut terminate) =
-        (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
     let start = Instant::now();
     let lease =
         client.change(|store| store.grant(ttl.as_millis().try_into().unwrap_or(u32::MAX))).await?;
@@ -109,7 +110,8 @@ async fn hold(
     ttl: Duration,
     mut renewed: Instant,
 ) -> Result<(), Failure> {
-    let (mut token, mut is_first) = (None, true);
+    let mut token = None;
+    let mut is_first = true;
     loop {
         if token.is_none() {
             token = client.change(|store| store.acquire(name.to_owned(), lease)).await?;

@@ -95,8 +95,10 @@ mod tests {
 
     #[test]
     fn a_folder_arrives_without_the_files_of_the_host() {
-        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (inside, outside) = (RunFolder::at(from.path()), RunFolder::at(to.path()));
+        let from = tempfile::tempdir().unwrap();
+        let to = tempfile::tempdir().unwrap();
+        let inside = RunFolder::at(from.path());
+        let outside = RunFolder::at(to.path());
         fs::create_dir_all(from.path().join("nodes/n1/data")).unwrap();
         let private = fs::Permissions::from_mode(0o700);
         fs::set_permissions(from.path().join("nodes/n1/data"), private).unwrap();

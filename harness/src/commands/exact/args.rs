@@ -100,8 +100,9 @@ pub(crate) fn complete(typed: &RunArgs) -> Result<RunArgs, Failure> {
 /// Returns the exact run in `folder`. A replay that was stopped stands for its original, which goes on further.
 fn find_original(folder: RunFolder) -> Result<Option<Original>, Failure> {
     let Some(record) = Record::read(&folder)? else { return Ok(None) };
-    let earlier = record.replay.as_ref().filter(|_| record.stop.is_some());
-    if let Some(folder) = earlier.and_then(|replay| RunFolder::open(&replay.of).ok())
+    if record.stop.is_some()
+        && let Some(replay) = &record.replay
+        && let Ok(folder) = RunFolder::open(&replay.of)
         && let Some(record) = Record::read(&folder)?
     {
         return Ok(Some(Original { folder, record }));
@@ -110,18 +111,21 @@ fn find_original(folder: RunFolder) -> Result<Option<Original>, Failure> {
 }
 
 fn inherit(args: &mut RunArgs, original: Original) -> Result<(), Failure> {
-    let (exact, setup) = (&mut args.exact, &original.record.setup);
+    let exact = &mut args.exact;
+    let setup = &original.record.setup;
     exact.is_on = true;
     // A series of equal runs would be one sample.
     exact.new_timing |= args.count.is_some() || args.until_failure;
     args.replay = Some(original.folder.root().to_owned());
-    exact.kernel =
-        exact.kernel.take().or(Some(original.record.kernel.clone()).filter(|one| one.is_file()));
+    if exact.kernel.is_none() && original.record.kernel.is_file() {
+        exact.kernel = Some(original.record.kernel.clone());
+    }
     if exact.new_timing {
         exact.exact_files.extend(original.record.named.iter().cloned());
         return Ok(());
     }
-    let (typed, recorded) = (exact.options, setup.options);
+    let typed = exact.options;
+    let recorded = setup.options;
     for (flag, is_new) in [
         ("--fail-fast", typed.fail_fast && !recorded.fail_fast),
         ("--prove", typed.prove && !recorded.prove),
@@ -150,10 +154,14 @@ fn stop_time(point: StopPoint, folder: &RunFolder) -> Result<Duration, Failure> 
     let verdict = judging::read_verdict(folder);
     let violations = verdict.iter().flat_map(|verdict| verdict.violations());
     let mut operations = violations.flat_map(|violation| &violation.operations);
-    Ok(match operations.find(|one| one.completed.unwrap_or(one.invoked) == scene.to) {
-        Some(operation) => Duration::from_nanos(operation.invoked.0),
-        None => Duration::from_nanos(scene.to.0).saturating_sub(OBSERVATION_DELAY),
-    })
+    Ok(
+        match operations
+            .find(|operation| operation.completed.unwrap_or(operation.invoked) == scene.to)
+        {
+            Some(operation) => Duration::from_nanos(operation.invoked.0),
+            None => Duration::from_nanos(scene.to.0).saturating_sub(OBSERVATION_DELAY),
+        },
+    )
 }
 
 /// Refuses what cannot run in the machine.

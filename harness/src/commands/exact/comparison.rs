@@ -41,22 +41,26 @@ pub(super) fn digests(folder: &RunFolder) -> Digests {
 /// Notes in the `record` of a replay whether it has repeated its original.
 pub(super) fn compare(original: &Original, folder: &RunFolder, record: &mut Record) {
     let Some(replay) = &mut record.replay else { return };
-    let exits = original.record.exit.zip(record.exit).filter(|(old, new)| old != new);
-    replay.difference =
-        difference(original, folder, &record.outputs, record.is_complete).or_else(|| {
-            let (recorded, replayed) =
-                exits.map(|(old, new)| (old.to_string(), new.to_string()))?;
-            Some(Difference { place: "the exit code".to_owned(), recorded, replayed })
+    replay.difference = difference(original, folder, &record.outputs, record.is_complete);
+    if replay.difference.is_none()
+        && let (Some(old), Some(new)) = (original.record.exit, record.exit)
+        && old != new
+    {
+        replay.difference = Some(Difference {
+            place: "the exit code".to_owned(),
+            recorded: old.to_string(),
+            replayed: new.to_string(),
         });
+    }
     // The first line of a history is its header. Without an event, a beginning proves nothing.
     let has_event = |folder: &RunFolder| {
         read(folder, &names(folder)[0])
             .is_some_and(|text| text.split(|byte| *byte == b'\n').count() > 2)
     };
-    let is_compared = record.is_complete && original.record.is_complete
-        || (record.is_complete || record.stop.is_some())
-            && has_event(folder)
-            && has_event(&original.folder);
+    let are_both_complete = record.is_complete && original.record.is_complete;
+    let has_ended_as_asked = record.is_complete || record.stop.is_some();
+    let is_compared = are_both_complete
+        || (has_ended_as_asked && has_event(folder) && has_event(&original.folder));
     replay.is_exact = replay.difference.is_none() && is_compared;
 }
 
@@ -70,7 +74,7 @@ fn difference(
     let Record { outputs: recorded, is_complete: was_complete, .. } = &original.record;
     let unknown = |place: String, name: &str| {
         let of = |digests: &Digests| {
-            digests.get(name).map_or("nothing".to_owned(), |one| format!("SHA-256 {one}"))
+            digests.get(name).map_or("nothing".to_owned(), |digest| format!("SHA-256 {digest}"))
         };
         Some(Difference { place, recorded: of(recorded), replayed: of(outputs) })
     };
@@ -80,25 +84,27 @@ fn difference(
     }
     let all = names.iter().chain(recorded.keys());
     all.filter(|name| recorded.get(*name) != outputs.get(*name)).find_map(|name| {
-        let old = read(&original.folder, name).filter(|_| recorded.contains_key(name));
+        let old = if recorded.contains_key(name) { read(&original.folder, name) } else { None };
         if old.as_ref().map(digest).as_ref() != recorded.get(name) {
             return unknown(format!("{name}, which was changed or removed in the original"), name);
         }
-        let (old, new) = (old.unwrap_or_default(), read(replay, name).unwrap_or_default());
-        let is_cut =
-            !is_complete && old.starts_with(&new) || !was_complete && new.starts_with(&old);
-        if is_cut { None } else { first_line(name, &old, &new) }
+        let old = old.unwrap_or_default();
+        let new = read(replay, name).unwrap_or_default();
+        let is_replay_cut = !is_complete && old.starts_with(&new);
+        let is_original_cut = !was_complete && new.starts_with(&old);
+        if is_replay_cut || is_original_cut { None } else { first_line(name, &old, &new) }
     })
 }
 
 fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
     let [mut old, mut new] = [old, new].map(|bytes| bytes.split_inclusive(|byte| *byte == b'\n'));
     let pairs = (1..).map(|number: u64| (number, old.next(), new.next()));
-    let pairs = pairs.take_while(|(_, old, new)| old.or(*new).is_some());
+    let pairs = pairs.take_while(|(_, old, new)| old.is_some() || new.is_some());
     let mut different = pairs.filter(|(_, old, new)| old != new);
     let first = different.next()?;
+    let (first_number, ..) = first;
     // The header of a record is no event, and differs by the start time after any change.
-    let is_header = first.0 == 1 && name.ends_with(".jsonl");
+    let is_header = first_number == 1 && name.ends_with(".jsonl");
     let (number, old, new) = if is_header { different.next().unwrap_or(first) } else { first };
     let show = |line: Option<&[u8]>| match line {
         Some(line) => label(String::from_utf8_lossy(line).trim_end(), SHOWN_CHARACTERS),
@@ -188,7 +194,8 @@ mod tests {
                         let folder = RunFolder::at(&top.path().join(name));
                         folder.create_node(NodeId(1)).unwrap();
                         fs::write(folder.history(), history).unwrap();
-                        let (outputs, is_complete) = (digests(&folder), exit.is_some());
+                        let outputs = digests(&folder);
+                        let is_complete = exit.is_some();
                         let stop = (!is_complete).then(Stop::default);
                         (folder, Record { outputs, is_complete, exit, stop, ..Record::example() })
                     },

@@ -122,7 +122,9 @@ impl Emulator {
     ) -> io::Result<Process> {
         let inherited = [&boot.image, &channel.file, serial].map(AsRawFd::as_raw_fd);
         let [image, memory, serial] = inherited.map(|fd| format!("/proc/self/fd/{fd}"));
-        let (size, slot, init) = (channel::SIZE, channel::SLOT, channel::INIT);
+        let size = channel::SIZE;
+        let slot = channel::SLOT;
+        let init = channel::INIT;
         let mut command = Command::new(&self.program);
         command.args(MACHINE.split_whitespace());
         command.args(["-seed", &boot.timing.derive("machine").to_string()]);
@@ -212,7 +214,8 @@ fn watch(
     limits: Limits,
 ) -> io::Result<Ending> {
     let start = Instant::now();
-    let (mut clock, mut advanced) = (Duration::ZERO, start);
+    let mut clock = Duration::ZERO;
+    let mut advanced = start;
     let mut abandoned: Option<(Ending, Instant)> = None;
     loop {
         let exit = process.0.try_wait()?;
@@ -234,7 +237,8 @@ fn watch(
         }
         let now = Duration::from_nanos(channel.get(Word::Clock));
         if now != clock {
-            (clock, advanced) = (now, Instant::now());
+            clock = now;
+            advanced = Instant::now();
         }
         screen.refresh(clock);
         let broken =
@@ -249,7 +253,9 @@ fn watch(
             () if console.is_full() => Some(Ending::Broken("floods its console".to_owned())),
             () => None,
         };
-        if let Some(ending) = ending.filter(|_| abandoned.is_none()) {
+        if let Some(ending) = ending
+            && abandoned.is_none()
+        {
             screen.say("Stopping", "the machine");
             channel.set(Word::Abandon, 1);
             abandoned = Some((ending, Instant::now()));
@@ -272,7 +278,8 @@ struct Console {
 
 impl Console {
     fn create(folder: &RunFolder, secrets: Secrets) -> io::Result<Self> {
-        let (serial, log) = (memory_file()?, File::create_new(folder.console())?);
+        let serial = memory_file()?;
+        let log = File::create_new(folder.console())?;
         // The emulator opens the file anew, so it has its own position.
         let reader = BufReader::new(serial.try_clone()?).take(CONSOLE_LIMIT_BYTES);
         Ok(Self { serial, reader, partial: Vec::new(), log, secrets, last_lines: Vec::new() })
@@ -323,7 +330,8 @@ mod tests {
         let silence =
             if script == "exit" { Duration::from_secs(60) } else { Duration::from_millis(200) };
         let limits = Limits { silence, handover: Duration::ZERO, ..Limits::of(Duration::ZERO) };
-        let (terminal, signals) = (Terminal::new(true), Signals::none());
+        let terminal = Terminal::new(true);
+        let signals = Signals::none();
         let screen = Screen::new(&terminal, true);
         let ending =
             watch(&mut process, &channel, &mut console, &screen, &signals, limits).unwrap();

@@ -31,7 +31,7 @@ impl Kernel {
             return Self::read(path);
         }
         let list =
-            |folder| fs::read_dir(folder).into_iter().flatten().flatten().map(|one| one.path());
+            |folder| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
         let in_boot =
             list("/boot").filter(|path| path.to_string_lossy().starts_with("/boot/vmlinuz-"));
         let beside_modules = list("/lib/modules").map(|folder| folder.join("vmlinuz"));
@@ -115,7 +115,8 @@ fn read_module(path: &Path) -> io::Result<Vec<u8>> {
     let Some((path, program)) = compressed.iter().find(|(path, _)| path.exists()) else {
         return fs::read(path);
     };
-    let (mut output, mut content) = (memory_file()?, Vec::new());
+    let mut output = memory_file()?;
+    let mut content = Vec::new();
     let ended = call::run(
         Command::new(program).arg("-dc").arg(path).stdout(output.try_clone()?),
         UNPACK_LIMIT,

@@ -67,9 +67,12 @@ fn hints(folder: &RunFolder, record: &Record, texts: &[&str]) -> Vec<String> {
 
 /// Returns an error if all that has failed may be due to the files that `hints` name. Wrong answers are not.
 pub(super) fn excuse(verdict: &VerdictDocument, hints: &[String]) -> Option<Failure> {
+    if hints.is_empty() {
+        return None;
+    }
     let mut failed =
         verdict.checks.iter().filter(|check| check.verdict == Verdict::Invalid).peekable();
-    let first = *failed.peek().filter(|_| !hints.is_empty())?;
+    let first = *failed.peek()?;
     let is_explained = failed.all(can_fail_from_missing_file);
     let why = format!("the machine lacks files, so this proves nothing: {}", first.message);
     is_explained.then(|| Failure { hints: hints.to_vec(), ..Failure::environment(why) })
@@ -82,10 +85,14 @@ fn lacking(word: &str, line: &str, record: &Record) -> Option<PathBuf> {
         .any(|end| line.ends_with(&format!(" {word}{end}")));
     let path = if is_command { on_path(word)? } else { record.setup.directory.join(word) };
     let real = path.canonicalize().ok()?;
-    let is_kernels = ["/proc", "/sys", "/dev"].iter().any(|top| real.starts_with(top));
-    let has = |path: &Path| record.files.contains_key(&*path.to_string_lossy());
+    let is_virtual = ["/proc", "/sys", "/dev"].iter().any(|top| real.starts_with(top));
+    let is_in_image = record.files.contains_key(&*real.to_string_lossy());
+    let is_root = real.parent().is_none();
     let is_path = is_command || word.contains(['/', '.']);
-    (is_path && !is_kernels && real.parent().is_some() && !has(&real)).then_some(path)
+    if !is_path || is_virtual || is_root || is_in_image {
+        return None;
+    }
+    Some(path)
 }
 
 #[cfg(test)]

@@ -209,8 +209,8 @@ pub(crate) fn stop_summary(folder: &RunFolder, style: &Style) -> Option<String> 
     let data = path(&folder.node_data(history::NodeId(1)));
     text += &(style.labelled("Data", &format!("{data}, and so on for each node")) + "\n");
     for core in &stop.cores {
-        let own =
-            std::env::current_exe().ok().filter(|_| core.program.as_os_str() == channel::INIT);
+        let is_harness = core.program.as_os_str() == channel::INIT;
+        let own = if is_harness { std::env::current_exe().ok() } else { None };
         let program = path(own.as_ref().unwrap_or(&core.program));
         let command = format!("gdb {program} {}", path(&folder.node_core(core.node, core.pid)));
         text += &(style.command(&core.node.to_string(), &command) + "\n");

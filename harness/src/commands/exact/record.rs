@@ -159,7 +159,10 @@ impl Record {
         let (options, directory, environment, inherited) = Default::default();
         let (outputs, kernel, named, inputs, files) = Default::default();
         let setup = Setup { timing: Seed(1), options, directory, environment, inherited };
-        let (exact, is_complete, replay, stop) = (FORMAT, true, None, None);
+        let exact = FORMAT;
+        let is_complete = true;
+        let replay = None;
+        let stop = None;
         Self {
             exact,
             setup,

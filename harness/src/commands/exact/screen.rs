@@ -22,17 +22,17 @@ type ProgressFields =
 /// Returns the line of the console for an event of the run.
 pub(super) fn console_line(event: &Event, at: Duration) -> Option<String> {
     match event {
-        Event::Progress(one) => {
-            let WorkProgress { elapsed, total, operations, p99, leader, term, .. } = *one;
+        Event::Progress(progress) => {
+            let WorkProgress { elapsed, total, operations, p99, leader, term, .. } = *progress;
             let fields: ProgressFields = (
                 elapsed,
                 total,
                 operations,
-                one.rate_per_second,
+                progress.rate_per_second,
                 p99,
                 leader,
                 term,
-                one.faults.clone(),
+                progress.faults.clone(),
             );
             Some(format!("{PROGRESS}{}", serde_json::to_string(&fields).ok()?))
         }

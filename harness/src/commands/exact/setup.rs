@@ -31,7 +31,7 @@ pub(super) fn prepare(
     let absolute =
         args.exact_files.iter().map(|path| std::path::absolute(path).unwrap_or(path.clone()));
     let named: BTreeSet<_> =
-        absolute.chain(original.into_iter().flat_map(|one| one.named.clone())).collect();
+        absolute.chain(original.into_iter().flat_map(|record| record.named.clone())).collect();
     let base = Image::base(&kernel)?;
     // Files that have appeared beside the recorded ones since then must not enter the machine.
     let unchanged = original.filter(|original| original.named == named).and_then(|original| {
@@ -41,7 +41,8 @@ pub(super) fn prepare(
     let (setup, image) = match unchanged {
         Some(found) => found,
         None => {
-            let timing = original.map_or_else(|| timing(args, plan), |one| Ok(one.setup.timing))?;
+            let timing =
+                original.map_or_else(|| timing(args, plan), |record| Ok(record.setup.timing))?;
             let Needs { image, directory, environment, inherited, .. } = Needs::of(plan, &named)?;
             let setup = Setup { timing, options: args.options, directory, environment, inherited };
             (setup, image.over(base))

@@ -43,8 +43,13 @@ struct HuntRow<'a> {
 pub fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
     let signals = Signals::listen()?;
     let journal = execution::run(plan(args)?, Shard::SINGLE, &args.night, &signals)?;
-    let bugs: Vec<Option<&str>> =
-        journal.header.plan.combinations.iter().map(|one| one.command.value("bug")).collect();
+    let bugs: Vec<Option<&str>> = journal
+        .header
+        .plan
+        .combinations
+        .iter()
+        .map(|combination| combination.command.value("bug"))
+        .collect();
     let row = |bug| {
         HuntRow::new(
             bug,
@@ -81,7 +86,8 @@ fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
         return Err(Failure::unknown_name("bug", name, "--bugs", &known));
     }
     bugs.retain(|bug| args.bugs.is_empty() || args.bugs.iter().any(|name| name == bug.name));
-    let (mut correct, mut buggy) = (BTreeSet::new(), Vec::new());
+    let mut correct = BTreeSet::new();
+    let mut buggy = Vec::new();
     for bug in bugs {
         let mut command = RunCommand::default()
             .with("faults", &args.faults)
@@ -112,7 +118,8 @@ fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
 impl<'a> HuntRow<'a> {
     fn new(bug: Option<&'a str>, records: Vec<&RunRecord>) -> Self {
         let with = |verdict| records.iter().filter(move |run| run.verdict == verdict);
-        let (invalid, errors) = (with(Verdict::Invalid).count(), with(Verdict::Error).count());
+        let invalid = with(Verdict::Invalid).count();
+        let errors = with(Verdict::Error).count();
         let unknown = with(Verdict::Unknown).count();
         let runs = records.len() - errors - if bug.is_none() { unknown } else { 0 };
         Self {

@@ -106,7 +106,8 @@ pub(super) fn group<'a>(
                     current.iter().copied().find(|new| new.is_same(symptom)).unwrap_or(symptom);
             }
             let hash = hash(run, symptom, night.command(run));
-            by_hash.entry(hash).or_insert((symptom, Vec::new())).1.push(run);
+            let (_, runs) = by_hash.entry(hash).or_insert((symptom, Vec::new()));
+            runs.push(run);
         }
     }
     let mut causes = Causes::new();

@@ -78,7 +78,8 @@ pub(crate) fn run(
 /// Returns the reason for each combination that cannot run on this machine, keyed by index. Fails if a name is
 /// misspelled or nothing can run.
 fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, String>, Failure> {
-    let (mut reasons, mut known) = (BTreeMap::new(), Subject::default());
+    let mut reasons = BTreeMap::new();
+    let mut known = Subject::default();
     let mut shared_network = None;
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
         let failure = match command.clone().with("seed", args.seed).resolve(&mut known) {
@@ -103,18 +104,17 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
 }
 
 fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
-    let named = plan
-        .combinations
-        .iter()
-        .flat_map(|one| ["system", "bin", "schedule"].map(|flag| one.command.value(flag)));
+    let named = plan.combinations.iter().flat_map(|combination| {
+        ["system", "bin", "schedule"].map(|flag| combination.command.value(flag))
+    });
     let paths: BTreeSet<&str> = named.flatten().chain(["/proc/self/exe"]).collect();
     let files = paths.into_iter().flat_map(std::fs::metadata).filter(std::fs::Metadata::is_file);
     files.map(|file| (file.len(), file.mtime())).collect()
 }
 
 fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure> {
-    let newest =
-        NightJournal::similar(&args.results, &header).find(|one| one.header.has_same_runs(&header));
+    let newest = NightJournal::similar(&args.results, &header)
+        .find(|night| night.header.has_same_runs(&header));
     let recent = newest.filter(|night| {
         night.header.programs == header.programs
             && night.header.commit == header.commit
@@ -160,7 +160,8 @@ fn execute(
     signals: &Signals,
 ) -> Result<(), Failure> {
     let runs = writer.journal.folder.join(RUNS);
-    let (start, spent_before) = (Instant::now(), writer.journal.spent);
+    let start = Instant::now();
+    let spent_before = writer.journal.spent;
     let total = writer.journal.runs.len() + waiting.len();
     let time = |run: RunId| plan.combinations[run.combination].time;
     let command = |run: RunId| {
@@ -181,7 +182,7 @@ fn execute(
         {
             let mut command = command(run);
             // The runs of a seeded bug measure how fast a single run finds it.
-            if command.value("moments").or(command.value("bug")).is_none() {
+            if command.value("moments").is_none() && command.value("bug").is_none() {
                 command =
                     command.with("moments", moments::usual_shared_file(&args.results).display());
             }

@@ -120,11 +120,11 @@ fn moments(summary: &NightSummary<'_>) -> Markup {
     /// How many of a command's runs show the growth.
     const STEPS: usize = 8;
     let rows = html! {
-        @for one in &summary.combinations {
-            @let counts = Vec::from_iter((1..).zip(&one.runs).filter_map(|(number, run)| Some((run.moments?, number))));
+        @for combination in &summary.combinations {
+            @let counts = Vec::from_iter((1..).zip(&combination.runs).filter_map(|(number, run)| Some((run.moments?, number))));
             @if let Some(([seen, struck], _)) = counts.iter().max() {
                 tr {
-                    td { code { (escaped(&one.command)) } }
+                    td { code { (escaped(&combination.command)) } }
                     td { (seen) } td { (struck) } td { (seen.saturating_sub(*struck)) }
                     td {
                         @for ([seen, struck], number) in counts.iter().rev().step_by(counts.len().div_ceil(STEPS)).rev() {
@@ -140,13 +140,13 @@ fn moments(summary: &NightSummary<'_>) -> Markup {
 
 fn all_runs(summary: &NightSummary<'_>) -> Markup {
     let rows = html! {
-        @for one in &summary.combinations {
+        @for combination in &summary.combinations {
             tr {
-                td { (badge(one.runs.iter().map(|run| run.verdict).max().unwrap_or(Verdict::Unknown))) }
+                td { (badge(combination.runs.iter().map(|run| run.verdict).max().unwrap_or(Verdict::Unknown))) }
                 // A command is for pasting, so it is neither shortened nor given direction marks.
-                td { code { (escaped(&one.command)) } }
-                td { (one.runs.iter().filter(|run| run.verdict == Verdict::Valid).count()) }
-                td { (seeds(&one.runs)) }
+                td { code { (escaped(&combination.command)) } }
+                td { (combination.runs.iter().filter(|run| run.verdict == Verdict::Valid).count()) }
+                td { (seeds(&combination.runs)) }
             }
         }
     };

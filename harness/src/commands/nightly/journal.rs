@@ -153,8 +153,8 @@ impl NightJournal {
     pub(crate) fn similar(results: &Path, header: &NightHeader) -> impl Iterator<Item = Self> {
         let nights =
             subfolders(results).into_iter().rev().filter_map(|folder| Self::read(&folder).ok());
-        nights.filter(|one| {
-            one.header.plan.name == header.plan.name && one.header.shard == header.shard
+        nights.filter(|night| {
+            night.header.plan.name == header.plan.name && night.header.shard == header.shard
         })
     }
 
@@ -162,7 +162,7 @@ impl NightJournal {
     pub(crate) fn earlier_nights(&self, results: &Path) -> Vec<Self> {
         let similar = Self::similar(results, &self.header);
         similar
-            .filter(|one| one.header.started < self.header.started)
+            .filter(|night| night.header.started < self.header.started)
             .take(EARLIER_NIGHTS)
             .collect()
     }

@@ -59,8 +59,8 @@ impl NightPlan {
     /// Returns the runs of a shard in order. Each run goes to the shard that has the least work so far.
     pub(crate) fn runs(&self, shard: Shard) -> Vec<RunId> {
         let mut runs = Vec::new();
-        for (combination, one) in self.combinations.iter().enumerate() {
-            runs.extend((0..one.seeds).map(|repetition| RunId { repetition, combination }));
+        for (combination, planned) in self.combinations.iter().enumerate() {
+            runs.extend((0..planned.seeds).map(|repetition| RunId { repetition, combination }));
         }
         runs.sort_unstable();
         let mut loads = vec![Duration::ZERO; shard.count];

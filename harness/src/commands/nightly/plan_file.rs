@@ -62,14 +62,12 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
         // The two flags conflict, so either replaces both defaults.
         let is_time = |key: &String| matches!(key.as_str(), "time" | "min-time" | "min_time");
         let has_time = table.keys().any(is_time);
-        let keys = defaults
-            .clone()
-            .into_iter()
-            .filter(|(key, _)| !(has_time && is_time(key)))
-            .chain(table);
+        let is_replaced = |key: &String| has_time && is_time(key);
+        let inherited = defaults.clone().into_iter().filter(|(key, _)| !is_replaced(key));
+        let keys = inherited.chain(table);
         let table = keys.map(|(key, value)| (key.replace('_', "-"), value)).collect();
         combinations.extend(expand(table).map_err(|e| e.within(&format!("`[[runs]]` {number}")))?);
-        let runs: u64 = combinations.iter().map(|one| one.seeds).sum();
+        let runs: u64 = combinations.iter().map(|combination| combination.seeds).sum();
         if combinations.len() > MAX_COMBINATIONS || runs > MAX_RUNS {
             return Err(too_large());
         }
@@ -125,9 +123,13 @@ fn expand(mut table: Table) -> Result<Vec<Combination>, Failure> {
             (true, None) => Err(Failure::usage(format!("`{key}` must be true or false"))),
             (false, _) => Ok(command.clone().with(key, scalar(key, value)?)),
         };
-        let all =
-            commands.iter().flat_map(|command| values.iter().map(|value| set(command, value)));
-        commands = all.collect::<Result<_, _>>()?;
+        let mut expanded = Vec::new();
+        for command in &commands {
+            for value in values {
+                expanded.push(set(command, value)?);
+            }
+        }
+        commands = expanded;
     }
     commands.into_iter().map(|command| Combination::new(command, seeds)).collect()
 }

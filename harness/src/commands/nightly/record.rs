@@ -67,7 +67,7 @@ impl RunRecord {
         runs: &Path,
     ) -> Self {
         let folder = RunFolder::open(&runs.join(&document.run)).ok();
-        let invalid = folder.filter(|_| document.verdict == Verdict::Invalid);
+        let invalid = if document.verdict == Verdict::Invalid { folder } else { None };
         let plan = invalid.as_ref().and_then(|folder| read_plan(folder).ok());
         let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);

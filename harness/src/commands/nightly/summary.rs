@@ -101,13 +101,15 @@ impl<'a> NightTotals<'a> {
 impl<'a> NightSummary<'a> {
     /// Summarizes a night. `earlier` is sorted newest first.
     pub(super) fn new(journal: &'a NightJournal, earlier: &'a [NightJournal]) -> Self {
-        let (plan, shard) = (&journal.header.plan, journal.header.shard);
-        let (totals, planned) = (NightTotals::new(journal), plan.runs(shard));
-        let commands = plan.combinations.iter().map(|one| one.command.to_string());
+        let plan = &journal.header.plan;
+        let shard = journal.header.shard;
+        let totals = NightTotals::new(journal);
+        let planned = plan.runs(shard);
+        let commands = plan.combinations.iter().map(|combination| combination.command.to_string());
         let mut combinations: Vec<_> =
             commands.map(|command| CombinationRuns { command, runs: Vec::new() }).collect();
         journal.runs.iter().for_each(|run| combinations[run.id.combination].runs.push(run));
-        combinations.iter_mut().for_each(|one| one.runs.sort_by_key(|run| run.id));
+        combinations.iter_mut().for_each(|combination| combination.runs.sort_by_key(|run| run.id));
         let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
         if !journal.has_ended {
             gaps.push(format!(
@@ -120,7 +122,7 @@ impl<'a> NightSummary<'a> {
         if untested > 0 {
             gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
         }
-        combinations.retain(|one| !one.runs.is_empty());
+        combinations.retain(|combination| !combination.runs.is_empty());
         let rows = rows(journal, earlier);
         let is_unseen =
             |id: &&String| !rows.iter().any(|row| row.known.is_some() && row.cause.id == **id);

@@ -169,7 +169,7 @@ fn lists_multiply_and_tables_override_the_defaults() {
                 [[runs]]\ntime = '1m'\nfail-fast = false\narguments = ['a b']";
     let plan = parse("plan", text).unwrap();
     let commands: Vec<String> =
-        plan.combinations.iter().map(|one| one.command.to_string()).collect();
+        plan.combinations.iter().map(|combination| combination.command.to_string()).collect();
     assert_eq!(commands.len(), 5);
     assert_eq!(commands[3], "harness run --fail-fast --faults=all --nodes=5 --time=5s");
     assert_eq!(commands[4], "harness run --time=1m -- a\\ b");
@@ -251,7 +251,7 @@ fn new_causes_come_first_and_old_ones_are_missed() {
 fn only_a_complete_night_of_valid_runs_is_valid() {
     use Verdict::{Error, Invalid, Unknown, Valid};
     let of = |verdicts: &[Verdict]| {
-        night(1, verdicts.iter().map(|one| record(*one, "text", &[])).collect())
+        night(1, verdicts.iter().map(|verdict| record(*verdict, "text", &[])).collect())
     };
     let mut untested = of(&[Valid]);
     untested.header.plan = parse("plan", "[[runs]]\nnodes = [3, 5]").unwrap();
@@ -308,7 +308,8 @@ fn a_journal_has_one_writer_and_survives_a_torn_line() {
 
 #[test]
 fn merging_names_missing_shards_and_refuses_other_nights() {
-    let (shards, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let shards = tempfile::tempdir().unwrap();
+    let results = tempfile::tempdir().unwrap();
     let shard = |number| header(1, Shard { number, count: 3 });
     let merged = || merge(&[shards.path().to_owned()], results.path(), true);
     JournalWriter::create(shards.path(), shard(1)).unwrap().append(JournalLine::End).unwrap();
@@ -326,7 +327,8 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
 
 #[test]
 fn merging_drops_no_failure_silently() {
-    let (shards, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let shards = tempfile::tempdir().unwrap();
+    let results = tempfile::tempdir().unwrap();
     let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
         .map(|shard| {
             let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();

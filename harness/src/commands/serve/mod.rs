@@ -80,20 +80,20 @@ async fn respond(
     results: PathBuf,
 ) -> hyper::http::Result<Response<Full<Bytes>>> {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
+    let host_name = host.and_then(|host| host.split(':').next());
     // Guard against DNS rebinding: a web site could point its own name at 127.0.0.1 to read the runs.
-    let reply =
-        if !matches!(host.and_then(|host| host.split(':').next()), Some("127.0.0.1" | "localhost"))
-        {
-            Reply::refusal(StatusCode::FORBIDDEN, "Use the address 127.0.0.1 or localhost.")
-        } else if ![Method::GET, Method::HEAD].contains(request.method()) {
-            Reply::refusal(StatusCode::METHOD_NOT_ALLOWED, "This server is read-only.")
-        } else {
-            let path = request.uri().path().to_owned();
-            let reply = tokio::task::spawn_blocking(move || site::get(&results, &path)).await;
-            reply.unwrap_or_else(|error| {
-                Reply::refusal(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string())
-            })
-        };
+    let is_local = matches!(host_name, Some("127.0.0.1" | "localhost"));
+    let reply = if !is_local {
+        Reply::refusal(StatusCode::FORBIDDEN, "Use the address 127.0.0.1 or localhost.")
+    } else if ![Method::GET, Method::HEAD].contains(request.method()) {
+        Reply::refusal(StatusCode::METHOD_NOT_ALLOWED, "This server is read-only.")
+    } else {
+        let path = request.uri().path().to_owned();
+        let reply = tokio::task::spawn_blocking(move || site::get(&results, &path)).await;
+        reply.unwrap_or_else(|error| {
+            Reply::refusal(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string())
+        })
+    };
     tracing::debug!("{} {}: {}", request.method(), request.uri(), reply.status);
     Response::builder()
         .status(reply.status)

@@ -47,12 +47,18 @@ pub(super) fn get(given: &Path, path: &str) -> Reply {
     }
     let has_slash = path.ends_with('/');
     let path = results.join(percent_decode_str(path).decode_utf8_lossy().trim_start_matches('/'));
-    let of_night = || of_night(nights.iter().find(|night| path.starts_with(night))?, &path);
     // Without a slash at its end, the page of a folder would have broken links.
-    let reply = (has_slash || !path.is_dir()).then(|| of_run(&runs, &path).or_else(of_night));
-    reply.flatten().unwrap_or_else(|| {
-        Reply::refusal(StatusCode::NOT_FOUND, "There is no such run or file; / lists the runs.")
-    })
+    if has_slash || !path.is_dir() {
+        if let Some(reply) = of_run(&runs, &path) {
+            return reply;
+        }
+        if let Some(night) = nights.iter().find(|night| path.starts_with(night))
+            && let Some(reply) = of_night(night, &path)
+        {
+            return reply;
+        }
+    }
+    Reply::refusal(StatusCode::NOT_FOUND, "There is no such run or file; / lists the runs.")
 }
 
 /// Returns the folders of the nights in `results` and in its subfolders, such as `nights`, the oldest first.
@@ -60,7 +66,7 @@ fn nights(results: &Path) -> Vec<PathBuf> {
     let folders = subfolders(results).into_iter().filter(|folder| !RunFolder::is_run(folder));
     let folders = folders.flat_map(|folder| subfolders(&folder).into_iter().chain([folder]));
     let mut nights: Vec<PathBuf> = folders.filter(|folder| NightJournal::is_in(folder)).collect();
-    nights.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
+    nights.sort_by(|a, b| a.file_name().cmp(&b.file_name()));
     nights
 }
 

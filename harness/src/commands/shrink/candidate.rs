@@ -11,8 +11,13 @@ use workloads::Emphasis;
 
 /// The minimum work phase of an initial trial.
 const LEAST_TIME: Duration = Duration::from_secs(6);
-/// An initial trial repeats its faults six times if that fits in this time, and otherwise at least twice.
+/// How often an initial trial repeats its faults, if that fits in [`USUAL_TIME`].
+const USUAL_REPEATS: u32 = 6;
 const USUAL_TIME: Duration = Duration::from_secs(30);
+/// How often an initial trial repeats its faults, however long that takes.
+const LEAST_REPEATS: u32 = 2;
+/// The lowest rate that shrinking tries, in operations per second.
+const LEAST_RATE: u32 = 100;
 /// The allowance for the fault-free periods at the start and end of a run.
 const QUIET_TIME: Duration = Duration::from_secs(4);
 
@@ -54,14 +59,15 @@ impl Candidate {
         // With hosts, the default depends on a round trip that each run measures again.
         let is_tuned = (nodes.takes_settings && !plan.hosts.is_empty())
             || (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
-        let (programs, shown) =
-            (plan.anchored_programs(), |path: PathBuf| path.display().to_string());
+        let programs = plan.anchored_programs();
+        let shown = |path: PathBuf| path.display().to_string();
         let workload = programs.workload.map_or(plan.workload.clone(), shown);
+        let snapshot_every = if plan.varies_snapshots { None } else { plan.snapshot_every };
         let flags = [
             ("system", Some(selection.name)),
             ("bin", selection.program.map(shown)),
             ("upgrade-to", plan.upgrade_flag()),
-            ("workload", Some(workload).filter(|_| programs.model.is_none())),
+            ("workload", if programs.model.is_none() { Some(workload) } else { None }),
             ("model", programs.model.map(shown)),
             ("check", programs.check.map(shown)),
             ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
@@ -73,12 +79,7 @@ impl Candidate {
             ("attempt", Some(duration::text(plan.attempt))),
             ("heartbeat", is_tuned.then(|| duration::text(plan.heartbeat))),
             ("election", is_tuned.then(|| duration::text(plan.election))),
-            (
-                "snapshot-every",
-                plan.snapshot_every
-                    .filter(|_| !plan.varies_snapshots)
-                    .map(|entries| entries.to_string()),
-            ),
+            ("snapshot-every", snapshot_every.map(|entries| entries.to_string())),
             ("lease-drift", plan.lease_drift_ppm.map(|ppm| ppm.to_string())),
             ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
             ("slow-node", plan.slow_node.map(|node| node.to_string())),
@@ -110,14 +111,14 @@ impl Candidate {
         let start = faults.iter().map(|entry| entry.trigger.earliest()).min().unwrap_or_default();
         for (id, entry) in (1..).zip(&mut faults) {
             entry.id = id;
-            entry.same_as =
-                (1..).zip(&ids).find(|(_, old)| Some(**old) == entry.same_as).map(|(new, _)| new);
+            let followed = ids.iter().position(|old| Some(*old) == entry.same_as);
+            entry.same_as = followed.map(|position| position as u64 + 1);
             entry.trigger = delayed(entry.trigger, |time| time - start + lead_in(self.election));
         }
         let length = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
-        let time = self.time.max(Duration::from_secs(
-            ((length * 6).min(USUAL_TIME).max(length * 2) + QUIET_TIME).as_secs(),
-        ));
+        let time_for_faults = (length * USUAL_REPEATS).min(USUAL_TIME).max(length * LEAST_REPEATS);
+        let whole_seconds = (time_for_faults + QUIET_TIME).as_secs();
+        let time = self.time.max(Duration::from_secs(whole_seconds));
         Self { faults, time, ..self.clone() }
     }
 
@@ -218,7 +219,8 @@ impl Candidate {
                 offer(Entry { trigger, ..entry.clone() });
             }
             if entry.fault == "partition" && entry.shape != Some(PartitionShape::Isolate) {
-                let (shape, how) = (Some(PartitionShape::Isolate), serde_json::Value::Null);
+                let shape = Some(PartitionShape::Isolate);
+                let how = serde_json::Value::Null;
                 let mut plain = Entry { shape, how, target: Target::Leader, ..entry.clone() };
                 entry.kind().into_iter().for_each(|kind| plain.set_kind(kind));
                 plain.set_load_change(entry.load_change());
@@ -236,12 +238,16 @@ impl Candidate {
 
     /// Returns variants with fewer keys or a lower rate.
     pub(super) fn fewer_operations(&self) -> Vec<Self> {
-        let keys = [1, 2]
-            .into_iter()
-            .filter(|keys| *keys < self.keys)
-            .map(|keys| Self { keys, ..self.clone() });
-        keys.chain((self.rate > 100).then(|| Self { rate: 100.max(self.rate / 5), ..self.clone() }))
-            .collect()
+        let mut variants = Vec::new();
+        for keys in [1, 2] {
+            if keys < self.keys {
+                variants.push(Self { keys, ..self.clone() });
+            }
+        }
+        if self.rate > LEAST_RATE {
+            variants.push(Self { rate: LEAST_RATE.max(self.rate / 5), ..self.clone() });
+        }
+        variants
     }
 
     pub(super) fn fewer_nodes(&self) -> Vec<Self> {

@@ -23,18 +23,19 @@ pub(super) fn schedules(
     observations: &[Observation],
 ) -> Vec<Vec<Entry>> {
     receipts.sort_by_key(due);
-    let ranges = ranges(&starts(&receipts, !plan.rounds.is_empty()), receipts.len());
+    let has_rounds = !plan.rounds.is_empty();
+    let ranges = ranges(&starts(&receipts, has_rounds), receipts.len());
     let replay = |range: &Range<usize>| entries(plan, &receipts[range.clone()], observations);
     let mut schedules = vec![Vec::new()];
     schedules.extend(ranges.iter().map(replay));
     for range in ranges.first().into_iter().chain(ranges.last()) {
-        let named = |(entry, receipt): (Entry, &Receipt)| match receipt.nodes[..] {
+        let on_same_node = |(entry, receipt): (Entry, &Receipt)| match receipt.nodes[..] {
             [_] if plan.pacing.explores && entry.same_as.is_some() => entry,
             [node] => Entry { target: Target::Node(node), same_as: None, ..entry },
             _ => entry,
         };
         let named: Vec<Entry> =
-            replay(range).into_iter().zip(&receipts[range.clone()]).map(named).collect();
+            replay(range).into_iter().zip(&receipts[range.clone()]).map(on_same_node).collect();
         if !schedules.contains(&named) {
             schedules.push(named);
         }
@@ -44,12 +45,16 @@ pub(super) fn schedules(
 
 /// Returns the position of the first fault of each episode.
 fn starts(receipts: &[Receipt], has_rounds: bool) -> Vec<usize> {
-    let (mut starts, mut busy_until) = (Vec::new(), 0);
+    let mut starts = Vec::new();
+    let mut busy_until = 0;
     for (position, receipt) in receipts.iter().enumerate() {
         // A round's planned times are relative to its start.
-        let offset =
-            receipt.planned.filter(|_| has_rounds).map_or(Duration::ZERO, |at| at.earliest());
-        if due(receipt).0.saturating_sub(offset.as_nanos() as u64) >= busy_until {
+        let offset = match receipt.planned {
+            Some(trigger) if has_rounds => trigger.earliest(),
+            _ => Duration::ZERO,
+        };
+        let episode_start = due(receipt).0.saturating_sub(offset.as_nanos() as u64);
+        if episode_start >= busy_until {
             starts.push(position);
         }
         busy_until = busy_until.max(receipt.healed.unwrap_or(receipt.injected).0);
@@ -65,7 +70,8 @@ fn due(receipt: &Receipt) -> Nanos {
 
 /// Returns the ranges of faults to try. The last one has all faults.
 fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
-    let (mut ranges, mut end) = (Vec::new(), faults);
+    let mut ranges = Vec::new();
+    let mut end = faults;
     for (count, &start) in (1_usize..).zip(starts.iter().rev()) {
         if count <= SINGLE_EPISODES {
             ranges.push(start..end);
@@ -80,72 +86,99 @@ fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
 
 /// Returns schedule entries that replay these faults with their observed delays and roles.
 fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> Vec<Entry> {
-    let entry = |(position, receipt): (usize, &Receipt)| {
-        let planned = plan.schedules().flat_map(|schedule| &schedule.entries).find(|entry| {
-            (&entry.fault, Some(entry.trigger), entry.target, entry.shape, &entry.how)
-                == (&receipt.fault, receipt.planned, receipt.target, receipt.shape, &receipt.how)
-                && (!plan.rounds.is_empty() || entry.id == receipt.id)
-        });
-        let target = match failover::measured(receipt) {
-            // The others took over from this node, so it led, even if no probe said so.
-            Some(_) => Target::Leader,
-            // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
-            None if plan.shards.is_some() => receipt.target,
-            None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
-        };
-        let surrounds = |earlier: &Receipt| {
-            earlier.nodes == receipt.nodes
-                && earlier.healed.is_none_or(|end| end > receipt.injected)
-        };
-        // The rounds that a run has chosen itself are not in its plan.
-        let is_nested = plan.pacing.explores && receipts[..position].iter().any(surrounds);
-        let follows = is_nested
-            || matches!(target, Target::Follower | Target::Followers)
-            || receipt.aim().is_some()
-            || planned.is_some_and(|entry| entry.same_as.is_some());
-        // A strike may also wait beside other faults, which then neither follow it nor wait for it.
-        let before = receipts[..position].iter().filter(|earlier| match earlier.aim() {
-            Some(_) => earlier.injected <= due(receipt),
-            None => !between(earlier.injected, due(receipt)).is_zero(),
-        });
-        let has_nodes = |earlier: &&Receipt| {
-            earlier.nodes == receipt.nodes
-                || earlier.target == Target::Followers
-                    && receipt.nodes.iter().all(|node| earlier.nodes.contains(node))
-        };
-        let same = before.clone().rfind(has_nodes).filter(|_| follows);
-        // An earlier strike may have to wait longer for its moment than it did.
-        let waits = before.filter_map(|earlier| {
-            Some(earlier.aim()?.within + faults::registry::by_name(&earlier.fault)?.heal_time())
-        });
-        let waits: Duration = waits.sum();
-        let time = between(due(&receipts[0]), due(receipt)) + waits;
-        let trigger = match receipt.event_seen.filter(|seen| *seen > receipts[0].injected) {
-            None => Trigger::At { time },
-            Some(seen) => {
-                let cause =
-                    receipts.iter().rfind(|earlier| earlier.injected < seen).unwrap_or(receipt);
-                let (armed, after) = (
-                    (between(due(&receipts[0]), cause.injected) + waits).min(time),
-                    between(seen, receipt.injected),
-                );
-                Trigger::OnLeaderChange { armed, after, latest: time + plan.election }
-            }
-        };
-        Entry {
-            id: receipt.id,
-            fault: receipt.fault.clone(),
-            trigger: delayed(trigger, |time| time + lead_in(plan.election)),
-            duration: duration(plan, receipt, planned),
-            target,
-            same_as: same.map(|earlier| earlier.id),
-            shape: receipt.shape,
-            heal: receipt.heal,
-            how: receipt.how.clone(),
-            seed: 0,
-        }
+    let entries =
+        (0..receipts.len()).map(|position| replayed_entry(plan, receipts, position, observations));
+    as_written(entries.collect(), plan)
+}
+
+/// Returns the entry of the plan that led to `receipt`. With rounds, it may be an equal entry of another round.
+fn planned_entry<'a>(plan: &'a Plan, receipt: &Receipt) -> Option<&'a Entry> {
+    let has_rounds = !plan.rounds.is_empty();
+    plan.schedules().flat_map(|schedule| &schedule.entries).find(|entry| {
+        entry.fault == receipt.fault
+            && Some(entry.trigger) == receipt.planned
+            && entry.target == receipt.target
+            && entry.shape == receipt.shape
+            && entry.how == receipt.how
+            && (has_rounds || entry.id == receipt.id)
+    })
+}
+
+/// Returns the entry that replays the fault at `position`.
+fn replayed_entry(
+    plan: &Plan,
+    receipts: &[Receipt],
+    position: usize,
+    observations: &[Observation],
+) -> Entry {
+    let receipt = &receipts[position];
+    let planned = planned_entry(plan, receipt);
+    let target = match failover::measured(receipt) {
+        // The others took over from this node, so it led, even if no probe said so.
+        Some(_) => Target::Leader,
+        // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
+        None if plan.shards.is_some() => receipt.target,
+        None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
     };
-    as_written(receipts.iter().enumerate().map(entry).collect(), plan)
+    let surrounds = |earlier: &Receipt| {
+        earlier.nodes == receipt.nodes && earlier.healed.is_none_or(|end| end > receipt.injected)
+    };
+    // The rounds that a run has chosen itself are not in its plan.
+    let is_nested = plan.pacing.explores && receipts[..position].iter().any(surrounds);
+    let follows = is_nested
+        || matches!(target, Target::Follower | Target::Followers)
+        || receipt.aim().is_some()
+        || planned.is_some_and(|entry| entry.same_as.is_some());
+    // A strike may also wait beside other faults, which then neither follow it nor wait for it.
+    let before = receipts[..position].iter().filter(|earlier| match earlier.aim() {
+        Some(_) => earlier.injected <= due(receipt),
+        None => !between(earlier.injected, due(receipt)).is_zero(),
+    });
+    let has_nodes = |earlier: &&Receipt| {
+        earlier.nodes == receipt.nodes
+            || earlier.target == Target::Followers
+                && receipt.nodes.iter().all(|node| earlier.nodes.contains(node))
+    };
+    let same = if follows { before.clone().rfind(has_nodes) } else { None };
+    // An earlier strike may have to wait longer for its moment than it did.
+    let waits = before.filter_map(|earlier| {
+        let aim = earlier.aim()?;
+        let class = faults::registry::by_name(&earlier.fault)?;
+        Some(aim.within + class.heal_time())
+    });
+    let trigger = replayed_trigger(plan, receipts, receipt, waits.sum());
+    Entry {
+        id: receipt.id,
+        fault: receipt.fault.clone(),
+        trigger: delayed(trigger, |time| time + lead_in(plan.election)),
+        duration: duration(plan, receipt, planned),
+        target,
+        same_as: same.map(|earlier| earlier.id),
+        shape: receipt.shape,
+        heal: receipt.heal,
+        how: receipt.how.clone(),
+        seed: 0,
+    }
+}
+
+/// Returns when to inject the fault of `receipt`, counted from the first of `receipts` and delayed by `waits`.
+fn replayed_trigger(
+    plan: &Plan,
+    receipts: &[Receipt],
+    receipt: &Receipt,
+    waits: Duration,
+) -> Trigger {
+    let first = &receipts[0];
+    let time = between(due(first), due(receipt)) + waits;
+    match receipt.event_seen {
+        Some(seen) if seen > first.injected => {
+            let cause = receipts.iter().rfind(|earlier| earlier.injected < seen).unwrap_or(receipt);
+            let armed = (between(due(first), cause.injected) + waits).min(time);
+            let after = between(seen, receipt.injected);
+            Trigger::OnLeaderChange { armed, after, latest: time + plan.election }
+        }
+        _ => Trigger::At { time },
+    }
 }
 
 /// Adds what a written schedule must state, and an exploring run does by itself.
@@ -198,13 +231,19 @@ pub(super) fn space_out(entries: &mut [Entry], is_claimed: impl Fn(&[Entry]) -> 
 /// Returns a fault's intended duration. The receipt's times are inexact: they include the heal, and a failure may have
 /// cut the fault short.
 fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration {
-    let measured = receipt.in_effect.zip(receipt.healed).map(|(from, to)| between(from, to));
+    let measured = match (receipt.in_effect, receipt.healed) {
+        (Some(from), Some(to)) => Some(between(from, to)),
+        _ => None,
+    };
     let planned = planned.map(|entry| entry.duration);
     // In rounds, `planned` may be a similar entry of another round.
     let duration = if plan.rounds.is_empty() { planned.or(measured) } else { measured.or(planned) };
     let duration = duration.unwrap_or(plan.election).max(Duration::from_millis(1));
     // A restart may take far longer than the failover that the fault waited for.
-    failover::measured(receipt).map_or(duration, |time| duration.min(time * 2 + plan.attempt))
+    match failover::measured(receipt) {
+        Some(failover) => duration.min(failover * 2 + plan.attempt),
+        None => duration,
+    }
 }
 
 /// Returns the role of the nodes that a fault really hit, or the node itself if no leader was observed.
@@ -223,10 +262,12 @@ fn role(target: Target, hit: &[NodeId], leader: Option<NodeId>) -> Target {
 
 /// Returns the node that led when a fault began, among the kind of node that it hit.
 fn leader_at(plan: &Plan, observations: &[Observation], receipt: &Receipt) -> Option<NodeId> {
-    let mut kinds = plan.kinds.iter().map(|one| &one.kind.nodes);
+    let mut kinds = plan.kinds.iter().map(|planned| &planned.kind.nodes);
     let kind = kinds.find(|nodes| receipt.nodes.iter().any(|node| nodes.contains(node)));
-    let leaders = observations.iter().filter_map(|one| match one.status()? {
-        (node, Role::Leader, term) if one.time <= receipt.injected => Some((term, one.time, node)),
+    let leaders = observations.iter().filter_map(|observation| match observation.status()? {
+        (node, Role::Leader, term) if observation.time <= receipt.injected => {
+            Some((term, observation.time, node))
+        }
         _ => None,
     });
     let leaders = leaders.filter(|(.., node)| kind.is_none_or(|nodes| nodes.contains(node)));

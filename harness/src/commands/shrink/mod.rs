@@ -45,7 +45,9 @@ pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
     let (plan, document) = read_run(&folder)
         .map_err(|e| e.within(&format!("cannot shrink {}", args.run.display())))?;
     announce(args.output.quiet, "Shrinking", &explanation::headline(&document));
-    if let Some(warning) = plan.warning.as_ref().filter(|_| plan.containers.is_some()) {
+    if plan.containers.is_some()
+        && let Some(warning) = &plan.warning
+    {
         announce(args.output.quiet, "Warning", warning);
     }
     let (mut receipts, observations) = judging::read_cluster_events(&folder);

@@ -81,10 +81,12 @@ pub(super) fn shrink(
     trials: &mut dyn Trials,
 ) -> Result<Option<Shrunk>, Failure> {
     let Some(mut best) = reproduce(starts, trials)? else { return Ok(None) };
-    let (mut accepted, mut rejected) = (vec![best.clone()], Vec::new());
+    let mut accepted = vec![best.clone()];
+    let mut rejected = Vec::new();
     for stage in STAGES {
-        while let Some(mut variant) =
-            stage(&best).into_iter().find(|one| trials.has_time() && !rejected.contains(one))
+        while let Some(mut variant) = stage(&best)
+            .into_iter()
+            .find(|variant| trials.has_time() && !rejected.contains(variant))
         {
             rejected.push(variant.clone());
             if fails_often(&mut variant, trials)? {

@@ -28,7 +28,7 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
             true => "Leave the nodes time to recover.".to_owned(),
             false => "Wait until clients get answers and all nodes have caught up.".to_owned(),
         });
-        let kinds = Vec::from_iter(plan.kinds.iter().map(|one| one.kind.clone()));
+        let kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.clone()));
         steps.extend(candidate.faults.iter().map(|entry| {
             let kind = faults::NodeKind::of(entry, &kinds);
             fault(entry, kind.map_or(candidate.nodes.into(), |kind| kind.nodes.len()))
@@ -49,36 +49,34 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
 
 fn cluster(candidate: &Candidate, plan: &Plan) -> String {
     let flag = |name, words: &str| Some(words.replace("{}", candidate.fixed.value(name)?));
-    let settings = [
-        plan.version
-            .as_ref()
-            .filter(|version| *version != "unknown")
-            .map(|version| format!("version {version}")),
-        flag("bin", "the program {}"),
-        (!plan.arguments.is_empty())
-            .then(|| format!("the arguments {}", plan.without_secrets().arguments.join(" "))),
-        plan.shards.map(|shards| count(shards.into(), "shard")),
-        plan.relays.map(|relays| count(relays.into(), "relay")),
-        flag("bug", "the seeded bug {}"),
-        flag("isolation", "isolation level {}"),
-        plan.system().profile().nodes.takes_settings.then(
-            || {
-                format!(
-                    "a heartbeat of {}, an election timeout of {}",
-                    text(plan.heartbeat),
-                    text(plan.election)
-                )
-            },
-        ),
-        flag("snapshot-every", "a snapshot every {} entries"),
-        plan.snapshot_every
-            .filter(|_| plan.varies_snapshots)
-            .map(|_| "a snapshot interval that each start of a node draws anew, between a few and a thousand entries, and almost no log kept behind a snapshot".to_owned()),
-        flag("lease-drift", "lease reads for a clock drift of {} ppm"),
-        flag("pre-vote", "no pre-vote"),
-        flag("slow-node", "{} slowed down"),
-    ];
-    let settings: Vec<String> = settings.into_iter().flatten().collect();
+    let mut settings: Vec<String> = Vec::new();
+    if let Some(version) = &plan.version
+        && version != "unknown"
+    {
+        settings.push(format!("version {version}"));
+    }
+    settings.extend(flag("bin", "the program {}"));
+    if !plan.arguments.is_empty() {
+        settings.push(format!("the arguments {}", plan.without_secrets().arguments.join(" ")));
+    }
+    settings.extend(plan.shards.map(|shards| count(shards.into(), "shard")));
+    settings.extend(plan.relays.map(|relays| count(relays.into(), "relay")));
+    settings.extend(flag("bug", "the seeded bug {}"));
+    settings.extend(flag("isolation", "isolation level {}"));
+    if plan.system().profile().nodes.takes_settings {
+        let heartbeat = text(plan.heartbeat);
+        let election = text(plan.election);
+        settings.push(format!("a heartbeat of {heartbeat}, an election timeout of {election}"));
+    }
+    settings.extend(flag("snapshot-every", "a snapshot every {} entries"));
+    if plan.snapshot_every.is_some() && plan.varies_snapshots {
+        let varied = "a snapshot interval that each start of a node draws anew, between a few and \
+                      a thousand entries, and almost no log kept behind a snapshot";
+        settings.push(varied.to_owned());
+    }
+    settings.extend(flag("lease-drift", "lease reads for a clock drift of {} ppm"));
+    settings.extend(flag("pre-vote", "no pre-vote"));
+    settings.extend(flag("slow-node", "{} slowed down"));
     let with = if settings.is_empty() { "" } else { ", with " };
     format!(
         "Start {} of {}{with}{}.",

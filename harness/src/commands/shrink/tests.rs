@@ -37,14 +37,21 @@ struct SimulatedBug {
 impl Trials for SimulatedBug {
     fn failures(
         &mut self,
-        one: &mut Candidate,
+        candidate: &mut Candidate,
         runs: usize,
         _: Option<usize>,
     ) -> Result<usize, Failure> {
-        let has = |class: &str| one.faults.iter().any(|entry| entry.fault == class);
-        let can_fail = has("kill") && has("pause") && one.clients >= 5 && one.nodes >= 3;
-        let mut fails = || (0..one.time.as_secs()).any(|_| self.random.chance(self.percent));
-        Ok((0..runs).filter(|_| can_fail && fails()).count())
+        let has = |class: &str| candidate.faults.iter().any(|entry| entry.fault == class);
+        let can_fail =
+            has("kill") && has("pause") && candidate.clients >= 5 && candidate.nodes >= 3;
+        let mut fails = || (0..candidate.time.as_secs()).any(|_| self.random.chance(self.percent));
+        let mut failures = 0;
+        for _ in 0..runs {
+            if can_fail && fails() {
+                failures += 1;
+            }
+        }
+        Ok(failures)
     }
 
     fn has_time(&self) -> bool {

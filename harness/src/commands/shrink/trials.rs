@@ -70,7 +70,8 @@ impl<'a> RealTrials<'a> {
         wanted: Vec<Symptom>,
         args: &'a ShrinkArgs,
     ) -> Result<Self, Failure> {
-        let (folder, signals) = (run.shrink_trials(), Signals::listen()?);
+        let folder = run.shrink_trials();
+        let signals = Signals::listen()?;
         fs::create_dir_all(&folder).map_err(|e| {
             Failure::environment(format!("cannot create {}: {e}", folder.display()))
         })?;
@@ -110,12 +111,16 @@ impl<'a> RealTrials<'a> {
     ) -> Result<[usize; 3], Failure> {
         let command = candidate.command(&self.schedule());
         let mut pool = RunPool::new(&self.folder, self.args.jobs, &self.signals)?;
-        let (mut started, mut hits, mut misses, mut others) = (0, 0, 0, 0);
+        let mut started = 0;
+        let mut hits = 0;
+        let mut misses = 0;
+        let mut others = 0;
         while hits + misses < runs
             && needed.is_none_or(|needed| hits < needed && runs - misses >= needed)
         {
             while started < runs && pool.has_room() {
-                (started, self.last_seed) = (started + 1, self.last_seed + 1);
+                started += 1;
+                self.last_seed += 1;
                 pool.add(
                     Instant::now(),
                     command.clone().with("seed", self.last_seed),
@@ -138,14 +143,16 @@ impl<'a> RealTrials<'a> {
                 return Err(failure.details([explanation::headline(&document)]));
             }
             let found = symptoms(&document, command.value("workload").unwrap_or_default());
-            if found.iter().any(|symptom| self.wanted.iter().any(|one| one.is_same(symptom))) {
+            if found.iter().any(|symptom| self.wanted.iter().any(|wanted| wanted.is_same(symptom)))
+            {
                 if hits == 0 || began.elapsed() > self.measured.length {
                     self.measured = MeasuredRun { length: began.elapsed(), time: candidate.time };
                 }
-                (hits, self.example) = (hits + 1, Some(document));
+                hits += 1;
+                self.example = Some(document);
             } else {
-                (misses, others) =
-                    (misses + 1, others + usize::from(document.verdict == Verdict::Invalid));
+                misses += 1;
+                others += usize::from(document.verdict == Verdict::Invalid);
             }
             let progress = format!("{}/{runs}", hits + misses);
             announce(

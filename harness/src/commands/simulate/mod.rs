@@ -96,10 +96,17 @@ fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
 /// Returns the command that repeats a simulation.
 fn repeat_command(simulation: &Simulation, layers: Layers) -> String {
     let Simulation { seed, nodes, seconds, bug } = simulation;
-    let bug = bug.as_ref().map_or(String::new(), |bug| format!(" --bug {bug}"));
-    let flag = |name, value: Option<u32>| value.map_or(String::new(), |n| format!(" --{name} {n}"));
-    let layers = flag("relays", layers.relays) + &flag("shards", layers.shards);
-    format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}{layers}{bug}")
+    let mut command = format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}");
+    if let Some(relays) = layers.relays {
+        command += &format!(" --relays {relays}");
+    }
+    if let Some(shards) = layers.shards {
+        command += &format!(" --shards {shards}");
+    }
+    if let Some(bug) = bug {
+        command += &format!(" --bug {bug}");
+    }
+    command
 }
 
 fn judge(history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {
@@ -115,8 +122,8 @@ struct Totals {
     /// The limits for judging each history.
     options: CheckOptions,
     document: Option<VerdictDocument>,
-    /// How many histories and keys were judged.
-    judged: (u64, u64),
+    judged_histories: u64,
+    judged_keys: u64,
     /// The result of the history check with the worst verdict.
     worst: Option<Check>,
     promises: Option<Check>,
@@ -133,10 +140,11 @@ impl Totals {
         for (name, count) in event_counts {
             *self.event_counts.entry(name).or_default() += count;
         }
-        self.marks.reached += marks.0;
-        self.marks.triggered += marks.1;
+        let (reached, triggered) = *marks;
+        self.marks.reached += reached;
+        self.marks.triggered += triggered;
         self.simulated += *simulated;
-        self.judged.0 += 1;
+        self.judged_histories += 1;
         if let Some((promise, text, time)) = broken {
             let message =
                 format!("{promise}: {text}, {:.3} s into episode {number}", time.as_secs_f64());
@@ -148,7 +156,8 @@ impl Totals {
         }
         let mut judged = judge(history.clone(), &self.options)?;
         let check = judged.checks.remove(0);
-        self.judged.1 += check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
+        self.judged_keys +=
+            check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
         if check.verdict > self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict) {
             self.worst = Some(check.fact("episode", *number));
         }
@@ -168,7 +177,8 @@ impl Totals {
 
     /// Counts the share of the `planned` episodes, because `--seconds` leaves out the recovery at the end of each.
     fn progress(&self, simulation: &Simulation, planned: usize) -> Event {
-        let (total, clusters) = (Duration::from_secs(simulation.seconds), self.judged.0);
+        let total = Duration::from_secs(simulation.seconds);
+        let clusters = self.judged_histories;
         let simulated = total.mul_f64(clusters as f64 / planned.max(1) as f64);
         Event::Simulated { simulated, total, clusters }
     }
@@ -182,7 +192,8 @@ impl Totals {
         let coverage = self.coverage();
         let Totals {
             document,
-            judged: (histories, keys),
+            judged_histories: histories,
+            judged_keys: keys,
             worst,
             promises,
             event_counts,
@@ -203,13 +214,17 @@ impl Totals {
             promises = promises.fact("actions", actions.clone());
         }
         let mut document = document.unwrap_or_else(|| VerdictDocument::provisional("simulate"));
-        let linearizable = (!self.has_shards).then_some(linearizable);
-        document.checks = linearizable.into_iter().chain([promises, coverage]).collect();
+        document.checks = if self.has_shards {
+            vec![promises, coverage]
+        } else {
+            vec![linearizable, promises, coverage]
+        };
         if self.has_shards {
             let count = |name| event_counts.get(name).copied().unwrap_or(0);
             let counts = document.counts.entry("txn".to_owned()).or_default();
             counts.ok = count("transactions") + count("answers replayed");
-            (counts.fail, counts.info) = (count("refusals"), count("unknown outcomes"));
+            counts.fail = count("refusals");
+            counts.info = count("unknown outcomes");
         }
         document.verdict = VerdictDocument::worst(&document.checks);
         document.provisional = false;
@@ -283,7 +298,8 @@ mod tests {
     fn the_progress_ends_at_the_given_seconds() {
         let simulation = Simulation { seconds: 62, ..simulation() };
         let episodes = simulation.episodes_with(Layers::default()).unwrap();
-        let (planned, mut sum) = (episodes.size_hint().0, Totals::default());
+        let planned = episodes.size_hint().0;
+        let mut sum = Totals::default();
         let shown = episodes.map(|episode| {
             sum.add(&episode.unwrap()).unwrap();
             match sum.progress(&simulation, planned) {

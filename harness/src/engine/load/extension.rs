@@ -48,19 +48,23 @@ pub(in crate::engine) async fn await_end(run: &RunContext<'_>, start: Instant) {
     sleep_until(planned.min(start + least)).await;
     // The plan allows for the longest waits of a written schedule.
     let mut activity = run.nemesis_hooks.activity.subscribe();
-    let ended = activity.wait_for(|one| *one == Activity::Ended);
+    let ended = activity.wait_for(|activity| *activity == Activity::Ended);
     drop(timeout_at(planned + schedule_wait(run.plan), ended).await);
     // At the bound, the verdict says what is missing.
-    let _ = timeout(Plan::LONGEST_EXTENSION, go_on(run)).await;
+    let _ = timeout(Plan::LONGEST_EXTENSION, extend_work(run)).await;
 }
 
-async fn go_on(run: &RunContext<'_>) {
-    let (hooks, start) = (&run.nemesis_hooks, Instant::now());
-    let (mut turns, mut is_announced) = (BTreeMap::<Remedy, u32>::new(), false);
+/// Tries one remedy after another, until the run lacks nothing that a further turn may bring.
+async fn extend_work(run: &RunContext<'_>) {
+    let hooks = &run.nemesis_hooks;
+    let start = Instant::now();
+    let mut turns = BTreeMap::<Remedy, u32>::new();
+    let mut is_announced = false;
     let mut activity = hooks.activity.subscribe();
     let mut is_optional = false;
     while !hooks.is_late(run.plan.recovery_limit) && hooks.recorder.len() <= MAX_EVENTS {
-        let rests = activity.wait_for(|one| matches!(one, Activity::Idle | Activity::Ended));
+        let rests =
+            activity.wait_for(|activity| matches!(activity, Activity::Idle | Activity::Ended));
         let is_resting = timeout(ROUND_WAIT, rests).await.is_ok();
         let has_ended = *activity.borrow() == Activity::Ended;
         if is_optional && !is_resting {
@@ -68,21 +72,24 @@ async fn go_on(run: &RunContext<'_>) {
         }
         let lacks = shortfalls(run, is_resting).await.into_iter();
         let left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
+        let turns_of = |remedy: &Remedy| turns.get(remedy).copied().unwrap_or(0);
         let curable = lacks.filter(|lack| match &lack.remedy {
             Remedy::Patience => !is_resting,
             Remedy::Round(_) if has_ended => false,
             Remedy::OptionalRound(_) => {
-                !has_ended && left > RESERVE && turns.get(&lack.remedy) < Some(&OPTIONAL_TURNS)
+                !has_ended && left > RESERVE && turns_of(&lack.remedy) < OPTIONAL_TURNS
             }
-            remedy => !is_resting || turns.get(remedy) < Some(&TURNS),
+            remedy => !is_resting || turns_of(remedy) < TURNS,
         });
+        // What a pass needs comes first, and then the optional class with the fewest turns.
         let next = curable.min_by_key(|lack| match lack.remedy {
-            Remedy::OptionalRound(_) => Some(turns.get(&lack.remedy).copied()),
-            _ => None,
+            Remedy::OptionalRound(_) => 1 + turns_of(&lack.remedy),
+            _ => 0,
         });
         let Some(Shortfall { remedy, text: why }) = next else { return };
         is_optional = matches!(remedy, Remedy::OptionalRound(_));
-        if !std::mem::replace(&mut is_announced, true) {
+        if !is_announced {
+            is_announced = true;
             let why = if is_optional || hooks.active().is_empty() {
                 why.as_str()
             } else {
@@ -96,14 +103,17 @@ async fn go_on(run: &RunContext<'_>) {
         if !is_resting {
             continue;
         }
-        let turn = *turns.entry(remedy.clone()).and_modify(|turn| *turn += 1).or_insert(1);
+        let earlier_turns = turns_of(&remedy);
+        turns.insert(remedy.clone(), earlier_turns + 1);
         let drawn = run.plan.rounds.iter().flat_map(|round| round.schedule.classes());
-        let any = || drawn.cycle().nth(turn as usize - 1).map(str::to_owned);
+        let next_class = || drawn.cycle().nth(earlier_turns as usize).map(str::to_owned);
         let request = match remedy {
-            Remedy::Round(class) => Activity::Asked(class.or_else(any).unwrap_or_default(), left),
+            Remedy::Round(class) => {
+                Activity::Asked(class.or_else(next_class).unwrap_or_default(), left)
+            }
             Remedy::OptionalRound(class) => Activity::Asked(class, left - RESERVE),
             Remedy::Patience | Remedy::Operations => {
-                sleep(SLOW_POLL * (1 << (turn - 1))).await;
+                sleep(SLOW_POLL * (1 << earlier_turns)).await;
                 continue;
             }
         };
@@ -112,7 +122,8 @@ async fn go_on(run: &RunContext<'_>) {
 }
 
 async fn shortfalls(run: &RunContext<'_>, is_resting: bool) -> Vec<Shortfall> {
-    let (folder, own) = (run.folder.clone(), run.plan.own_workload);
+    let folder = run.folder.clone();
+    let own = run.plan.own_workload;
     let waiting_since = run.nemesis_hooks.waiting_since();
     let are_links_unused = is_resting && are_links_unused(run).await;
     let find = move || shortfall::find(&folder, own, waiting_since, are_links_unused);

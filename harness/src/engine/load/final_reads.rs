@@ -129,7 +129,9 @@ async fn read_everywhere(
         keys.into_iter().map(|read| FinalRead::new(read, &waiting)).collect();
     let through =
         |node: &NodeId| read_through(context.clone(), *node, Arc::clone(&keys), limit, patience);
-    join_all(nodes.iter().filter(|_| !keys.is_empty()).map(through).collect()).await?;
+    if !keys.is_empty() {
+        join_all(nodes.iter().map(through).collect()).await?;
+    }
     Ok(keys)
 }
 
@@ -173,8 +175,9 @@ async fn read_through(
 ) -> Result<(), RecordError> {
     let mut first = Session::open(context.clone(), Some(node));
     first.ready().await;
-    let (next, end, has_insisted) =
-        (AtomicUsize::new(0), Instant::now() + limit, AtomicBool::new(false));
+    let next = AtomicUsize::new(0);
+    let end = Instant::now() + limit;
+    let has_insisted = AtomicBool::new(false);
     let recorder = Arc::clone(&context.recorder);
     let reads = Arc::new(NodeReads { recorder, keys, next, end, patience, has_insisted });
     let mut tasks = JoinSet::new();
@@ -187,10 +190,11 @@ async fn read_through(
         tasks.spawn(read_all(Session::open(context.clone(), Some(node)), Arc::clone(&reads)));
     }
     join_all(tasks).await?;
+    let Some(patience) = patience else { return Ok(()) };
     // While one process insisted on a key, the others may have passed over keys that were just as late.
-    let Some(patience) = patience.filter(|_| !reads.has_insisted.load(Ordering::Relaxed)) else {
+    if reads.has_insisted.load(Ordering::Relaxed) {
         return Ok(());
-    };
+    }
     let end = end.min(Instant::now() + patience);
     for read in reads.keys.iter() {
         let answers = read.ok.load(Ordering::Relaxed) + read.redirected.load(Ordering::Relaxed);
@@ -242,7 +246,8 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
             } else if let Some(patience) = reads.patience
                 && !reads.has_insisted.swap(true, Ordering::Relaxed)
             {
-                let (start, mut is_served) = (Instant::now(), false);
+                let start = Instant::now();
+                let mut is_served = false;
                 while !is_served && !reads.recorder.has_expired(start.elapsed(), patience) {
                     is_served = insist(&mut session, read, Instant::now() + PAUSE * 4).await?;
                 }

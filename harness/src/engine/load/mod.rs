@@ -119,16 +119,20 @@ impl Load for ClientLoad {
     }
 
     fn workers(&self, run: &RunContext<'_>) -> Result<Vec<Worker>, Failure> {
-        let (plan, generator) = (run.plan, generator(run)?);
+        let plan = run.plan;
+        let generator = generator(run)?;
         let generator = self.generator.get_or_init(|| generator);
         let pace = Pace::new(f64::from(plan.rate_per_second), plan.seed.stream("pace"));
         let pace = Arc::new(if plan.has_brief_rounds() { pace.in_bursts() } else { pace });
         let serving = run.deployment.serving(run.nodes.clone());
-        let (roles, context) = (roles(plan.clients, &serving), &run.worker_context);
+        let roles = roles(plan.clients, &serving);
+        let context = &run.worker_context;
         let prober = (!plan.recovery_unclaimed).then(|| context.clone());
-        let (nodes, journal) = (Arc::new(run.deployment.clone()), Arc::clone(&run.journal));
-        let breaks = Breaks::new(&run.observer.kinds[0], nodes, journal);
-        let breaks = breaks.filter(|_| plan.pacing.explores && plan.has_client_program());
+        let nodes = Arc::new(run.deployment.clone());
+        let journal = Arc::clone(&run.journal);
+        let takes_breaks = plan.pacing.explores && plan.has_client_program();
+        let breaks =
+            if takes_breaks { Breaks::new(&run.observer.kinds[0], nodes, journal) } else { None };
         run.nemesis_hooks.set_clients(roles.clone(), Arc::clone(&pace), prober, breaks);
         let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
             number,
@@ -146,7 +150,8 @@ impl Load for ClientLoad {
     }
 
     fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event {
-        let (seen, leader) = (run.worker_context.recorder.take_throughput(), run.view.leader());
+        let seen = run.worker_context.recorder.take_throughput();
+        let leader = run.view.leader();
         Event::Progress(WorkProgress {
             elapsed,
             total: run.plan.time_limit_at(elapsed),
@@ -162,8 +167,8 @@ impl Load for ClientLoad {
     /// Also waits until the nodes must agree.
     fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
         Box::pin(async move {
-            let (live, limit) =
-                (run.deployment.serving(run.deployment.live()), run.plan.recovery_limit);
+            let live = run.deployment.serving(run.deployment.live());
+            let limit = run.plan.recovery_limit;
             tracing::debug!(?limit, nodes = live.len(), "waiting until every node serves");
             let settled = settle::settle(&run.worker_context, run.workload, &live, limit).await?;
             if !run.nemesis_hooks.has_unhealed() {
@@ -194,7 +199,7 @@ impl Load for ClientLoad {
             tokio::time::sleep(time).await;
             // For a Maelstrom program, that time is a part of the exercise. A server has its whole recovery limit.
             let may_lag = run.workload.properties().is_eventual && run.plan.has_client_program();
-            if let Some(generator) = self.generator.get().filter(|_| may_lag) {
+            if may_lag && let Some(generator) = self.generator.get() {
                 let mut reads =
                     generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
                 reads.iter_mut().for_each(|read| read.value = serde_json::Value::Null);
@@ -209,8 +214,8 @@ impl Load for ClientLoad {
         Box::pin(async move {
             let Some(generator) = self.generator.get() else { return Ok(()) };
             let mut reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
-            let (context, live) =
-                (&run.worker_context, run.deployment.serving(run.deployment.live()));
+            let context = &run.worker_context;
+            let live = run.deployment.serving(run.deployment.live());
             if workloads::register_model(run.workload, run.plan.consistency.as_deref()).is_some() {
                 final_reads::await_agreement(
                     context,
@@ -224,8 +229,11 @@ impl Load for ClientLoad {
                     reads.iter_mut().for_each(|read| read.value = "final".into());
                 }
             }
-            let patience = (!run.plan.recovery_unclaimed)
-                .then_some(run.plan.recovery_limit + run.plan.deadline);
+            let patience = if run.plan.recovery_unclaimed {
+                None
+            } else {
+                Some(run.plan.recovery_limit + run.plan.deadline)
+            };
             // Without a claimed limit, a key that has a leader of its own still gets the time to elect one.
             let wait = patience.or(run.plan.pacing.failover.map(|failover| failover * 2));
             let final_reads::ReadCounts { ok, asked } =
@@ -234,7 +242,9 @@ impl Load for ClientLoad {
             if ok < asked && !self.has_late_nodes.get() {
                 run.warn(format!("{} of {asked} final reads got no answer", asked - ok));
             }
-            if let Some(patience) = patience.filter(|_| ok == asked) {
+            if ok == asked
+                && let Some(patience) = patience
+            {
                 suspects::try_keys(context, Duration::ZERO, patience).await?;
                 context.clients.close_idle();
             }

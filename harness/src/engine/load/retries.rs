@@ -33,8 +33,8 @@ pub(super) async fn retry_functions(
         let worker = plan.clients.total() + usize::from(node.0);
         retry_through(context.clone(), Arc::clone(generator), *node, worker, patience)
     };
-    join_all(nodes.iter().filter(|node| !suspects(context, **node).is_empty()).map(retry).collect())
-        .await
+    let suspected = nodes.iter().filter(|node| !suspects(context, **node).is_empty());
+    join_all(suspected.map(retry).collect()).await
 }
 
 fn suspects(context: &WorkerContext, node: NodeId) -> Vec<String> {

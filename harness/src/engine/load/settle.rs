@@ -43,7 +43,9 @@ pub(in crate::engine) async fn settle(
     let mut tasks = JoinSet::new();
     let served_steps = Arc::new(AtomicUsize::new(0));
     for node in nodes {
-        let (context, node, steps) = (context.clone(), *node, Arc::clone(&served_steps));
+        let context = context.clone();
+        let node = *node;
+        let steps = Arc::clone(&served_steps);
         tasks.spawn(
             async move { (node, recover_node(context, workload, node, limit, &steps).await) },
         );
@@ -81,7 +83,8 @@ async fn recover_node(
     session.ready().await;
     let mut asked = Instant::now();
     let mut served = NodeRecovery { first_ok: None, complete: false };
-    let (mut done, mut attempt) = (0, 0);
+    let mut done = 0;
+    let mut attempt = 0;
     while !served.complete {
         attempt += 1;
         let steps = workload.recovery(node, attempt);
@@ -106,7 +109,8 @@ async fn recover_node(
             tokio::time::sleep(PAUSE).await;
             continue;
         }
-        (done, asked) = (done + 1, Instant::now());
+        done += 1;
+        asked = Instant::now();
         served.complete = done == steps.len();
     }
     Ok(served)

@@ -26,7 +26,8 @@ pub(in crate::engine) async fn compare(run: &RunContext<'_>) -> Result<(), Failu
     let settings =
         Settings { seed, keys: 1, retire_operations: OPERATIONS_PER_KEY, retire_unknown: 1 };
     let Some(mut generator) = model.generator(&settings) else { return Ok(()) };
-    let (caller, began) = (Caller { worker: 0, reads_only: false }, Instant::now());
+    let caller = Caller { worker: 0, reads_only: false };
+    let began = Instant::now();
     let mut session = Session::open(run.worker_context.clone(), None);
     for _ in (0..OPERATIONS).take_while(|_| began.elapsed() < TIME_LIMIT) {
         let drawn = generator.next(&caller);

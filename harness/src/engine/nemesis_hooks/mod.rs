@@ -105,7 +105,9 @@ impl NemesisHooks {
         sink: Arc<dyn Sink>,
         work: Duration,
     ) -> Self {
-        let (receipts, healed, state) = (Arc::new(receipts), Arc::default(), Arc::default());
+        let receipts = Arc::new(receipts);
+        let healed = Arc::default();
+        let state = Arc::default();
         let view = Arc::clone(&kinds[0].view);
         let activity = watch::Sender::default();
         Self { recorder, view, kinds, groups, receipts, sink, activity, work, healed, state }
@@ -179,7 +181,9 @@ impl NemesisHooks {
     ) {
         let mut state = self.state.lock();
         state.breaks = breaks.map(Arc::new);
-        (state.clients, state.pace, state.prober) = (clients, Some(pace), prober);
+        state.clients = clients;
+        state.pace = Some(pace);
+        state.prober = prober;
     }
 
     /// Says that no client of the harness works. Only a probe can then show a failover, and nothing shows a recovery.
@@ -212,7 +216,9 @@ impl NemesisHooks {
             (state.rest, state.rounds == 0)
         };
         if let Some(rest) = rest {
-            return tokio::time::sleep(if is_first { self.first_look() * 2 } else { rest }).await;
+            let pause = if is_first { self.first_look() * 2 } else { rest };
+            tokio::time::sleep(pause).await;
+            return;
         }
         if is_first {
             self.await_first_writes(self.work / 2).await;
@@ -223,7 +229,8 @@ impl NemesisHooks {
         while tokio::time::timeout(SLOW_POLL, self.recorder.recovery().healthy()).await.is_err() {
             self.await_transactions().await;
         }
-        let has_index = |node: &NodeId| self.view.status(*node).is_some_and(|one| one.commit > 0);
+        let has_index =
+            |node: &NodeId| self.view.status(*node).is_some_and(|status| status.commit > 0);
         if is_first && !self.kinds[0].nodes.iter().any(has_index) {
             self.learn_baseline().await;
         }
@@ -231,7 +238,8 @@ impl NemesisHooks {
 
     /// Waits until the system has something to lose, for at most `limit`.
     pub(super) async fn await_first_writes(&self, limit: Duration) {
-        let (writes, end) = (|| self.acknowledged_writes(), Instant::now() + limit);
+        let writes = || self.acknowledged_writes();
+        let end = Instant::now() + limit;
         let wanted = writes() + FIRST_WRITES;
         while writes() < wanted && Instant::now() < end {
             tokio::time::sleep(FAST_POLL).await;
@@ -242,7 +250,9 @@ impl NemesisHooks {
     /// told from a stuck one.
     async fn await_transactions(&self) {
         let pace = self.state.lock().pace.clone();
-        if let Some(pace) = pace.filter(|_| self.groups.has_lasting_transactions()) {
+        if let Some(pace) = pace
+            && self.groups.has_lasting_transactions()
+        {
             tracing::debug!(
                 "holding the clients back until the shards have ended their transactions"
             );
@@ -264,7 +274,8 @@ impl NemesisHooks {
     async fn learn_baseline(&self) {
         let since = self.waiting_since().unwrap_or_default();
         tokio::time::sleep(self.first_look()).await;
-        let (first, middle) = (self.recorder.service(), self.recorder.now());
+        let first = self.recorder.service();
+        let middle = self.recorder.now();
         tokio::time::sleep(self.first_look()).await;
         let second = self.recorder.service();
         let serves = |node| first.has_served(node, since) && second.has_served(node, middle);
@@ -274,12 +285,18 @@ impl NemesisHooks {
         for (place, KindView { nodes, view, .. }) in self.kinds.iter().enumerate() {
             baseline.serving.extend(signs::must_serve(nodes, &state.clients, serves, reads));
             if nodes.iter().all(|node| view.status(*node).is_some()) {
-                state.has_several_leaders |= place == 0 && view.leaders().len() > 1;
+                let is_first_kind = place == 0;
+                if is_first_kind && view.leaders().len() > 1 {
+                    state.has_several_leaders = true;
+                }
                 baseline.leaders.push((nodes.clone(), view.leaders().len()));
             }
         }
-        let asks = |client: &ClientRole| Some((client.node()?, Access::new(client.reads_only())));
-        baseline.pinned = state.clients.iter().filter_map(asks).collect();
+        let pinned_access = |client: &ClientRole| {
+            let node = client.node()?;
+            Some((node, Access::new(client.reads_only())))
+        };
+        baseline.pinned = state.clients.iter().filter_map(pinned_access).collect();
         self.recorder.recovery().step(self.recorder.now(), Input::Learned(baseline));
     }
 
@@ -387,7 +404,8 @@ impl RunObserver for NemesisHooks {
             self.groups.refocus();
             let breaks = {
                 let mut state = self.state.lock();
-                (state.waiting_since, state.rounds) = (None, state.rounds + 1);
+                state.waiting_since = None;
+                state.rounds += 1;
                 state.breaks.clone().zip(state.pace.clone())
             };
             if let Some((breaks, pace)) = breaks
@@ -401,7 +419,13 @@ impl RunObserver for NemesisHooks {
     fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
         Box::pin(async move {
             self.activity.send_replace(Activity::Idle);
-            drop(self.activity.subscribe().wait_for(|one| *one != Activity::Idle).await.ok()?);
+            drop(
+                self.activity
+                    .subscribe()
+                    .wait_for(|activity| *activity != Activity::Idle)
+                    .await
+                    .ok()?,
+            );
             match self.activity.send_replace(Activity::Playing) {
                 Activity::Asked(class, left) => Some((class, left)),
                 _ => None,

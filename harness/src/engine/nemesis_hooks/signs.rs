@@ -66,9 +66,14 @@ impl TakeoverWatch {
             return has_successor.then_some(Takeover::After(elapsed));
         }
         let in_effect = Nanos(self.since.0 + INJECTION_TIME.as_nanos() as u64);
-        service.has_written_without(self.node, in_effect).then(|| {
-            if elapsed < SHORTEST_OUTAGE { Takeover::NotNeeded } else { Takeover::After(elapsed) }
-        })
+        if !service.has_written_without(self.node, in_effect) {
+            return None;
+        }
+        if elapsed < SHORTEST_OUTAGE {
+            Some(Takeover::NotNeeded)
+        } else {
+            Some(Takeover::After(elapsed))
+        }
     }
 }
 
@@ -85,8 +90,8 @@ mod tests {
 
     #[test]
     fn clients_see_a_failover_when_writes_resume_on_another_node() {
-        let (watch, mut service) =
-            (TakeoverWatch::new(NODES[0], ms(0), Vec::new()), Service::default());
+        let watch = TakeoverWatch::new(NODES[0], ms(0), Vec::new());
+        let mut service = Service::default();
         service.add(Some(NODES[1]), true, Kind::Ok, ms(20));
         service.add(Some(NODES[0]), true, Kind::Ok, ms(400));
         service.add(Some(NODES[2]), false, Kind::Ok, ms(400));
@@ -99,8 +104,8 @@ mod tests {
 
     #[test]
     fn the_other_leaders_of_a_sharded_system_are_no_successors() {
-        let (watch, mut service) =
-            (TakeoverWatch::new(NODES[0], ms(0), NODES[..2].to_vec()), Service::default());
+        let watch = TakeoverWatch::new(NODES[0], ms(0), NODES[..2].to_vec());
+        let mut service = Service::default();
         service.add(Some(NODES[1]), true, Kind::Ok, ms(200));
         assert_eq!(watch.outcome(ms(300), &NODES[1..2], &service), None);
         let took = Takeover::After(Duration::from_millis(400));

@@ -112,6 +112,20 @@ struct Changes {
     claims: Vec<NodeId>,
 }
 
+impl Changes {
+    /// Counts a change if `leader` succeeds the last one. In a system without terms, each new claim does.
+    fn note_leader(&mut self, leader: Leader, is_new_claim: bool) {
+        let Some(old) = self.last else {
+            self.last = Some(leader);
+            return;
+        };
+        if leader.term > old.term || (old.term == 0 && is_new_claim) {
+            self.count += 1;
+            self.last = Some(leader);
+        }
+    }
+}
+
 impl ClusterView {
     pub(super) fn new() -> Self {
         Self {
@@ -196,7 +210,8 @@ impl ClusterView {
     /// requests share the wake-ups of the threads on their way.
     async fn await_turn(&self, asked: Instant) {
         loop {
-            let (hurried, period) = (self.hurried.notified(), self.period());
+            let hurried = self.hurried.notified();
+            let period = self.period();
             let late_ns = (asked - self.started).as_nanos() % period.as_nanos();
             let due = asked + period - Duration::from_nanos(late_ns as u64);
             if tokio::time::timeout_at(due, hurried).await.is_err() {
@@ -233,25 +248,24 @@ impl ClusterView {
     }
 
     fn update(&self, node: NodeId, status: Option<&NodeStatus>) {
-        let (mut last, mut changes) = (self.last.lock(), self.changes.lock());
+        let mut last = self.last.lock();
+        let mut changes = self.changes.lock();
         let mut is_new_claim = false;
         if let Some(status) = status {
             last.insert(node, status.clone());
             is_new_claim = status.role == Role::Leader && !changes.claims.contains(&node);
-            changes.claims.retain(|other| *other != node || status.role == Role::Leader);
-            changes.claims.extend(is_new_claim.then_some(node));
+            if is_new_claim {
+                changes.claims.push(node);
+            } else if status.role != Role::Leader {
+                changes.claims.retain(|other| *other != node);
+            }
         } else {
             last.remove(&node);
         }
         let claim = |node: &NodeId| Some(Leader { node: *node, term: last.get(node)?.term });
         let leader = changes.claims.iter().filter_map(claim).max_by_key(|leader| leader.term);
-        if let Some(leader) = leader
-            && changes
-                .last
-                .is_none_or(|old| leader.term > old.term || old.term == 0 && is_new_claim)
-        {
-            changes.count += u64::from(changes.last.is_some());
-            changes.last = Some(leader);
+        if let Some(leader) = leader {
+            changes.note_leader(leader, is_new_claim);
         }
         let is_new =
             self.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
@@ -292,7 +306,8 @@ impl Observer {
     ) -> Self {
         let new =
             |(nodes, is_polled)| KindView { nodes, is_polled, view: ClusterView::new().into() };
-        let (kinds, mut tasks) = (Vec::from_iter(kinds.into_iter().map(new)), JoinSet::new());
+        let kinds = Vec::from_iter(kinds.into_iter().map(new));
+        let mut tasks = JoinSet::new();
         for kind in kinds.iter().filter(|kind| kind.is_polled) {
             for &node in &kind.nodes {
                 tasks.spawn(NodePoller::new(node, nodes, &kind.view, journal).run());
@@ -410,7 +425,9 @@ impl NodePoller {
             Ok(status) => {
                 let found =
                     probe.raft_state().and_then(|state| self.view.safety.lock().add(state, asked));
-                if let Some(text) = found.filter(|_| self.view.record_violation()) {
+                if let Some(text) = found
+                    && self.view.record_violation()
+                {
                     self.journal.observe(Observed::Unsafe { text });
                 }
                 Some(status)
@@ -489,7 +506,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_waiting_fault_or_a_lost_leader_shortens_a_pause_that_has_begun() {
         for period in [PERIOD, PERIOD_WATCHED, PERIOD_LEADERLESS] {
-            let (view, status) = (ClusterView::new(), NodeStatus::of(Role::Leader, 3));
+            let view = ClusterView::new();
+            let status = NodeStatus::of(Role::Leader, 3);
             view.update(NodeId(1), Some(&status));
             tokio::join!(view.await_turn(view.started), async {
                 tokio::time::sleep(PERIOD_WATCHED / 2).await;

@@ -37,7 +37,7 @@ pub(super) struct Source {
 }
 
 /// The reader of all files of assertions in a run.
-pub(in crate::engine) struct Collector {
+pub(in crate::engine) struct AssertionCollector {
     state: Arc<Mutex<CollectorState>>,
     pub(in crate::engine) quiet: Arc<QuietPeriods>,
     library: Option<LibraryWatch>,
@@ -65,7 +65,7 @@ struct Output {
     is_set_up: watch::Sender<bool>,
 }
 
-impl Collector {
+impl AssertionCollector {
     /// Starts to read in the background, until the collector is dropped. It records to `path`.
     pub(super) fn start(recorder: Arc<Recorder>, path: PathBuf) -> std::io::Result<Arc<Self>> {
         let quiet = Arc::<QuietPeriods>::default();

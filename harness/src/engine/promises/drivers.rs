@@ -50,15 +50,17 @@ impl Drivers {
         at_once: usize,
         seed: Seed,
     ) -> Self {
-        let working = programs.iter().filter(|one| one.role.works()).cloned();
+        let working = programs.iter().filter(|program| program.role.works()).cloned();
         let (anytime, drivers): (Vec<_>, Vec<_>) =
-            working.partition(|one| one.role == ProgramRole::Anytime);
-        let is_parallel = drivers.iter().any(|one| one.role == ProgramRole::ParallelDriver);
+            working.partition(|program| program.role == ProgramRole::Anytime);
+        let is_parallel = drivers.iter().any(|driver| driver.role == ProgramRole::ParallelDriver);
         let choices =
             std::iter::repeat_n(drivers, if is_parallel { at_once } else { 1 }).chain([anytime]);
-        let (stage, turn) = (watch::Sender::new(Stage::Working), Arc::default());
+        let stage = watch::Sender::new(Stage::Working);
+        let turn = Arc::default();
         let lanes = choices.enumerate().map(|(number, programs)| {
-            let (runner, turn) = (Arc::clone(runner), Arc::clone(&turn));
+            let runner = Arc::clone(runner);
+            let turn = Arc::clone(&turn);
             let rng = seed.stream(&format!("programs {number}"));
             Lane { runner, programs, rng, turn, stage: stage.subscribe() }.run()
         });

@@ -3,7 +3,7 @@
 //! Every container that is no node is watched. It counts as a driver if its name or its command says so, or if it has
 //! evaluated an assertion. That a database or a proxy runs beside the nodes is no sign of work.
 
-use super::collector::{Collector, Source};
+use super::collector::{AssertionCollector, Source};
 use history::Nanos;
 use records::{Ending, ProgramRole, ProgramRun, Stated};
 use runner::deployment::Deployment;
@@ -21,7 +21,7 @@ const SETUP_PATIENCE: Duration = Duration::from_secs(5);
 /// The containers that are no nodes.
 pub(super) struct EntryPoints {
     pub(super) deployment: Deployment,
-    pub(super) collector: Arc<Collector>,
+    pub(super) collector: Arc<AssertionCollector>,
     pub(super) recorder: Arc<Recorder>,
 }
 
@@ -33,11 +33,13 @@ impl EntryPoints {
     /// Completes when waiting longer for `setup_complete` is useless: a workload is at work, or none runs any more.
     pub(super) async fn at_work(&self) {
         loop {
-            let running = Vec::from_iter(self.all().into_iter().filter(|one| one.exit.is_none()));
+            let running = Vec::from_iter(
+                self.all().into_iter().filter(|entry_point| entry_point.exit.is_none()),
+            );
             if running.is_empty() {
                 return;
             }
-            if running.iter().any(|one| self.collector.has_evaluated(&one.name)) {
+            if running.iter().any(|entry_point| self.collector.has_evaluated(&entry_point.name)) {
                 return tokio::time::sleep(SETUP_PATIENCE).await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -48,16 +50,19 @@ impl EntryPoints {
     pub(super) async fn watch(self: Arc<Self>, is_over: impl Future<Output = ()>) {
         // When each container was first seen to run. `None` once its end has been recorded.
         let mut began: BTreeMap<String, Option<Nanos>> = BTreeMap::new();
-        let (mut is_over, mut is_last) = (std::pin::pin!(is_over), false);
+        let mut is_over = std::pin::pin!(is_over);
+        let mut is_last = false;
         loop {
-            for one in self.all() {
+            for entry_point in self.all() {
                 let now = self.recorder.now();
-                let since = began.entry(one.name.clone()).or_insert(Some(now));
-                if one.exit.is_none() {
+                let since = began.entry(entry_point.name.clone()).or_insert(Some(now));
+                if entry_point.exit.is_none() {
                     since.get_or_insert(now);
                 }
-                if let Some(began) = since.take_if(|_| is_last || one.exit.is_some()) {
-                    self.record(one, began);
+                if (is_last || entry_point.exit.is_some())
+                    && let Some(began) = since.take()
+                {
+                    self.record(entry_point, began);
                 }
             }
             if is_last {

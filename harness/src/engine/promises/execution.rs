@@ -1,6 +1,6 @@
 //! Runs one of the user's programs once, on the clients' host or in a service, and records how it ended.
 
-use super::collector::{Collector, Source};
+use super::collector::{AssertionCollector, Source};
 use parking_lot::Mutex;
 use records::{Ending, ProgramRole, ProgramRun, Stated};
 use runner::deployment::launcher::{ClientsHost, Location};
@@ -34,7 +34,7 @@ impl Program {
 pub(super) struct Runner {
     pub(super) machine: ClientsHost,
     pub(super) recorder: Arc<Recorder>,
-    pub(super) collector: Arc<Collector>,
+    pub(super) collector: Arc<AssertionCollector>,
     pub(super) notes: Arc<dyn ClientNotes>,
     /// The variables that every program gets.
     pub(super) environment: Vec<(String, String)>,
@@ -56,7 +56,8 @@ impl Runner {
         is_over: impl Future<Output = ()>,
     ) -> Ending {
         let (stop, stopped) = std::sync::mpsc::channel::<()>();
-        let (runner, program) = (Arc::clone(self), program.clone());
+        let runner = Arc::clone(self);
+        let program = program.clone();
         let mut execution = tokio::task::spawn_blocking(move || {
             let is_over = || stopped.try_recv() == Err(std::sync::mpsc::TryRecvError::Disconnected);
             runner.execute(&program, &is_over)

@@ -21,7 +21,7 @@ mod repair;
 mod sdk;
 mod template;
 
-pub(super) use collector::Collector;
+pub(super) use collector::AssertionCollector;
 pub(super) use drivers::Drivers;
 pub(super) use execution::Program;
 
@@ -57,8 +57,8 @@ pub(super) fn collect(
     settings: &StartSettings,
     folder: &RunFolder,
     recorder: Arc<Recorder>,
-) -> std::io::Result<Arc<Collector>> {
-    let collector = Collector::start(recorder, folder.assertions())?;
+) -> std::io::Result<Arc<AssertionCollector>> {
+    let collector = AssertionCollector::start(recorder, folder.assertions())?;
     for (name, node, file) in assertions::writers(settings, folder) {
         for file in assertions::files(file) {
             collector.watch(file, Source { name: name.clone(), node });
@@ -111,12 +111,13 @@ impl Programs {
         if !run.plan.has_only_programs() {
             warn_of_unused_templates(run).await;
         }
-        if all.iter().chain(&check).any(|one| one.service.is_none()) {
+        if all.iter().chain(&check).any(|program| program.service.is_none()) {
             let path = run.folder.stop_faults();
             runner.machine.open().map_err(ResultsError::io("write", &path))?;
         }
-        for first in all.iter().filter(|one| one.role == ProgramRole::First) {
-            let (name, ran) = (&first.name, runner.run(first, std::future::pending()));
+        for first in all.iter().filter(|program| program.role == ProgramRole::First) {
+            let name = &first.name;
+            let ran = runner.run(first, std::future::pending());
             let ending = wait(run, limit, || format!("for {name}"), ran).await?;
             if ending != Some(Ending::Passed) {
                 let message = format!("`{name}` {}", ending.unwrap_or(Ending::Stopped));
@@ -140,7 +141,7 @@ impl Programs {
 
     /// Ends the drivers after the last heal, and lets the system `rest` if a check follows.
     pub(super) async fn settle(&self, run: &RunContext<'_>, drivers: Drivers, rest: Duration) {
-        let is_finally = self.last_check().is_some_and(|one| one.role == ProgramRole::Finally);
+        let is_finally = self.last_check().is_some_and(|check| check.role == ProgramRole::Finally);
         let grace = if is_finally { GRACE_FOR_FINALLY } else { GRACE };
         let has_check = self.check.is_some() || self.last_check().is_some();
         let rest = tokio::time::sleep(if has_check { rest } else { Duration::ZERO });
@@ -156,7 +157,7 @@ impl Programs {
             let ran = self.runner.run(program, tokio::time::sleep(limit));
             shown(run, &format!("for {}", program.name), ran).await;
         }
-        let left_out = self.all.iter().find(|one| one.role.checks() && last.is_none());
+        let left_out = self.all.iter().find(|program| program.role.checks() && last.is_none());
         if let Some((program, why)) = left_out.zip(self.runner.cut_short.lock().clone()) {
             let text = format!(
                 "it needs all drivers to run to their end, but {}; an `eventually_` program would run in its place",
@@ -173,7 +174,7 @@ impl Programs {
         let may_run = |role| {
             role == ProgramRole::Eventually || (role == ProgramRole::Finally && is_work_whole)
         };
-        self.all.iter().find(|one| may_run(one.role))
+        self.all.iter().find(|program| may_run(program.role))
     }
 }
 
@@ -220,7 +221,8 @@ pub(super) async fn workload(
     };
     let is_in_containers = files.iter().any(|file| file.service.is_some());
     let others = entry_points(run);
-    let is_candidate = |one: &EntryPoint| one.is_driver || one.exit.is_none();
+    let is_candidate =
+        |entry_point: &EntryPoint| entry_point.is_driver || entry_point.exit.is_none();
     if files.is_empty() && is_searched && others.all().iter().any(is_candidate) {
         return await_setup(run, limit, others.at_work()).await.map(|()| Vec::new());
     }
@@ -240,7 +242,8 @@ async fn await_setup(
     limit: Duration,
     is_useless: impl Future<Output = ()>,
 ) -> Result<(), Failure> {
-    let (began, what) = (Instant::now(), || "for a container to say `setup_complete`".to_owned());
+    let began = Instant::now();
+    let what = || "for a container to say `setup_complete`".to_owned();
     let is_said = async {
         tokio::select! {
             biased;

@@ -40,7 +40,8 @@ struct QuietState {
 impl QuietPeriods {
     /// Grants requests in the background, until this is dropped. `has_faults` returns whether a fault is in effect.
     pub(super) fn serve(self: &Arc<Self>, has_faults: impl Fn() -> bool + Send + 'static) {
-        let (weak, mut requested) = (Arc::downgrade(self), self.requested.subscribe());
+        let weak = Arc::downgrade(self);
+        let mut requested = self.requested.subscribe();
         tokio::spawn(async move {
             while let Some(periods) = weak.upgrade() {
                 periods.step(Instant::now(), has_faults());
@@ -104,7 +105,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn faults_are_looked_at_only_after_a_request() {
-        let (periods, looks) = (Arc::<QuietPeriods>::default(), Arc::new(Mutex::new(0)));
+        let periods = Arc::<QuietPeriods>::default();
+        let looks = Arc::new(Mutex::new(0));
         let counted = Arc::clone(&looks);
         periods.serve(move || {
             *counted.lock() += 1;
@@ -122,8 +124,10 @@ mod tests {
     #[test]
     fn a_period_begins_with_the_heal_and_is_merged_with_a_shorter_one() {
         let folder = tempfile::tempdir().unwrap();
-        let (periods, ticket) = (QuietPeriods::default(), folder.path().join("ticket"));
-        let (start, flag) = (Instant::now(), periods.flag());
+        let periods = QuietPeriods::default();
+        let ticket = folder.path().join("ticket");
+        let start = Instant::now();
+        let flag = periods.flag();
         let step = |second, has_faults| {
             periods.step(start + Duration::from_secs(second), has_faults);
             (*flag.borrow(), ticket.exists(), periods.have_faults_resumed())

@@ -10,7 +10,8 @@ const MAX_DEPTH: usize = 100;
 pub(super) fn repaired(line: &[u8]) -> String {
     let line = String::from_utf8_lossy(line);
     let mut rest = line.trim_start_matches('\u{feff}').trim_start();
-    let (mut text, mut depth) = (String::with_capacity(rest.len()), 0_usize);
+    let mut text = String::with_capacity(rest.len());
+    let mut depth = 0_usize;
     if !rest.starts_with('{') {
         return text;
     }
@@ -39,7 +40,8 @@ pub(super) fn repaired(line: &[u8]) -> String {
 
 /// Returns the string with which `text` begins, and how many bytes it has there.
 fn string(text: &str) -> (String, usize) {
-    let (mut string, mut at) = ("\"".to_owned(), 1);
+    let mut string = "\"".to_owned();
+    let mut at = 1;
     while let Some(next) = text[at..].chars().next() {
         let rest = &text[at..];
         // The lengths are those of `\n`, of `\u00e9`, and of a pair of surrogates.

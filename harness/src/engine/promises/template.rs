@@ -42,11 +42,16 @@ pub(super) fn files_on_machine(folder: &Path) -> Vec<TemplateFile> {
         paths = paths.iter().flat_map(|path| entries(path)).collect();
     }
     paths.sort_unstable();
-    let file = |path: PathBuf| {
-        let mode = path.metadata().ok().filter(std::fs::Metadata::is_file)?.permissions().mode();
-        Some(TemplateFile { service: None, path, is_executable: mode & 0o111 != 0 })
-    };
-    paths.into_iter().filter_map(file).collect()
+    let mut files = Vec::new();
+    for path in paths {
+        if let Ok(metadata) = path.metadata()
+            && metadata.is_file()
+        {
+            let is_executable = metadata.permissions().mode() & 0o111 != 0;
+            files.push(TemplateFile { service: None, path, is_executable });
+        }
+    }
+    files
 }
 
 /// Returns the shell line that lists the templates of a container for [`files_in_listing`].
@@ -100,25 +105,27 @@ pub(super) fn choose(
         let program = Program { service, ..Program::at(&path, role) };
         templates.entry(folder.to_owned()).or_default().push(program);
     }
-    let templates = templates.into_values().filter(|all| all.iter().any(|one| one.role.works()));
+    let templates =
+        templates.into_values().filter(|all| all.iter().any(|program| program.role.works()));
     let Some(mut programs) = pick(templates.collect(), rng) else {
         let prefixes = PREFIXES.iter().filter(|(_, role)| role.works()).map(|(prefix, _)| *prefix);
         return Err(format!("no file's name begins with {}", Vec::from_iter(prefixes).join(", ")));
     };
     let mut take = |roles: &[ProgramRole]| -> Vec<Program> {
-        programs.extract_if(.., |one| roles.contains(&one.role)).collect()
+        programs.extract_if(.., |program| roles.contains(&program.role)).collect()
     };
     let first = pick(take(&[ProgramRole::First]), rng);
     let mut ways: Vec<Vec<Program>> =
-        take(&[ProgramRole::SingletonDriver]).into_iter().map(|one| vec![one]).collect();
+        take(&[ProgramRole::SingletonDriver]).into_iter().map(|driver| vec![driver]).collect();
     ways.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
     ways.retain(|drivers| !drivers.is_empty());
     let drivers = pick(ways, rng).unwrap_or_default();
     let checks = take(&[ProgramRole::Eventually, ProgramRole::Finally]);
     let check = pick(checks.clone(), rng);
-    let spares = checks.into_iter().filter(|one| one.role == ProgramRole::Eventually);
-    let needs_spare = check.as_ref().is_some_and(|one| one.role == ProgramRole::Finally);
-    let spare = pick(spares.filter(|_| needs_spare).collect(), rng);
+    let spares = checks.into_iter().filter(|check| check.role == ProgramRole::Eventually);
+    let needs_spare = check.as_ref().is_some_and(|check| check.role == ProgramRole::Finally);
+    let spares = if needs_spare { spares.collect() } else { Vec::new() };
+    let spare = pick(spares, rng);
     programs.extend(first.into_iter().chain(drivers).chain(check).chain(spare));
     Ok(programs)
 }
@@ -138,7 +145,7 @@ mod tests {
     fn chosen(listing: &str, seed: u64) -> Result<String, String> {
         let files = files_in_listing(None, &listing.replace(' ', "\n"));
         let programs = choose(files, &mut Seed(seed).stream("test"))?;
-        Ok(programs.into_iter().map(|one| one.name).collect::<Vec<_>>().join(" "))
+        Ok(programs.into_iter().map(|program| program.name).collect::<Vec<_>>().join(" "))
     }
 
     #[test]

@@ -48,14 +48,15 @@ impl Breaks {
             return false;
         }
         let _held = pace.hold().await;
-        self.compare().await.into_iter().for_each(|one| self.journal.observe(one));
+        self.compare().await.into_iter().for_each(|observed| self.journal.observe(observed));
         *self.due.lock() = Instant::now() + began.elapsed() * WORK_PARTS;
         true
     }
 
     async fn compare(&self) -> Vec<Observed> {
         let mut answers = self.meet(&self.ids).await;
-        let (met, since) = (Vec::from_iter(answers.keys().copied()), Instant::now());
+        let met = Vec::from_iter(answers.keys().copied());
+        let since = Instant::now();
         // A digest may have been read during the last writes, or before its node undid what an old leader had sent it.
         loop {
             let observed = compared(&answers);
@@ -82,11 +83,12 @@ impl Breaks {
             tokio::time::sleep(PAUSE).await;
             let mut answers = ask(&self.nodes, ids).await;
             if are_comparable(&answers) || began.elapsed() >= MEETING_LIMIT {
-                let count =
-                    |index: &u64| states(&answers).filter(|(_, one)| one.index == *index).count();
-                let common = states(&answers).map(|(_, one)| one.index).max_by_key(count);
+                let count = |index: &u64| {
+                    states(&answers).filter(|(_, state)| state.index == *index).count()
+                };
+                let common = states(&answers).map(|(_, state)| state.index).max_by_key(count);
                 answers.retain(
-                    |_, answer| matches!(answer, Ok(Some(one)) if Some(one.index) == common),
+                    |_, answer| matches!(answer, Ok(Some(state)) if Some(state.index) == common),
                 );
                 return answers;
             }

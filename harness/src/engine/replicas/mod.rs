@@ -88,7 +88,8 @@ impl Comparer {
             let Some((address, status)) = self.nodes.address(id).zip(self.view.status(id)) else {
                 continue;
             };
-            let (mut probe, mut index) = (self.nodes.probe(address), status.applied);
+            let mut probe = self.nodes.probe(address);
+            let mut index = status.applied;
             loop {
                 index = (index / self.step + 1) * self.step;
                 match probe.state_at(index, REACH_LIMIT).await {
@@ -105,7 +106,8 @@ impl Comparer {
         let answers = recent.entry(state.index).or_default();
         answers.insert(id, Ok(Some(state)));
         let observed = compared(answers);
-        let differ = observed.iter().any(|one| matches!(one, Observed::Replica { .. }));
+        let differ =
+            observed.iter().any(|observation| matches!(observation, Observed::Replica { .. }));
         // Write the first difference of the run. At other indexes, write when two nodes agree, and when all do.
         let is_new = if differ {
             self.view.record_violation()
@@ -113,7 +115,7 @@ impl Comparer {
             [2, self.node_count].contains(&answers.len())
         };
         if is_new {
-            observed.into_iter().for_each(|one| self.journal.observe(one));
+            observed.into_iter().for_each(|observation| self.journal.observe(observation));
         }
         if recent.len() > RECENT {
             recent.pop_first();
@@ -124,7 +126,8 @@ impl Comparer {
 /// Compares the answers at one index and returns the resulting observations. Ignores nodes that did not answer.
 fn compared(answers: &BTreeMap<NodeId, Answer>) -> Vec<Observed> {
     let Some((_, first)) = states(answers).next() else { return Vec::new() };
-    let (index, nodes) = (first.index, states(answers).count());
+    let index = first.index;
+    let nodes = states(answers).count();
     if states(answers).any(|(_, state)| state.digests != first.digests) {
         return observations(
             states(answers).map(|(id, state)| (id, Ok(Some(state.clone())))).collect(),
@@ -157,8 +160,12 @@ pub(super) async fn observe(
         if are_comparable(&answers) {
             return observations(answers);
         }
-        let (waited, is_late) = (start.elapsed(), is_late.as_ref().filter(|_| !behind.is_empty()));
-        if is_late.map_or(waited >= LIMIT, |is_late| is_late(waited)) {
+        let waited = start.elapsed();
+        let gives_up = match &is_late {
+            Some(is_late) if !behind.is_empty() => is_late(waited),
+            _ => waited >= LIMIT,
+        };
+        if gives_up {
             return [observations(answers), behind].concat();
         }
         tokio::time::sleep(PAUSE).await;
@@ -180,7 +187,8 @@ pub(super) async fn await_rejoin(recorder: &Recorder, limit: Duration) {
 async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer> {
     let mut tasks = JoinSet::new();
     for id in ids {
-        let (nodes, id) = (Arc::clone(nodes), *id);
+        let nodes = Arc::clone(nodes);
+        let id = *id;
         tasks.spawn(async move {
             let Some(address) = nodes.address(id) else {
                 return (id, Err("it is down".to_owned()));
@@ -227,10 +235,10 @@ fn observations(answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
         Err(text) => Observed::ReplicaUnknown { node, text },
         Ok(Some(ReplicaState { index, mut digests, content })) => {
             digests.retain(|part, _| parts.iter().all(|other| other.contains_key(part)));
-            let keys = keys.get(&index).filter(|_| content.is_some());
+            let keys = if content.is_some() { keys.get(&index) } else { None };
             let values = content.unwrap_or_default();
-            let of = |key: &String| (key.clone(), values.get(key).cloned());
-            let differing = keys.into_iter().flatten().map(of).collect();
+            let with_value = |key: &String| (key.clone(), values.get(key).cloned());
+            let differing = keys.into_iter().flatten().map(with_value).collect();
             Observed::Replica { node, index, digests, differing }
         }
     };
@@ -295,7 +303,8 @@ mod tests {
             if self.1 == "none" {
                 return Box::pin(async { Ok(None) });
             }
-            let (index, value) = (self.0, self.1.to_owned());
+            let index = self.0;
+            let value = self.1.to_owned();
             let digests = BTreeMap::from([("data".to_owned(), value.clone())]);
             let content =
                 BTreeMap::from([("a".to_owned(), "0".to_owned()), ("b".to_owned(), value)]);
@@ -319,16 +328,20 @@ mod tests {
     async fn a_node_that_lags_is_awaited_and_equal_nodes_have_no_differing_keys() {
         let observed = observed("1", &[1, 2, 3]).await;
         assert_eq!(observed.len(), 3);
-        for one in observed {
-            let Observed::Replica { index, differing, .. } = one else { panic!("{one:?}") };
+        for observation in observed {
+            let Observed::Replica { index, differing, .. } = observation else {
+                panic!("{observation:?}")
+            };
             assert_eq!((index, differing.len()), (5, 0));
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_the_values_of_keys_that_differ_are_recorded() {
-        for one in observed("2", &[1, 3]).await {
-            let Observed::Replica { node, differing, .. } = one else { panic!("{one:?}") };
+        for observation in observed("2", &[1, 3]).await {
+            let Observed::Replica { node, differing, .. } = observation else {
+                panic!("{observation:?}")
+            };
             let value = if node.0 == 3 { "2" } else { "1" };
             assert_eq!(differing, BTreeMap::from([("b".to_owned(), Some(value.to_owned()))]));
         }
@@ -355,7 +368,7 @@ mod tests {
         assert_eq!(equal, [Observed::EqualReplicas { index: 7, nodes: 2 }]);
         assert_eq!(judged([state("1"), late(), late()]), []);
         let different = judged([state("1"), state("2"), late()]);
-        let is_state = |one: &Observed| matches!(one, Observed::Replica { index: 7, .. });
+        let is_state = |observed: &Observed| matches!(observed, Observed::Replica { index: 7, .. });
         assert!(different.len() == 2 && different.iter().all(is_state), "{different:?}");
     }
 

@@ -85,7 +85,8 @@ fn nodes() -> Vec<NodeId> {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_that_do_not_serve_are_asked_until_the_limit_and_named() {
-    let (context, start) = (context(), tokio::time::Instant::now());
+    let context = context();
+    let start = tokio::time::Instant::now();
     let workload = workloads::by_name("kv").unwrap();
     let settled = settle::settle(&context, workload, &nodes(), LIMIT).await.unwrap();
     assert_eq!(settled.late, [NodeId(2), NodeId(3)]);
@@ -99,7 +100,8 @@ async fn nodes_that_do_not_serve_are_asked_until_the_limit_and_named() {
 
 #[tokio::test(start_paused = true)]
 async fn final_reads_ask_every_node_and_count_what_got_no_answer() {
-    let (context, start) = (context(), tokio::time::Instant::now());
+    let context = context();
+    let start = tokio::time::Instant::now();
     let read =
         |key: usize| Invocation { f: "read", key: Some(format!("k{key}")), value: Value::Null };
     let keys = (0..20).map(read).collect();
@@ -114,7 +116,8 @@ async fn final_reads_ask_every_node_and_count_what_got_no_answer() {
 #[tokio::test(start_paused = true)]
 async fn one_key_that_no_node_serves_is_read_for_the_whole_patience() {
     for (nodes, rounds) in [([NodeId(2), NodeId(3)], 1), ([NodeId(1), NodeId(2)], 0)] {
-        let (context, start) = (context(), tokio::time::Instant::now());
+        let context = context();
+        let start = tokio::time::Instant::now();
         let keys = ["a", "b"].map(|key| Invocation::on_key("read", key, Value::Null)).into();
         final_reads::final_reads(&context, &nodes, keys, LIMIT, Some(LIMIT * 2)).await.unwrap();
         assert_eq!(start.elapsed().as_secs() / (LIMIT * 2).as_secs(), rounds, "{nodes:?}");
@@ -143,12 +146,13 @@ async fn a_key_whose_last_writes_failed_is_tried_again() {
             recorder.complete(open, &completion, None).unwrap();
         }
     }
-    let (before, start) = (recorder.events_from(0).len(), tokio::time::Instant::now());
+    let before = recorder.events_from(0).len();
+    let start = tokio::time::Instant::now();
     suspects::try_keys(&context, LIMIT, LIMIT).await.unwrap();
     assert!(start.elapsed().is_zero(), "no key has failed for that long");
     suspects::try_keys(&context, Duration::ZERO, LIMIT).await.unwrap();
     assert!(start.elapsed() >= LIMIT);
-    assert!(recorder.events_from(before).iter().all(|one| one.key.as_deref() == Some("stuck")));
+    assert!(recorder.events_from(before).iter().all(|event| event.key.as_deref() == Some("stuck")));
 }
 
 #[tokio::test(start_paused = true)]

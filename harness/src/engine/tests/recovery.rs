@@ -66,7 +66,8 @@ fn a_run_goes_on_until_every_class_has_had_its_turn() {
             });
             slow.run(&format!("--faults partition,kill,pause --seed {seed} {time}"))
         };
-        let (exact, open) = (run("--time 4s"), run("--min-time 4s").expect(Exit::Valid));
+        let exact = run("--time 4s");
+        let open = run("--min-time 4s").expect(Exit::Valid);
         assert_eq!(exact.check("coverage").verdict, Verdict::Unknown);
         assert_eq!(exact.verdict().seconds.work as u64, 4);
         assert_eq!([has_gone_on(&exact), has_gone_on(&open)], [false, true]);

@@ -72,7 +72,8 @@ fn a_correct_cluster_is_valid_and_a_seed_gives_the_same_history() {
             (run.lines("history.jsonl"), run)
         };
         let [first, other] = [1, 2].map(|seed| {
-            let (once, again) = (history(seed), history(seed));
+            let once = history(seed);
+            let again = history(seed);
             assert!(once.0 == again.0, "`--faults {faults} --seed {seed}` has two histories");
             once.0
         });

@@ -25,7 +25,10 @@ fn a_schedule_repeats_on_the_node_that_it_names() {
 fn a_system_without_leaders_becomes_healthy_too() {
     let run = Simulation::of_file("").schedule(&repeating("kill")).run("--time 8s --clients 2");
     let warnings = &run.check("coverage").warnings;
-    assert!(warnings.iter().any(|one| one.starts_with("no kill hit n1 or n3")), "{warnings:?}");
+    assert!(
+        warnings.iter().any(|warning| warning.starts_with("no kill hit n1 or n3")),
+        "{warnings:?}"
+    );
 }
 
 /// Returns a system that refuses writes for its first three seconds.
@@ -51,7 +54,8 @@ fn a_schedule_with_times_waits_for_writes_unless_the_time_of_the_run_is_given() 
     for (flag, seconds) in [("--min-time 1s", [3, 5]), ("--time 5s", [0, 2])] {
         let run = slow_to_start(&schedule).run(&format!("{flag} --rate 200")).expect(Exit::Valid);
         let receipts = run.lines("faults.jsonl");
-        let injected = receipts.iter().map(|one| one["injected"].as_u64().unwrap() / 1_000_000_000);
+        let injected =
+            receipts.iter().map(|receipt| receipt["injected"].as_u64().unwrap() / 1_000_000_000);
         assert_eq!(Vec::from_iter(injected), seconds, "{flag}");
     }
 }
@@ -61,10 +65,11 @@ fn an_entry_changes_the_load_while_it_lasts() {
     let entry = "[[entry]]\nat = '3s'\nfault = 'pause'\ntarget = 'n2'\nfor = '10ms'\n\
         how.load = { speedup = 10, mix = 'growth' }";
     let events = Simulation::default().schedule(entry).run("--time 6s").lines("history.jsonl");
-    let writes = events.iter().filter(|one| one["type"] == "invoke" && one["f"] == "write");
-    let seconds = Vec::from_iter(writes.map(|one| one["time"].as_u64().unwrap() / 1_000_000_000));
+    let writes = events.iter().filter(|event| event["type"] == "invoke" && event["f"] == "write");
+    let seconds =
+        Vec::from_iter(writes.map(|event| event["time"].as_u64().unwrap() / 1_000_000_000));
     let [before, during, after] =
-        [1, 2, 4].map(|second| seconds.iter().filter(|one| **one == second).count());
+        [1, 2, 4].map(|second| seconds.iter().filter(|invoked| **invoked == second).count());
     assert!(before < 25 && during > 60 && after < 25, "{before} {during} {after}");
 }
 
@@ -97,7 +102,8 @@ fn an_exploring_run_keeps_a_given_rate_and_the_claim() {
         let run = system.run(&flags).expect(Exit::Valid);
         assert_eq!(run.check("coverage").facts["durability"] == "crash", is_durable);
         let receipts = run.lines("faults.jsonl");
-        let speedups = receipts.iter().filter_map(|one| one["how"]["load"]["speedup"].as_u64());
+        let speedups =
+            receipts.iter().filter_map(|receipt| receipt["how"]["load"]["speedup"].as_u64());
         assert_eq!(speedups.max(), Some(1));
         let mut plan = run.plan.clone();
         plan.strikes = moments::read(&run.folder).unwrap().unwrap().strikes;

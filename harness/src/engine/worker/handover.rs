@@ -20,7 +20,8 @@ pub(crate) async fn follow(
     mut leader: watch::Receiver<Option<Leader>>,
     mut end: watch::Receiver<bool>,
 ) -> Result<(), RecordError> {
-    let (mut last, mut writer) = (*leader.borrow(), None);
+    let mut last = *leader.borrow();
+    let mut writer = None;
     loop {
         let is_newer = |new: &Option<Leader>| new.map(|new| new.term) > last.map(|old| old.term);
         let new = tokio::select! {
@@ -30,7 +31,10 @@ pub(crate) async fn follow(
         };
         let Some(new) = new else { return Ok(()) };
         if let Some(old) = last.replace(new).filter(|old| old.node != new.node) {
-            let stale = writer.take().filter(|_| repeats_values);
+            if !repeats_values {
+                writer = None;
+            }
+            let stale = writer.take();
             let fresh = writer.insert(Session::open(context.clone(), Some(new.node)));
             let rewrite = write_stale_value(&context, new.node, old.term, stale);
             tokio::try_join!(write_and_read(&context, fresh, new, old.node), rewrite)?;

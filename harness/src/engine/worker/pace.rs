@@ -144,10 +144,15 @@ impl Pace {
         let mut state = self.state.lock();
         // 53 random bits in (0, 1]: never zero, so the logarithm is finite.
         let uniform = ((state.rng.next_u64() >> 11) + 1) as f64 / (1_u64 << 53) as f64;
-        let gap = Duration::from_secs_f64(self.mean_seconds * (-uniform.ln()).min(MAX_GAP));
+        let exponential = (-uniform.ln()).min(MAX_GAP);
+        let gap = Duration::from_secs_f64(self.mean_seconds * exponential);
         let speedup = if state.fast_operations > 0 { state.load.speedup.get() } else { 1 };
-        state.fast_operations =
-            if speedup > 1 { state.fast_operations - 1 } else { state.fast_operations + 1 };
+        // Each operation at the normal rate earns one at a raised rate.
+        if speedup > 1 {
+            state.fast_operations -= 1;
+        } else {
+            state.fast_operations += 1;
+        }
         let gap = gap / u32::from(speedup);
         let arrival = state.next.map_or(now, |next| next.max(now));
         let ends_burst = self.burst == 1 || state.rng.next_u32().is_multiple_of(self.burst);
@@ -167,7 +172,8 @@ mod tests {
 
     #[test]
     fn arrivals_keep_the_rate_whoever_takes_them() {
-        let (pace, start) = (pace(500.0), Instant::now());
+        let pace = pace(500.0);
+        let start = Instant::now();
         let last = (0..10_000).map(|_| pace.take(start)).last().unwrap();
         let seconds = (last - start).as_secs_f64();
         assert!((19.0..21.0).contains(&seconds), "{seconds}");
@@ -175,7 +181,8 @@ mod tests {
 
     #[test]
     fn bursts_keep_the_rate() {
-        let (pace, start) = (pace(500.0).in_bursts(), Instant::now());
+        let pace = pace(500.0).in_bursts();
+        let start = Instant::now();
         let mut times: Vec<Duration> = (0..10_000).map(|_| pace.take(start) - start).collect();
         assert!((18..22).contains(&times[9_999].as_secs()), "{:?}", times[9_999]);
         times.dedup();
@@ -184,7 +191,8 @@ mod tests {
 
     #[test]
     fn what_was_missed_is_not_made_up_for() {
-        let (pace, start) = (pace(500.0), Instant::now());
+        let pace = pace(500.0);
+        let start = Instant::now();
         pace.take(start);
         let late = start + Duration::from_secs(60);
         assert_eq!(pace.take(late), late);
@@ -193,7 +201,8 @@ mod tests {
 
     #[test]
     fn a_raised_rate_at_most_doubles_a_long_history() {
-        let (pace, start) = (pace(500.0), Instant::now());
+        let pace = pace(500.0);
+        let start = Instant::now();
         pace.change(serde_json::from_str(r#"{"speedup":10}"#).unwrap());
         let seconds =
             |count: u64| ((0..count).map(|_| pace.take(start)).max().unwrap() - start).as_secs();
@@ -203,7 +212,8 @@ mod tests {
 
     #[test]
     fn no_rate_is_no_wait() {
-        let (pace, start) = (pace(0.0), Instant::now());
+        let pace = pace(0.0);
+        let start = Instant::now();
         assert_eq!((pace.take(start), pace.take(start)), (start, start));
     }
 }

@@ -25,7 +25,9 @@ pub(crate) async fn race_expiries(
 ) -> Result<(), RecordError> {
     let grant =
         Invocation { f: "grant", key: None, value: json!({ "ttl_ms": TTL.as_millis() as u64 }) };
-    let (mut session, mut pause, mut lease) = (Session::open(context, None), TTL, None);
+    let mut session = Session::open(context, None);
+    let mut pause = TTL;
+    let mut lease = None;
     // A system may round the TTL up, so the steps are large until the first refusal.
     let mut step = TTL / 4;
     while timeout(pause, end.wait_for(|ended| *ended)).await.is_err() {
@@ -34,7 +36,8 @@ pub(crate) async fn race_expiries(
             match session.perform(&renew).await? {
                 Completion::Ok(Value::Bool(true)) => {
                     session.perform(&renew).await?;
-                    (lease, pause) = (Some(id), pause + step);
+                    lease = Some(id);
+                    pause += step;
                 }
                 Completion::Ok(_) => {
                     pause = (pause - step - STEP).max(TTL - STEP * 30);

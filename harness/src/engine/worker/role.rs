@@ -35,7 +35,7 @@ impl ClientRole {
     #[must_use]
     pub(crate) fn deadline_in(self, plan: &Plan) -> Duration {
         let subscribes =
-            plan.workload().is_some_and(|one| !one.properties().subscriptions.is_empty());
+            plan.workload().is_some_and(|workload| !workload.properties().subscriptions.is_empty());
         match self.reads_only() && plan.has_brief_rounds() && !subscribes {
             true => plan.attempt / plan.tuning().reads_per_attempt,
             false => plan.deadline,
@@ -68,7 +68,10 @@ pub fn roles(clients: ClientCounts, nodes: &[NodeId]) -> Vec<ClientRole> {
 #[must_use]
 pub fn makes_single_attempts(clients: ClientCounts, number: usize) -> bool {
     let writes = number < clients.following + clients.pinned;
-    writes && number % 2 == 1 && number / 2 < clients.single_attempt
+    // Every second writer is chosen, until there are enough.
+    let is_odd = number % 2 == 1;
+    let chosen_before = number / 2;
+    writes && is_odd && chosen_before < clients.single_attempt
 }
 
 #[cfg(test)]

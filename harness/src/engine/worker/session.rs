@@ -103,7 +103,8 @@ impl Session {
     fn start(context: WorkerContext, node: Option<NodeId>, reader: bool) -> Self {
         let process = context.recorder.new_process();
         let first = first_node(context.clients.session_nodes(), process);
-        let (can_move, node) = (node.is_none() && first.is_some(), node.or(first));
+        let can_move = node.is_none() && first.is_some();
+        let node = node.or(first);
         let client = HeldClient::new(&context.clients, node, reader);
         Self {
             context,
@@ -186,7 +187,8 @@ impl Session {
         if self.is_renewed {
             self.renewed = self.context.recorder.now();
         }
-        if is_retired || self.is_renewed || self.can_move && self.refusals >= REFUSALS_PER_MOVE {
+        let should_move = self.can_move && self.refusals >= REFUSALS_PER_MOVE;
+        if is_retired || self.is_renewed || should_move {
             self.restart();
         }
         Ok(completion)

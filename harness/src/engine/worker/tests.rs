@@ -248,7 +248,8 @@ impl KvClient for HeavyClient {
         _deadline: Duration,
     ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
         assert!(Instant::now() >= self.ready_at, "asked too early");
-        let (class, message) = (ErrorClass::Indefinite, String::new());
+        let class = ErrorClass::Indefinite;
+        let message = String::new();
         Box::pin(std::future::ready(Err(ClientError { class, code: "cut", message })))
     }
 
@@ -311,7 +312,8 @@ async fn a_failing_client_is_replaced_before_the_recovery_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn the_clients_of_all_workers_start_together_before_the_work() {
-    let ((_, context), start) = (heavy(false), Instant::now());
+    let (_, context) = heavy(false);
+    let start = Instant::now();
     let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
     let worker = |number| Worker {
         number,

@@ -54,13 +54,15 @@ fn has_recorded(results: &std::path::Path, file: &str, text: &str) -> bool {
 /// The operations do happen, so calling any of them failed would make the store look wrong.
 #[test]
 fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
-    let (results, calls) = (Folder::new(), Arc::new(AtomicUsize::new(0)));
+    let results = Folder::new();
+    let calls = Arc::new(AtomicUsize::new(0));
     let test = store().results(results.path()).attempt(Duration::from_secs(1));
     let root = results.path().to_owned();
     // However short the work is, the run repeats writes until every node has served one.
     let test = test.client(move |address| {
         let root = root.clone();
-        let (mut connection, calls) = (connect(address)?, Arc::clone(&calls));
+        let mut connection = connect(address)?;
+        let calls = Arc::clone(&calls);
         Ok(Function(move |op: &Invocation| {
             let answer = connection.invoke(op);
             match (op.f == "write").then(|| calls.fetch_add(1, Ordering::Relaxed)) {
@@ -111,8 +113,10 @@ fn a_workload_of_the_test_is_run_and_judged_by_its_specification() {
 
 #[test]
 fn clients_that_hang_do_not_pile_up() {
-    let (gate, opened) = (Arc::new(std::sync::RwLock::new(())), Arc::new(AtomicUsize::new(0)));
-    let (shared, count) = (Arc::clone(&gate), Arc::clone(&opened));
+    let gate = Arc::new(std::sync::RwLock::new(()));
+    let opened = Arc::new(AtomicUsize::new(0));
+    let shared = Arc::clone(&gate);
+    let count = Arc::clone(&opened);
     let closed = gate.write().unwrap();
     let open = move |address: std::net::SocketAddr| {
         count.fetch_add(1, Ordering::Relaxed);

@@ -14,7 +14,7 @@ fn process_state() -> Vec<String> {
     let read = |name: &str| std::fs::read_to_string(format!("/proc/self/{name}")).unwrap();
     let fields = ["SigCgt", "SigIgn", "Umask", "Threads"];
     let status = read("status");
-    let status = status.lines().filter(|line| fields.iter().any(|one| line.starts_with(one)));
+    let status = status.lines().filter(|line| fields.iter().any(|field| line.starts_with(field)));
     let mut state: Vec<String> = status.map(str::to_owned).collect();
     let has_children = nix::sys::wait::waitid(nix::sys::wait::Id::All, {
         use nix::sys::wait::WaitPidFlag as Flag;
@@ -34,7 +34,8 @@ fn process_state() -> Vec<String> {
 #[ignore = "a program for the test below"]
 fn runs() {
     let Some(server) = std::env::var_os(SERVER_VARIABLE) else { return };
-    let (results, files) = (Folder::new(), Folder::new());
+    let results = Folder::new();
+    let files = Folder::new();
     let file = files.path().join("store.toml");
     let client = "client = 'while read line; do echo nonsense; done'";
     std::fs::write(&file, format!("{}{client}", include_str!("../../store.toml"))).unwrap();

@@ -17,7 +17,8 @@ fn judged(workload: &str, operations: &str) -> VerdictDocument {
         let words: Vec<&str> = operation.split(' ').collect();
         for (index, (kind, value)) in (2 * process..).zip([("invoke", words[1]), ("ok", words[2])])
         {
-            let (value, time) = (value.parse::<Value>().unwrap(), index * 1_000_000);
+            let value = value.parse::<Value>().unwrap();
+            let time = index * 1_000_000;
             let mut event = json!({"index": index, "time": time, "process": process, "type": kind, "f": words[0], "value": value});
             if matches!(workload, "lock" | "kv") {
                 event["key"] = "k7".into();
@@ -32,8 +33,9 @@ fn judged(workload: &str, operations: &str) -> VerdictDocument {
 
 /// Makes one check of a run with these observations, in which a kill was healed.
 fn observed(check: fn(&Facts<'_>) -> Check, observations: &[Value]) -> VerdictDocument {
-    let observation = |one: &Value| serde_json::from_value::<Observation>(one.clone()).unwrap();
-    let (fault, detail) = ("kill".to_owned(), "n1".to_owned());
+    let observation = |json: &Value| serde_json::from_value::<Observation>(json.clone()).unwrap();
+    let fault = "kill".to_owned();
+    let detail = "n1".to_owned();
     let kill =
         Injection { id: 1, fault, detail, start: Nanos(0), end: Some(Nanos(1)), ineffective: None };
     let check = check(&Facts {

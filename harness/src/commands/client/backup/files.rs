@@ -103,7 +103,10 @@ fn restore(printer: Printer, args: &RestoreArgs) -> Result<Exit, Failure> {
 
 fn parse_founder(text: &str) -> Result<(u64, Option<SocketAddr>), String> {
     let wrong = || format!("`{text}` is not like `2` or `2=127.0.0.1:7102`");
-    let (id, address) = text.split_once('=').map_or((text, None), |(id, rest)| (id, Some(rest)));
-    let address = address.map(str::parse).transpose().map_err(|_| wrong())?;
-    Ok((id.parse().map_err(|_| wrong())?, address))
+    let (id, address) = match text.split_once('=') {
+        Some((id, address)) => (id, Some(address.parse().map_err(|_| wrong())?)),
+        None => (text, None),
+    };
+    let id = id.parse().map_err(|_| wrong())?;
+    Ok((id, address))
 }

@@ -45,7 +45,8 @@ pub(super) async fn execute(
         is_stopped = true;
     };
     let mut source = Source::new(endpoints.addresses.clone());
-    (source.timeout, source.follow) = (endpoints.timeout, args.follow);
+    source.timeout = endpoints.timeout;
+    source.follow = args.follow;
     let summary = match backup_files::take(&source, &args.file, stop, text::progress()).await {
         Err(error @ BackupError::Unavailable(_)) if is_stopped => {
             return Err(Failure {

@@ -29,13 +29,16 @@ pub(super) fn progress() -> impl FnMut(Progress) {
 pub(super) fn summary(file: &Path, summary: &Summary) -> String {
     let Summary { cluster, node, first_revision: first, last_revision: last, last_term, .. } =
         summary;
-    let (file, keys, bytes) = (file.display(), count(summary.keys, "key"), size(summary.bytes));
+    let file = file.display();
+    let keys = count(summary.keys, "key");
+    let bytes = size(summary.bytes);
     let content = match first == last {
         true => format!("revision {first}, {keys}"),
         false => format!("revisions {first} to {last}, {keys} at the first"),
     };
     let mut text = format!("{file}: cluster {cluster}, {content}, {bytes}\n");
-    let (started, ended) = (time(summary.started_us), time(summary.ended_us));
+    let started = time(summary.started_us);
+    let ended = time(summary.ended_us);
     let _ = writeln!(text, "  taken    {started} to {ended}, from node {node}");
     let _ = writeln!(text, "  term     {last_term}");
     for (role, ids) in [("voters", &summary.voters), ("learners", &summary.learners)] {
@@ -85,10 +88,12 @@ pub(super) fn restored(target: &Target, restored: &Restored) -> String {
 }
 
 fn size(bytes: u64) -> String {
+    const KIB: u64 = 1024;
+    const MIB: u64 = 1024 * KIB;
     match bytes {
-        ..0x400 => count(bytes, "byte"),
-        0x400..0x10_0000 => format!("{:.1} KiB", bytes as f64 / 1024.0),
-        _ => format!("{:.1} MiB", bytes as f64 / 1024.0 / 1024.0),
+        ..KIB => count(bytes, "byte"),
+        KIB..MIB => format!("{:.1} KiB", bytes as f64 / KIB as f64),
+        _ => format!("{:.1} MiB", bytes as f64 / MIB as f64),
     }
 }
 

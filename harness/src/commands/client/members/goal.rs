@@ -186,7 +186,9 @@ impl<'a> LeaderView<'a> {
             self.free_address(address, Some(old))?;
             return Ok(Step::Prepare(LeaderRequest::AddLearner(new, address)));
         };
-        address.map_or(Ok(()), |address| same_address(learner, address))?;
+        if let Some(address) = address {
+            same_address(learner, address)?;
+        }
         if !self.follows(learner) {
             return Ok(Step::CatchUp(new));
         }
@@ -228,11 +230,13 @@ impl<'a> LeaderView<'a> {
         let voters: Vec<&MemberView> = voters.collect();
         let missing = voters.iter().filter(|voter| !self.is_ready(voter));
         let missing: Vec<u64> = missing.map(|voter| voter.id).collect();
-        let (ready, needed) = (voters.len() - missing.len(), voters.len() / 2 + 1);
+        let ready = voters.len() - missing.len();
+        let needed = voters.len() / 2 + 1;
         if ready >= needed {
             return Ok(());
         }
-        let (all, first) = (voters.len(), missing[0]);
+        let all = voters.len();
+        let first = missing[0];
         let message = format!(
             "the cluster would lose its quorum: it would need {needed} of {all} voters, and has {ready}"
         );
@@ -250,13 +254,13 @@ impl<'a> LeaderView<'a> {
         let is_doubtful = |voter: &&MemberView| {
             voter.id != leaving && !self.answers(voter) && !self.is_gone(voter)
         };
-        match self.voters().find(is_doubtful).filter(|_| self.view.shards.is_some()) {
-            Some(voter) => {
-                let message = format!("node {} has just stopped answering", voter.id);
-                Err(Step::Blocked(refusal(message, SEE_LIST)))
-            }
-            None => Ok(()),
+        if self.view.shards.is_some()
+            && let Some(voter) = self.voters().find(is_doubtful)
+        {
+            let message = format!("node {} has just stopped answering", voter.id);
+            return Err(Step::Blocked(refusal(message, SEE_LIST)));
         }
+        Ok(())
     }
 
     fn is_gone(&self, member: &MemberView) -> bool {

@@ -45,11 +45,14 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
             newest.ok_or_else(silent)?
         }
     };
-    let rows: Vec<MemberRow> = view.members.iter().map(|one| row(one, view, &survey)).collect();
+    let rows: Vec<MemberRow> =
+        view.members.iter().map(|member| row(member, view, &survey)).collect();
     let leader = LeaderView { impaired: &survey.impaired(view), ..LeaderView::new(view) };
-    let (voters, needed) = (leader.voters().count(), leader.voters().count() / 2 + 1);
+    let voters = leader.voters().count();
+    let needed = voters / 2 + 1;
     let spare = view.is_leader().then(|| {
-        leader.voters().filter(|voter| leader.is_ready(voter)).count().saturating_sub(needed)
+        let ready = leader.voters().filter(|voter| leader.is_ready(voter)).count();
+        ready.saturating_sub(needed)
     });
     let summary = match spare {
         Some(spare) => format!("{spare} more may fail"),
@@ -57,7 +60,8 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
     };
     let is_changing = view.is_leader() && !view.is_settled;
     let changing = if is_changing { "; a change or an election is not committed yet" } else { "" };
-    let (table, term) = (table(HEADINGS, rows.iter().map(MemberRow::cells)), view.term);
+    let table = table(HEADINGS, rows.iter().map(MemberRow::cells));
+    let term = view.term;
     let text = format!(
         "{table}term {term}; a quorum is {needed} of {voters} voters; {summary}{changing}\n"
     );
@@ -90,12 +94,16 @@ fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let leader = LeaderView::new(view);
     let forgetful = own.filter(|own| survey.forgetful.contains(&own.id));
     let stored = forgetful.map_or(member.stored, |own| own.last);
-    let state = match view.is_leader() {
-        true if member.id == view.id => "leader",
-        true if leader.follows(member) && forgetful.is_none() => "following",
-        true if leader.answers(member) => "lagging",
-        false if own.is_some() => "running",
-        _ => "silent",
+    let state = if !view.is_leader() {
+        if own.is_some() { "running" } else { "silent" }
+    } else if member.id == view.id {
+        "leader"
+    } else if leader.follows(member) && forgetful.is_none() {
+        "following"
+    } else if leader.answers(member) {
+        "lagging"
+    } else {
+        "silent"
     };
     MemberRow {
         id: member.id,

@@ -106,7 +106,9 @@ impl<'a> Procedure<'a> {
             let why = match members::request(address, request.clone(), self.endpoints.timeout).await
             {
                 Ok(()) => {
-                    (self.has_changed, self.in_doubt, self.blocked_since) = (true, None, None);
+                    self.has_changed = true;
+                    self.in_doubt = None;
+                    self.blocked_since = None;
                     if is_last {
                         return Ok(Milestone::Done(view, Some(request)));
                     }
@@ -121,7 +123,8 @@ impl<'a> Procedure<'a> {
                 Err(CallError::Unknown(why)) => {
                     // The first doubt gets a whole timeout to be resolved.
                     if self.in_doubt.replace((request, why.clone())).is_none() {
-                        (self.has_changed, self.blocked_since) = (true, None);
+                        self.has_changed = true;
+                        self.blocked_since = None;
                     }
                     why
                 }

@@ -115,7 +115,9 @@ fn a_member_counts_only_if_it_answered_after_the_command_began() {
 #[test]
 fn a_voter_that_answers_but_cannot_write_does_not_count() {
     let mut view = view("vvv");
-    (view.members[0].stored, view.members[1].stored, view.members[2].stored) = (8, 8, 7);
+    view.members[0].stored = 8;
+    view.members[1].stored = 8;
+    view.members[2].stored = 7;
     for (required, impaired, is_allowed) in [(7, &[][..], true), (8, &[], false), (7, &[3], false)]
     {
         let leader = LeaderView { required, impaired, ..LeaderView::new(&view) };

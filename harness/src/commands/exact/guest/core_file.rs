@@ -43,7 +43,8 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
     let mappings = mappings(&fs::read_to_string(format!("/proc/{pid}/smaps"))?);
     let memory = File::open(format!("/proc/{pid}/mem"))?;
     let count = mappings.len() as u64 + 1;
-    let (mut core, notes_at) = (file_header(count), HEADER_BYTES + count * SEGMENT_BYTES);
+    let mut core = file_header(count);
+    let notes_at = HEADER_BYTES + count * SEGMENT_BYTES;
     add_segment(&mut core, libc::PT_NOTE, 0, [notes_at, 0, 0, notes.len() as u64, 0, 4]);
     let first = (notes_at + notes.len() as u64).next_multiple_of(PAGE);
     let mut offset = first;
@@ -57,7 +58,8 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
         offset += saved_bytes;
     }
     // Memory that is allocated as zeros costs nothing until it is written.
-    let (mut whole, mut at) = (vec![0; offset as usize], first as usize);
+    let mut whole = vec![0; offset as usize];
+    let mut at = first as usize;
     core.extend(notes);
     whole[..core.len()].copy_from_slice(&core);
     for mapping in mappings {
@@ -167,7 +169,9 @@ mod tests {
                      8000-b000 rw-p 00000000 00:00 0\nAnonymous: 4 kB\n\
                      b000-f000 ---p 00000000 00:00 0\nAnonymous: 0 kB\n";
         let found = Vec::from_iter(
-            mappings(smaps).iter().map(|one| (one.start, one.flags, one.saved_bytes)),
+            mappings(smaps)
+                .iter()
+                .map(|mapping| (mapping.start, mapping.flags, mapping.saved_bytes)),
         );
         assert_eq!(found, [(0x1000, 4, PAGE), (0x4000, 5, 0), (0x8000, 6, 0x3000), (0xb000, 0, 0)]);
         assert_eq!(file_header(1).len() as u64, HEADER_BYTES);

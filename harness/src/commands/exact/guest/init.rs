@@ -112,8 +112,10 @@ fn draw(random: &mut ChaCha8Rng, range: Range<u64>) -> u64 {
 
 /// Ticks until the run has ended, or must be stopped.
 fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Outcome> {
-    let (start, first_pid) = (wall_clock_ns(), run.as_raw() as u64);
-    let (mut last_pid, mut ticks) = (first_pid, 0_u64);
+    let start = wall_clock_ns();
+    let first_pid = run.as_raw() as u64;
+    let mut last_pid = first_pid;
+    let mut ticks = 0_u64;
     loop {
         // The first process inherits all orphans.
         while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
@@ -135,11 +137,12 @@ fn tick(channel: &Channel, run: Pid, mut random: ChaCha8Rng) -> io::Result<Outco
             last_pid = last_pid.max(newest.unwrap_or(0));
         }
         ticks += 1;
-        let (thread, nice) =
-            (draw(&mut random, first_pid..last_pid + 1), draw(&mut random, NICE_VALUES));
+        let thread = draw(&mut random, first_pid..last_pid + 1);
+        let nice = draw(&mut random, NICE_VALUES);
         // SAFETY: the call takes no pointer. It fails if the thread has ended.
         unsafe { libc::setpriority(libc::PRIO_PROCESS as _, thread as _, nice as _) };
-        let (pause, now) = (draw(&mut random, TICK_NANOS), wall_clock_ns());
+        let pause = draw(&mut random, TICK_NANOS);
+        let now = wall_clock_ns();
         channel.set(Word::Clock, now - start);
         let origin = channel.get(Word::Origin);
         if channel.get(Word::Abandon) != 0 {

@@ -53,7 +53,8 @@ fn execute_job(Job { mut plan, setup, .. }: Job, channel: &Channel) -> Result<Ex
         capture: setup.options.capture,
         ..engine::Options::default()
     };
-    let (folder, signals) = (RunFolder::at(Path::new(channel::RUN)), Signals::listen()?);
+    let folder = RunFolder::at(Path::new(channel::RUN));
+    let signals = Signals::listen()?;
     // The clock of the run starts a moment later, so a stop is never late.
     channel.set(Word::Origin, wall_clock_ns());
     Ok(engine::execute_plan(&plan, &folder, &options, Arc::new(ConsoleSink), &signals)?.exit)

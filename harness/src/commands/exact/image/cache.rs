@@ -11,15 +11,17 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 const KEPT_IMAGES: usize = 6;
+/// The age up to which another run may still be writing a partial file.
+const PARTIAL_LIFETIME_SECONDS: u64 = 24 * 3_600;
 
 fn folder() -> Option<PathBuf> {
     let variable =
         |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    Some(
-        variable("XDG_CACHE_HOME")
-            .or_else(|| Some(variable("HOME")?.join(".cache")))?
-            .join("harness/images"),
-    )
+    let cache = match variable("XDG_CACHE_HOME") {
+        Some(cache) => cache,
+        None => variable("HOME")?.join(".cache"),
+    };
+    Some(cache.join("harness/images"))
 }
 
 /// Returns the archive of an image, which is written unless the cache has it.
@@ -54,23 +56,29 @@ pub(super) fn store_in(
     written
         .and_then(|()| partial.rename(&Confined::entry(&path)))
         .inspect_err(|_| drop(partial.remove()))?;
-    let mut all = Vec::from_iter(fs::read_dir(folder)?.flatten());
-    // Other runs may be writing the partial files of today.
-    let is_old = |one: &fs::DirEntry| {
-        let age = one
-            .metadata()
-            .and_then(|about| about.modified())
-            .ok()
-            .and_then(|time| time.elapsed().ok());
-        age.is_some_and(|age| age.as_secs() > 24 * 3_600)
-    };
-    all.retain(|one| one.path().extension().is_none() || is_old(one));
-    all.sort_by_cached_key(|one| {
-        std::cmp::Reverse(one.metadata().and_then(|about| about.modified()).ok())
-    });
-    // A run that uses one of these has it open.
-    all.iter().skip(KEPT_IMAGES).for_each(|old| drop(Confined::entry(&old.path()).remove()));
+    remove_old_images(folder)?;
     Ok(file)
+}
+
+/// Removes all but the newest images. A run that uses a removed image has it open.
+fn remove_old_images(folder: &Path) -> io::Result<()> {
+    let mut entries = Vec::from_iter(fs::read_dir(folder)?.flatten());
+    entries.retain(|entry| !may_be_in_progress(entry));
+    entries.sort_by_cached_key(|entry| std::cmp::Reverse(modified(entry)));
+    for old in entries.iter().skip(KEPT_IMAGES) {
+        let _ = Confined::entry(&old.path()).remove();
+    }
+    Ok(())
+}
+
+fn may_be_in_progress(entry: &fs::DirEntry) -> bool {
+    let is_partial = entry.path().extension().is_some();
+    let age = modified(entry).and_then(|time| time.elapsed().ok());
+    is_partial && age.is_none_or(|age| age.as_secs() <= PARTIAL_LIFETIME_SECONDS)
+}
+
+fn modified(entry: &fs::DirEntry) -> Option<SystemTime> {
+    entry.metadata().ok()?.modified().ok()
 }
 
 /// Removes all images. Returns a sentence about them, if there were any.

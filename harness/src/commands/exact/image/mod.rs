@@ -68,8 +68,8 @@ impl Entry {
         let about = fs::symlink_metadata(path)?;
         if about.is_symlink() {
             let target = fs::read_link(path)?;
-            let (summary, content) =
-                (format!("link to {}", target.display()), target.as_os_str().as_bytes());
+            let summary = format!("link to {}", target.display());
+            let content = target.as_os_str().as_bytes();
             Ok(Self { mode: libc::S_IFLNK | 0o777, content: Arc::new(content.to_vec()), summary })
         } else if about.is_dir() {
             Ok(Self::folder(0o755))
@@ -123,7 +123,8 @@ impl Image {
     /// Adds the recorded entries as the host has them now. A folder needs no counterpart on the host.
     pub(super) fn with_recorded(mut self, recorded: &Digests) -> Self {
         for (path, summary) in recorded {
-            let (path, folder) = (Path::new(path), Entry::folder(0o755));
+            let path = Path::new(path);
+            let folder = Entry::folder(0o755);
             if self.entries.get(path).is_none_or(|entry| entry.summary != *summary) {
                 let entry = if *summary == folder.summary { Ok(folder) } else { Entry::read(path) };
                 self.entries.extend(entry.map(|entry| (path.to_owned(), entry)));
@@ -141,7 +142,9 @@ impl Image {
 
     /// Adds an absolute path with the folders and links that lead to it, and returns the real path.
     fn add(&mut self, path: &Path) -> io::Result<PathBuf> {
-        let (mut real, mut rest, mut links) = (PathBuf::from("/"), path.to_owned(), 0);
+        let mut real = PathBuf::from("/");
+        let mut rest = path.to_owned();
+        let mut links = 0;
         loop {
             let mut parts = rest.components();
             let Some(part) = parts.next() else { return Ok(real) };
@@ -218,13 +221,16 @@ impl Image {
     /// Writes the archive in the format `newc` of cpio. `progress` gets the written and the total number of bytes.
     fn write(&self, out: &mut impl Write, progress: impl Fn(u64, u64)) -> io::Result<()> {
         let total = self.entries.values().map(|entry| entry.content.len() as u64).sum();
-        let (last, end, mut done) = (Entry::file(0o644, Vec::new()), Entry::folder(0), 0);
+        let last = Entry::file(0o644, Vec::new());
+        let end = Entry::folder(0);
+        let mut done = 0;
         let names =
             self.entries.iter().map(|(path, entry)| (&path.as_os_str().as_bytes()[1..], entry));
         for (inode, (name, entry)) in (1..)
             .zip(names.chain([(&LAST_FILE.as_bytes()[1..], &last), (&b"TRAILER!!!"[..], &end)]))
         {
-            let (size, name_size) = (entry.content.len(), name.len() + 1);
+            let size = entry.content.len();
+            let name_size = name.len() + 1;
             let fields = [
                 inode,
                 entry.mode,

@@ -201,7 +201,9 @@ impl Needs {
         }
         if let Some(python) = Python::ask(&path) {
             // A version manager puts a script in the place of the interpreter.
-            if let Some(folder) = python.executable.parent().filter(|_| python.executable != path) {
+            if python.executable != path
+                && let Some(folder) = python.executable.parent()
+            {
                 self.extend_variable("PATH", folder);
                 let _ = self.image.add(&folder.join(path.file_name().unwrap_or_default()));
             }
@@ -282,19 +284,21 @@ impl Needs {
             commands.for_each(|line| self.add_text(&format!("{line} "), true));
         }
         if SCRIPT_ENDINGS.contains(&ending) && path.starts_with(&self.here) {
-            let beside =
-                fs::read_dir(path.parent().unwrap_or(path)).into_iter().flatten().flatten();
-            for other in beside
-                .map(|entry| entry.path())
-                .filter(|other| other.extension() == path.extension())
-            {
-                let stem = other.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-                if text.contains(&stem) {
-                    let _ = self.image.add(&other);
-                }
-            }
+            self.add_named_siblings(path, text);
         }
         ending == "py" || first_line.contains("python")
+    }
+
+    /// Adds the files beside `script` that have its ending, and that its `text` mentions.
+    fn add_named_siblings(&mut self, script: &Path, text: &str) {
+        let Ok(entries) = fs::read_dir(script.parent().unwrap_or(script)) else { return };
+        for entry in entries.flatten() {
+            let sibling = entry.path();
+            let stem = sibling.file_stem().unwrap_or_default().to_string_lossy();
+            if sibling.extension() == script.extension() && text.contains(&*stem) {
+                let _ = self.image.add(&sibling);
+            }
+        }
     }
 
     fn add_libraries(&mut self, programs: &[PathBuf]) -> Result<(), Failure> {

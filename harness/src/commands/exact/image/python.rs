@@ -40,7 +40,9 @@ impl Python {
         let answer =
             call::capture(Command::new(program).args(["-c", QUESTION]), CALL_LIMIT).ok()?.stdout;
         let mut paths = answer.lines().map(PathBuf::from).filter(|path| path.is_absolute());
-        let (executable, prefix, standard) = (paths.next()?, paths.next()?, paths.next()?);
+        let executable = paths.next()?;
+        let prefix = paths.next()?;
+        let standard = paths.next()?;
         Some(Self {
             executable,
             prefix,
@@ -75,12 +77,11 @@ impl Python {
         let is_imported = |path: &PathBuf| {
             // Beside `name`, there may be `name.py`, `name.abi3.so`, `name.libs` and `name-1.0.dist-info`.
             let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-            modules
-                .iter()
-                .any(|module| name.split(['.', '-']).next() == Some(&module.to_lowercase()))
+            let stem = name.split(['.', '-']).next().unwrap_or_default();
+            modules.iter().any(|module| module.to_lowercase() == stem)
         };
         let list = |folder: &Path| {
-            fs::read_dir(folder).into_iter().flatten().flatten().map(|one| one.path())
+            fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
         };
         for path in self.packages.iter().flat_map(|folder| list(folder)).filter(is_imported) {
             if !image.entries.contains_key(&path) {
@@ -90,9 +91,9 @@ impl Python {
         let beside = script.parent().unwrap_or(script);
         for module in modules {
             let _ = image.add(&beside.join(format!("{module}.py")));
-            if beside.join(module).is_dir() && !image.entries.contains_key(&beside.join(module)) {
-                let _ =
-                    image.add_tree(&beside.join(module), &|path| !path.ends_with("__pycache__"));
+            let package = beside.join(module);
+            if package.is_dir() && !image.entries.contains_key(&package) {
+                let _ = image.add_tree(&package, &|path| !path.ends_with("__pycache__"));
             }
         }
     }

@@ -128,7 +128,8 @@ fn compiled_python_stays_valid_only_if_it_was() {
 
 #[test]
 fn the_cache_is_private_and_small_and_writes_an_image_once() {
-    let (project, cache) = (Project::with(&[("a", "")]), tempfile::tempdir().unwrap());
+    let project = Project::with(&[("a", "")]);
+    let cache = tempfile::tempdir().unwrap();
     let folder = cache.path().join("images");
     let mode = |about: io::Result<fs::Metadata>| about.unwrap().permissions().mode() & 0o777;
     for number in 0..8 {

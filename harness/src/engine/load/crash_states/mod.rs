@@ -48,11 +48,12 @@ pub(in crate::engine) async fn try_during(
 ) -> Result<EndReason, Failure> {
     let nodes = nodes_that_lose_power(run.plan);
     let is_wanted = run.plan.pacing.strikes_moments && run.plan.time >= LEAST_TIME;
-    let Some(moments) = moments.filter(|_| is_wanted && !nodes.is_empty()) else {
+    let Some(moments) = moments else { return work.await };
+    if !is_wanted || nodes.is_empty() {
         return work.await;
-    };
-    let (cancellation, records) =
-        (Cancellation(Arc::default()), Arc::new(crash_states::start(run.folder)?));
+    }
+    let cancellation = Cancellation(Arc::default());
+    let records = Arc::new(crash_states::start(run.folder)?);
     let settings = TrialSettings {
         plan: run.plan.clone(),
         workload: run.workload,
@@ -62,9 +63,11 @@ pub(in crate::engine) async fn try_during(
         cancelled: Arc::clone(&cancellation.0),
     };
     let (stage, mut stages) = watch::channel(SearchStage::Trying);
-    let (generator, moments) = (run.load.generator(), Arc::clone(&moments.log));
+    let generator = run.load.generator();
+    let moments = Arc::clone(&moments.log);
     let links = SearchLinks { generator, moments, records: Arc::clone(&records), stage };
-    let (folder, is_embedded) = (run.folder.clone(), run.host.is_test());
+    let folder = run.folder.clone();
+    let is_embedded = run.host.is_test();
     let failure_limit = if run.options.fail_fast { 1 } else { FAILURE_LIMIT };
     let search = run.deployment.spawn_blocking(move |live| {
         let root = std::path::absolute(folder.root())?;

@@ -24,6 +24,12 @@ struct KeyEvents {
     bytes: usize,
 }
 
+/// The replacement of a member. Its period ends at [`NEVER`] while it is in progress.
+struct Replacement {
+    node: NodeId,
+    period: Range<Nanos>,
+}
+
 pub(super) struct Past {
     /// `None` if no answers are judged, so that only faults matter.
     properties: Option<Properties>,
@@ -37,7 +43,7 @@ pub(super) struct Past {
     undisturbed_since: BTreeMap<NodeId, Nanos>,
     damaged: BTreeSet<NodeId>,
     /// When the harness itself replaced a member. Earlier states stay usable, with the member's earlier name.
-    replacements: Vec<(NodeId, Range<Nanos>)>,
+    replacements: Vec<Replacement>,
 }
 
 /// The reads of a trial, and the events before the crash that their answers must agree with.
@@ -48,16 +54,15 @@ pub(super) struct Expectation {
 
 impl Past {
     pub(super) fn new(properties: Option<Properties>) -> Self {
-        let (line, keys, forgotten, undisturbed_since, damaged, replacements) = Default::default();
         Self {
             properties,
-            line,
-            keys,
-            forgotten,
+            line: String::new(),
+            keys: BTreeMap::new(),
+            forgotten: BTreeSet::new(),
             bytes: 0,
-            undisturbed_since,
-            damaged,
-            replacements,
+            undisturbed_since: BTreeMap::new(),
+            damaged: BTreeSet::new(),
+            replacements: Vec::new(),
         }
     }
 
@@ -81,11 +86,15 @@ impl Past {
         if class.damages_files() {
             self.damaged.extend(nodes);
         } else if class.power() == Capability::Membership && !class.is_own() {
-            for (_, time) in self.replacements.iter_mut().filter(|one| nodes.contains(&one.0)) {
-                time.end = time.end.min(event.time);
+            for Replacement { node, period } in &mut self.replacements {
+                if nodes.contains(node) {
+                    period.end = period.end.min(event.time);
+                }
             }
             if event.value["phase"] == "start" {
-                self.replacements.extend(nodes.into_iter().map(|node| (node, event.time..NEVER)));
+                for node in nodes {
+                    self.replacements.push(Replacement { node, period: event.time..NEVER });
+                }
             }
         } else if (class.is_own() && class.takes_down())
             || class.power() == Capability::Membership
@@ -98,7 +107,7 @@ impl Past {
 
     fn add(&mut self, event: Event, bytes: usize) {
         let Some(properties) = &self.properties else { return };
-        let key = event.key.clone().filter(|_| properties.has_independent_keys);
+        let key = if properties.has_independent_keys { event.key.clone() } else { None };
         if self.forgotten.contains(&key) {
             return;
         }
@@ -107,23 +116,37 @@ impl Past {
         kept.bytes += bytes;
         self.bytes += bytes;
         if self.bytes > KEPT_LIMIT_BYTES {
-            let oldest = self.keys.iter().min_by_key(|(_, one)| one.events.last().map(|e| e.time));
-            let oldest = oldest.and_then(|(key, _)| key.clone());
-            self.bytes -= self.keys.remove(&oldest).map_or(0, |one| one.bytes);
-            self.forgotten.insert(oldest);
+            self.forget_oldest_key();
         }
+    }
+
+    fn forget_oldest_key(&mut self) {
+        let last_use = |kept: &KeyEvents| kept.events.last().map(|event| event.time);
+        let oldest = self.keys.iter().min_by_key(|(_, kept)| last_use(kept));
+        let key = oldest.and_then(|(key, _)| key.clone());
+        if let Some(removed) = self.keys.remove(&key) {
+            self.bytes -= removed.bytes;
+        }
+        self.forgotten.insert(key);
     }
 
     /// Returns whether the files of a node at `time` were its own work, and fit the program that it runs now.
     pub(super) fn is_undisturbed(&self, node: NodeId, time: Nanos) -> bool {
+        let was_being_replaced = self
+            .replacements
+            .iter()
+            .any(|replacement| replacement.node == node && replacement.period.contains(&time));
         !self.damaged.contains(&node)
-            && !self.replacements.iter().any(|one| one.0 == node && one.1.contains(&time))
+            && !was_being_replaced
             && self.undisturbed_since.get(&node).is_none_or(|since| *since < time)
     }
 
     /// Returns how many replacements of a node had begun by `time`.
     pub(super) fn replacements(&self, node: NodeId, time: Nanos) -> usize {
-        self.replacements.iter().filter(|one| one.0 == node && one.1.start <= time).count()
+        self.replacements
+            .iter()
+            .filter(|replacement| replacement.node == node && replacement.period.start <= time)
+            .count()
     }
 
     /// Chooses among the final `reads` of the workload. An operation that was open at `time` has no completion, so its
@@ -134,18 +157,24 @@ impl Past {
         mut reads: Vec<Invocation>,
         random: &mut Random,
     ) -> Option<Expectation> {
-        let properties = self.properties.as_ref().filter(|_| !self.forgotten.contains(&None))?;
+        let properties = self.properties.as_ref()?;
+        if self.forgotten.contains(&None) {
+            return None;
+        }
         let before = |key: &Option<String>| {
-            let events = self.keys.get(key).map_or(&[][..], |one| &one.events);
+            let events = self.keys.get(key).map_or(&[][..], |history| &history.events);
             &events[..events.partition_point(|event| event.time <= time)]
         };
         let mut keys = BTreeSet::from_iter(self.keys.keys().cloned());
-        if keys.contains(&None) || reads.iter().any(|read| read.key.is_none()) {
+        let needs_all_keys = keys.contains(&None) || reads.iter().any(|read| read.key.is_none());
+        if needs_all_keys {
             let kept = if self.forgotten.is_empty() { READ_LIMIT } else { 0 };
             reads.drain(..reads.len().saturating_sub(kept));
         } else {
-            let is_change =
-                |one: &&Event| one.kind == Kind::Ok && !properties.reads.contains(&one.f.as_str());
+            // Reads the keys that were changed last, and a few others at random.
+            let is_change = |event: &&Event| {
+                event.kind == Kind::Ok && !properties.reads.contains(&event.f.as_str())
+            };
             reads.retain(|read| !before(&read.key).is_empty());
             reads.sort_by_cached_key(|read| {
                 Reverse(before(&read.key).iter().rfind(is_change).map(|event| event.time))
@@ -169,13 +198,14 @@ mod tests {
     #[test]
     fn a_trial_reads_the_last_changes_and_knows_nothing_after_its_state() {
         let line = |time: u64| {
-            let (kind, key) = (["invoke", "ok"][time as usize % 2], format!("k{}", time / 2));
+            let kind = ["invoke", "ok"][time as usize % 2];
+            let key = format!("k{}", time / 2);
             let event = json!({"index": time, "time": time, "process": 1, "type": kind,
                 "f": "write", "key": key, "value": 1});
             format!("{event}\n")
         };
-        let (text, mut past) =
-            (String::from_iter((0..99).map(line)), Past::new(Some(Properties::DEFAULT)));
+        let text = String::from_iter((0..99).map(line));
+        let mut past = Past::new(Some(Properties::DEFAULT));
         text.as_bytes().chunks(50).for_each(|mut part| past.follow(&mut part).unwrap());
         let at = |time| {
             let reads =

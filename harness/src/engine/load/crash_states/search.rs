@@ -158,8 +158,12 @@ impl<'a> Search<'a> {
         let seed = self.random.draw();
         self.tell_all(nodes, &StateCommand::Start(seed))?;
         // No moment is repeated until all nodes in a row have had nothing new.
-        let (mut empty_turns, mut syncing, mut torn) = (0, BTreeSet::new(), BTreeSet::new());
-        while let Some(&node) = nodes.first().filter(|_| !self.is_over()) {
+        let mut empty_turns = 0;
+        let mut syncing = BTreeSet::new();
+        let mut torn = BTreeSet::new();
+        while let Some(&node) = nodes.first()
+            && !self.is_over()
+        {
             nodes.rotate_left(1);
             let began = Instant::now();
             let is_new = empty_turns < nodes.len();
@@ -174,7 +178,9 @@ impl<'a> Search<'a> {
                 *self.vain_snapshots.entry(node).or_default() += 1;
                 let is_single = self.settings.plan.nodes == 1;
                 let precedes_sync = case.state.moment.precedes_sync();
-                syncing.extend(precedes_sync.then_some(node));
+                if precedes_sync {
+                    syncing.insert(node);
+                }
                 // Beside a cluster there is time for few trials. A power loss before a file's sync can leave most of
                 // the torn states of other moments too, so these can wait until they are repeated.
                 let is_first_sync = matches!(&case.state.moment,
@@ -224,10 +230,12 @@ impl<'a> Search<'a> {
 
     /// Returns the final reads of the workload, unless they depend on the time or on answers that came after a state.
     fn final_reads(&self) -> Vec<Invocation> {
-        let generator = self.links.generator.as_ref().filter(|_| self.settings.asks_clients());
-        let reads =
-            generator.map(|one| one.lock().unwrap_or_else(PoisonError::into_inner).final_reads());
-        let (reads, workload) = (reads.unwrap_or_default(), self.settings.workload);
+        let Some(generator) = &self.links.generator else { return Vec::new() };
+        if !self.settings.asks_clients() {
+            return Vec::new();
+        }
+        let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+        let workload = self.settings.workload;
         let is_timeless = workload.properties().object != Object::Other
             || workload.check() == "isolation"
             || workload.name() == ExternalModel::NAME
@@ -237,7 +245,9 @@ impl<'a> Search<'a> {
 
     /// Tries the states of a snapshot. A brief look begins with the whole state, and ends at the first that passes.
     fn try_snapshot(&mut self, mut case: Case, is_brief: bool) -> Result<()> {
-        let (node, mut passed, mut failed) = (case.state.node, None, None);
+        let node = case.state.node;
+        let mut passed = None;
+        let mut failed = None;
         let extremes = if is_brief { [CrashState::WHOLE, 0] } else { [0, CrashState::WHOLE] };
         for form in extremes.into_iter().chain(2..) {
             if passed.is_some() && (is_brief || failed.is_some()) {
@@ -248,7 +258,11 @@ impl<'a> Search<'a> {
             let patience =
                 Patience { limit: usual.unwrap_or(self.full_limit()), rest: Duration::ZERO };
             let began = Instant::now();
-            match self.attempt(&mut case, patience)?.filter(|_| !self.is_over()) {
+            let mut result = self.attempt(&mut case, patience)?;
+            if result.is_some() && self.is_over() {
+                result = None;
+            }
+            match result {
                 // Nothing is unsynced, so there is only the first state.
                 None if is_brief && form == CrashState::WHOLE && !self.is_over() => {}
                 None => break,
@@ -367,19 +381,20 @@ impl<'a> Search<'a> {
             return Ok(None);
         };
         state.survived = survived;
-        let taken =
-            SystemTime::now() - Duration::from_nanos(self.settings.recorder.now().0 - state.time.0);
+        let now = SystemTime::now();
+        let age = Duration::from_nanos(self.settings.recorder.now().0 - state.time.0);
+        let taken = now - age;
         let changes = self.sandbox.copy_surroundings(spec, taken).map_err(|error| {
             Error::other(format!("cannot copy the folders of {}: {error}", state.node))
         })?;
         let mut trial = Trial::start(self.settings, &self.sandbox, spec, patience)?;
         let result = trial.run(expectation.as_deref());
         if let TrialResult::Invalid(failure) = &result {
-            let later = changes.used().map(|path| {
+            let changed_file = changes.used().map(|path| {
                 format!("{} is outside `{{data}}` and has changed since", path.display())
             });
             let of_trial = trial.doubt(failure).map(str::to_owned);
-            *doubt = of_trial.or_else(|| self.sandbox.own_error(state.node)).or(later);
+            *doubt = of_trial.or_else(|| self.sandbox.own_error(state.node)).or(changed_file);
         }
         Ok(Some(result))
     }

@@ -25,9 +25,11 @@ use workloads::{Completion, Invocation, KvClient, Workload};
 
 /// The shortest and the longest pause between two looks at the server.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(100));
-/// How long a member must keep running once it listens or has called a peer, and once it has done both. Many servers
-/// listen before they read their data.
-const RUNNING_TIMES: [Duration; 2] = [Duration::from_secs(1), Duration::from_millis(50)];
+/// How long a member must keep running once it listens or has called a peer. Many servers listen before they read
+/// their data.
+const RUNNING_TIME_AFTER_EITHER: Duration = Duration::from_secs(1);
+/// How long a member must keep running once it has done both.
+const RUNNING_TIME_AFTER_BOTH: Duration = Duration::from_millis(50);
 /// How long the switch may need to count the last packet of a server.
 const PACKET_DELAY: Duration = Duration::from_millis(200);
 /// A single node never gets the recovery operations of this one, so their keys and values are unused.
@@ -118,31 +120,39 @@ impl<'a> Trial<'a> {
     }
 
     fn watch(&self) -> Progress<TrialResult> {
-        let (began, mut signs) = (Instant::now(), [None::<Instant>; 2]);
+        let began = Instant::now();
+        let mut listened: Option<Instant> = None;
+        let mut called: Option<Instant> = None;
         loop {
             self.pause(began)?;
-            let [listened, called] = &mut signs;
-            *listened = listened.or_else(|| self.server.is_listening().then(Instant::now));
-            *called = called.or_else(|| self.server.has_traffic().then(Instant::now));
-            let ages = signs.map(|sign| sign.map_or(Duration::ZERO, |since| since.elapsed()));
-            let has_started =
-                ages[0].max(ages[1]) > RUNNING_TIMES[0] || ages[0].min(ages[1]) > RUNNING_TIMES[1];
+            if listened.is_none() && self.server.is_listening() {
+                listened = Some(Instant::now());
+            }
+            if called.is_none() && self.server.has_traffic() {
+                called = Some(Instant::now());
+            }
+            let since_listening = listened.map_or(Duration::ZERO, |time| time.elapsed());
+            let since_call = called.map_or(Duration::ZERO, |time| time.elapsed());
+            let has_started = since_listening.max(since_call) > RUNNING_TIME_AFTER_EITHER
+                || since_listening.min(since_call) > RUNNING_TIME_AFTER_BOTH;
             if has_started && began.elapsed() >= self.patience.rest {
                 return Ok(TrialResult::Started);
             }
-            if signs == [None, None] && self.is_late(began) {
+            if listened.is_none() && called.is_none() && self.is_late(began) {
                 self.retry(began, "listen or call a peer")?;
             }
         }
     }
 
     fn ask(&mut self, expectation: Option<&Expectation>) -> Progress<TrialResult> {
-        let (TrialSettings { plan, workload, .. }, began) = (self.settings, Instant::now());
+        let TrialSettings { plan, workload, .. } = self.settings;
+        let began = Instant::now();
         while !self.server.is_listening() {
             self.retry(began, "open its port")?;
         }
-        let (mut client, functions) = (self.client(), plan.functions(*workload));
-        self.events = expectation.map(|one| one.events.clone()).unwrap_or_default();
+        let mut client = self.client();
+        let functions = plan.functions(*workload);
+        self.events = expectation.map(|expectation| expectation.events.clone()).unwrap_or_default();
         for event in &self.events {
             if let Process::Client(number) = event.process {
                 self.last_process = number.max(self.last_process);
@@ -177,15 +187,18 @@ impl<'a> Trial<'a> {
             self.insist(&mut client, |_| read.clone())?;
         }
         self.pause(Instant::now())?;
-        let (header, events) = (self.settings.header.clone(), std::mem::take(&mut self.events));
+        let header = self.settings.header.clone();
+        let events = std::mem::take(&mut self.events);
         let mut history = History::from_events(header, events, Order::Time).map_err(unknown)?;
         workload.mark_final_reads(&mut history, from, 1);
-        let (file, cancelled) = (&self.sandbox.folder.history, &self.settings.cancelled);
+        let file = &self.sandbox.folder.history;
+        let cancelled = &self.settings.cancelled;
         Ok(judge_answers(plan, *workload, history, file, cancelled))
     }
 
     fn client(&self) -> Box<dyn KvClient> {
-        let (traffic, observers) = (&self.sandbox.traffic, &ClientObservers::discarding());
+        let traffic = &self.sandbox.traffic;
+        let observers = &ClientObservers::discarding();
         let settings = &ClientSettings {
             route: Route::Node(self.node),
             addresses: traffic
@@ -211,8 +224,10 @@ impl<'a> Trial<'a> {
         client: &mut Box<dyn KvClient>,
         invocation: impl Fn(u64) -> Invocation,
     ) -> Progress<Value> {
-        let (workload, deadline) = (self.settings.workload, self.settings.plan.deadline);
-        let (mut began, mut attempt) = (None, 0);
+        let workload = self.settings.workload;
+        let deadline = self.settings.plan.deadline;
+        let mut began = None;
+        let mut attempt = 0;
         loop {
             attempt += 1;
             let invocation = invocation(attempt);
@@ -266,8 +281,10 @@ impl<'a> Trial<'a> {
         error: Option<String>,
     ) {
         let index = self.events.last().map_or(0, |last| last.index + 1);
-        let (time, node) = (self.settings.recorder.now(), Some(self.node));
-        let (f, key) = ((*f).to_owned(), key.clone());
+        let time = self.settings.recorder.now();
+        let node = Some(self.node);
+        let f = (*f).to_owned();
+        let key = key.clone();
         self.events.push(Event { index, time, process, kind, f, key, value, node, error });
     }
 
@@ -283,7 +300,8 @@ impl<'a> Trial<'a> {
         }
         let what =
             format!("{} did not {step} within {} s", self.node, self.patience.limit.as_secs());
-        let (kind, details) = (StateFailureKind::NotServed, self.sandbox.log_lines());
+        let kind = StateFailureKind::NotServed;
+        let details = self.sandbox.log_lines();
         Err(TrialResult::Invalid(StateFailure { kind, what, details }))
     }
 
@@ -305,7 +323,8 @@ impl<'a> Trial<'a> {
             (None, Some(lines)) => ("crashed".to_owned(), self.server.panic().unwrap_or(lines)),
             (None, None) => return Ok(()),
         };
-        let error = fatal_error::find(&details).map(|one| one.message).or(details.last().cloned());
+        let error =
+            fatal_error::find(&details).map(|error| error.message).or(details.last().cloned());
         let error = error.map_or(String::new(), |error| format!(": {error}"));
         let what = format!("{} {how}{error}", self.node);
         if !self.settings.asks_clients() {

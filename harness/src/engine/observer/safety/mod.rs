@@ -64,14 +64,17 @@ impl SafetyMonitor {
                 let mut earlier = self.claims.iter_mut().filter(|claim| claim.arrival <= asked);
                 earlier.find_map(|claim| claim.compare(state))
             });
-        if let Some(before) = before.filter(|_| state.leads()) {
+        if let Some(before) = before
+            && state.leads()
+        {
             self.add_claims(&before, state);
         }
         violation
     }
 
     fn second_leader(&mut self, state: &RaftState) -> Option<String> {
-        let (term, leader) = (state.term, state.leader?);
+        let term = state.term;
+        let leader = state.leader?;
         let first = *self.leaders.entry(term).or_insert(leader);
         if self.leaders.len() > REMEMBERED {
             self.leaders.pop_first();
@@ -86,17 +89,21 @@ impl SafetyMonitor {
             (before.configured, &before.voters) == (leader.configured, &leader.voters);
         let is_new = before.term < leader.term || !before.leads();
         let has_committed = leader.commit > before.commit && leader.commit > leader.configured;
-        let kinds = [
-            (is_new && same_voters).then_some(ClaimKind::Elected),
-            has_committed.then_some(ClaimKind::Committed),
-        ];
-        for kind in kinds.into_iter().flatten() {
-            let arrival = self.answers;
-            let mut claim = Claim { kind, leader: leader.clone(), arrival, lacking: Vec::new() };
-            claim.count(leader);
-            self.claims.push_back(claim);
+        if is_new && same_voters {
+            self.add_claim(ClaimKind::Elected, leader);
         }
-        self.claims.drain(..self.claims.len().saturating_sub(REMEMBERED));
+        if has_committed {
+            self.add_claim(ClaimKind::Committed, leader);
+        }
+        let surplus = self.claims.len().saturating_sub(REMEMBERED);
+        self.claims.drain(..surplus);
+    }
+
+    fn add_claim(&mut self, kind: ClaimKind, leader: &RaftState) {
+        let arrival = self.answers;
+        let mut claim = Claim { kind, leader: leader.clone(), arrival, lacking: Vec::new() };
+        claim.count(leader);
+        self.claims.push_back(claim);
     }
 }
 
@@ -118,7 +125,8 @@ impl Claim {
         self.count(state);
         let RaftState { member, term, commit, ref voters, .. } = self.leader;
         if state.leads() && state.term > term && state.last < commit {
-            let (new, new_term) = (state.member, state.term);
+            let new = state.member;
+            let new_term = state.term;
             return Some(format!(
                 "{new} leads term {new_term} without entry {commit}, which {member} had committed in term {term}"
             ));
@@ -144,7 +152,9 @@ impl Claim {
 
 /// Checks whether a member lost persisted state between two of its answers.
 fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
-    let (member, term, kept) = (now.member, before.stored_term, before.stored.min(before.commit));
+    let member = now.member;
+    let term = before.stored_term;
+    let kept = before.stored.min(before.commit);
     if now.stored_term < term {
         return Some(format!(
             "{member} had term {term} on disk, and later term {}",
@@ -157,11 +167,12 @@ fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
             now.last
         ));
     }
-    let vote = before.stored_vote.filter(|_| now.stored_term == term)?;
+    let vote = before.stored_vote?;
+    if now.stored_term != term || now.stored_vote == Some(vote) {
+        return None;
+    }
     let later = now.stored_vote.map_or("no vote".to_owned(), |other| format!("a vote for {other}"));
-    (now.stored_vote != Some(vote)).then(|| {
-        format!("{member} had a vote for {vote} in term {term} on disk, and later {later}")
-    })
+    Some(format!("{member} had a vote for {vote} in term {term} on disk, and later {later}"))
 }
 
 /// Finds a contradiction within one answer.
@@ -195,15 +206,20 @@ fn change_within_term(before: &RaftState, now: &RaftState) -> Option<String> {
     if before.term != term {
         return None;
     }
-    if before.leads() && now.leads() && commit > before.commit && (1..term).contains(&commit_term) {
+    let has_committed_old_entry = commit > before.commit && (1..term).contains(&commit_term);
+    if before.leads() && now.leads() && has_committed_old_entry {
         return Some(format!(
             "{member} led term {term}, and committed entry {commit} of term {commit_term} before any of its own"
         ));
     }
     // A log that ends with an entry of this term is a prefix of the leader's log, so nothing in it can conflict.
     let matched = before.last_term == term && before.durable >= before.last;
-    (matched && now.truncations > before.truncations)
-        .then(|| format!("{member} removed entries in term {term}, although its log agreed with that of the leader"))
+    if matched && now.truncations > before.truncations {
+        return Some(format!(
+            "{member} removed entries in term {term}, although its log agreed with that of the leader"
+        ));
+    }
+    None
 }
 
 /// Checks whether a learner or a removed member has campaigned. Skips the check if the log has changed, because the
@@ -212,14 +228,18 @@ fn disruption(before: &RaftState, now: &RaftState) -> Option<String> {
     let RaftState { member, term, configured, .. } = *now;
     let log = |state: &RaftState| (state.last, state.last_term, state.truncations);
     let has_campaigned = term > before.term && now.vote == Some(member);
-    (before.is_non_voter && has_campaigned && log(before) == log(now) && now.commit >= before.commit).then(|| {
-        format!("{member} campaigned in term {term}, although it knew that it is no voter as of entry {configured}")
-    })
+    let has_same_knowledge = log(before) == log(now) && now.commit >= before.commit;
+    if before.is_non_voter && has_campaigned && has_same_knowledge {
+        return Some(format!(
+            "{member} campaigned in term {term}, although it knew that it is no voter as of entry {configured}"
+        ));
+    }
+    None
 }
 
 /// Checks that two members agree on what is committed.
-fn disagreement(one: &RaftState, other: &RaftState) -> Option<String> {
-    let mut pair = [one, other];
+fn disagreement(a: &RaftState, b: &RaftState) -> Option<String> {
+    let mut pair = [a, b];
     pair.sort_by_key(|state| (state.commit, std::cmp::Reverse(state.commit_term)));
     let [low, high] = pair;
     // Terms never decrease along a log.
@@ -230,11 +250,15 @@ fn disagreement(one: &RaftState, other: &RaftState) -> Option<String> {
         return Some(format!("two nodes have committed different logs: {low}, and {high}"));
     }
     // A node that has just joined knows no voters.
-    let knows = |state: &&RaftState| state.configured <= low.commit && !state.voters.is_empty();
-    (pair.iter().all(knows) && low.voters != high.voters).then(|| {
-        let (one, other, index) = (low.member, high.member, low.commit);
-        format!("{one} and {other} have both committed entry {index}, but know different voters as of it")
-    })
+    let knows_voters =
+        |state: &RaftState| state.configured <= low.commit && !state.voters.is_empty();
+    if knows_voters(low) && knows_voters(high) && low.voters != high.voters {
+        return Some(format!(
+            "{} and {} have both committed entry {}, but know different voters as of it",
+            low.member, high.member, low.commit
+        ));
+    }
+    None
 }
 
 #[cfg(test)]

@@ -24,7 +24,8 @@ impl ShardObserver {
         let members = nodes.iter().map(|node| self.deployment.member(*node)).collect();
         let mut request = HandoverRequest { is_split, key, members };
         let end = Instant::now() + START_LIMIT;
-        let (before, mut doubt) = (self.map(), None);
+        let before = self.map();
+        let mut doubt = None;
         loop {
             // A leader that was deposed cannot say whether its request took effect, but the map shows it.
             let started = doubt.as_ref().and_then(|_| new_group(&before, &self.map(), &request));

@@ -72,7 +72,8 @@ impl ShardObserver {
             comparison: Mutex::default(),
             tasks: Mutex::default(),
         });
-        let (nodes, start) = (deployment.nodes().into_iter(), Instant::now());
+        let nodes = deployment.nodes().into_iter();
+        let start = Instant::now();
         *observer.tasks.lock() =
             nodes.map(|node| Arc::clone(&observer).follow(node, start)).collect();
         Ok(observer)
@@ -80,7 +81,8 @@ impl ShardObserver {
 
     /// Polls one node. All nodes are asked for digests at the same times, so that they are often at the same index.
     async fn follow(self: Arc<Self>, node: NodeId, start: Instant) {
-        let (mut connection, mut next_digests) = (None, start);
+        let mut connection = None;
+        let mut next_digests = start;
         loop {
             let asked = Instant::now();
             self.poll(node, &mut connection, next_digests <= asked).await;
@@ -158,7 +160,8 @@ impl Groups for ShardObserver {
 
     fn note_fault(&self, id: u64) {
         let view = self.view.lock();
-        let (prepared, in_transit) = (view.prepared(), view.map().in_transit.is_some());
+        let prepared = view.prepared();
+        let in_transit = view.map().in_transit.is_some();
         self.write(ShardEvent::Fault { id, prepared, in_transit });
     }
 
@@ -170,7 +173,8 @@ impl Groups for ShardObserver {
         Box::pin(async move {
             self.stop();
             let start = Instant::now();
-            let (mut first, mut is_stuck) = (None, true);
+            let mut first = None;
+            let mut is_stuck = true;
             let unfinished = loop {
                 let live = self.deployment.live();
                 for node in self.deployment.nodes() {

@@ -103,7 +103,8 @@ impl ShardView {
             if self.founding_shards == 0 {
                 self.founding_shards = map.shards.len();
             }
-            (self.map, self.transit) = (map.clone(), None);
+            self.map = map.clone();
+            self.transit = None;
             events.push(ShardEvent::Map { node, map });
         }
         let mut earlier = BTreeMap::new();
@@ -116,7 +117,9 @@ impl ShardView {
             if replica.leads {
                 self.note_leader(&replica, old);
             }
-            let state = |one: &ReplicaReport| (one.leads, one.term, one.leader, one.phase.clone());
+            let state = |report: &ReplicaReport| {
+                (report.leads, report.term, report.leader, report.phase.clone())
+            };
             let digest = replica.digest.map(|digest| (replica.applied, digest));
             let has_new_digest =
                 digest.is_some_and(|new| self.digests.insert((replica.group, node), new) != digest);
@@ -193,9 +196,11 @@ impl ShardView {
     pub(super) fn refocus(&mut self) {
         let weight = |shard| self.activity(shard).saturating_pow(2).clamp(1, u32::MAX.into());
         let choices: Vec<(u64, &Shard)> =
-            self.map.shards.iter().map(|one| (weight(one), one)).collect();
-        let shard = self.random.weighted(&choices).filter(|_| !self.random.chance(MAP_PERCENT));
-        self.focus = shard.map(|shard| shard.start.clone());
+            self.map.shards.iter().map(|shard| (weight(shard), shard)).collect();
+        self.focus = match self.random.weighted(&choices) {
+            Some(shard) if !self.random.chance(MAP_PERCENT) => Some(shard.start.clone()),
+            _ => None,
+        };
         self.activity.values_mut().for_each(|activity| *activity /= 4);
     }
 
@@ -228,7 +233,7 @@ impl ShardView {
     pub(super) fn has_leaders(&self) -> bool {
         let is_led = |shard: &Shard| {
             self.leader(shard.group).is_some_and(|(leader, _)| {
-                self.replicas[&shard.group].values().all(|one| one.leader == Some(leader))
+                self.replicas[&shard.group].values().all(|replica| replica.leader == Some(leader))
             })
         };
         self.map.version > 0 && self.map.shards.iter().all(is_led)
@@ -287,14 +292,17 @@ mod tests {
         let view = &mut healthy();
         assert_eq!(answer(view, 1, |replica| replica.applied = 5), 0);
         assert_eq!(answer(view, 1, |replica| replica.term = 1), 2);
-        let with_digest =
-            |replica: &mut ReplicaReport| (replica.term, replica.digest) = (1, Some(7));
+        let with_digest = |replica: &mut ReplicaReport| {
+            replica.term = 1;
+            replica.digest = Some(7);
+        };
         assert_eq!([answer(view, 1, with_digest), answer(view, 1, with_digest)], [2, 0]);
     }
 
     #[test]
     fn open_transactions_last_until_the_leader_has_none() {
-        let (mut view, second) = (healthy(), |number: u64| Nanos(number * 1_000_000_000));
+        let mut view = healthy();
+        let second = |number: u64| Nanos(number * 1_000_000_000);
         let mut poll = |node: u16, at, prepared| {
             answer(&mut view, node, |replica| replica.prepared = prepared);
             let lines = view.lasting(NodeId(node), second(at)).len();
@@ -311,7 +319,8 @@ mod tests {
 
     #[test]
     fn faults_aim_at_the_shard_with_prepared_transactions_or_at_the_map() {
-        let (mut view, mut leaders) = (healthy(), BTreeMap::new());
+        let mut view = healthy();
+        let mut leaders = BTreeMap::new();
         for _ in 0..100 {
             answer(&mut view, 2, |replica| replica.prepared = 500);
             view.refocus();

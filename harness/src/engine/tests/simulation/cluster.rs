@@ -188,7 +188,8 @@ impl Cluster {
         let mut state = self.lock();
         state.node(node).exit = Some(status);
         state.note_heal();
-        let (pid, hook) = (state.node(node).pid, state.exit_hook.clone().unwrap());
+        let pid = state.node(node).pid;
+        let hook = state.exit_hook.clone().unwrap();
         drop(state);
         hook(ProcessExit { node, pid, status });
     }
@@ -223,8 +224,11 @@ impl ClusterState {
         }
         self.missed_heartbeats += 1;
         let candidate = self.nodes.keys().copied().find(|node| self.has_quorum(*node));
-        if let Some(node) = candidate.filter(|_| self.missed_heartbeats >= ELECTION_HEARTBEATS) {
-            (self.leader, self.term) = (node, self.term + 1);
+        if let Some(node) = candidate
+            && self.missed_heartbeats >= ELECTION_HEARTBEATS
+        {
+            self.leader = node;
+            self.term += 1;
         }
     }
 
@@ -242,7 +246,8 @@ impl ClusterState {
         let is_whole =
             self.network == NetworkPlan::default() && self.nodes.values().all(Node::is_running);
         if !std::mem::replace(&mut self.is_whole, is_whole) && is_whole {
-            (self.heals, self.healed_at) = (self.heals + 1, Instant::now());
+            self.heals += 1;
+            self.healed_at = Instant::now();
         }
     }
 
@@ -258,7 +263,8 @@ impl ClusterState {
         if self.trace.has(Bug::StuckAfterPause, Condition::Paused(node)) {
             return Reply::Refuse("stuck");
         }
-        let (heals, since_heal) = (self.heals, self.healed_at.elapsed());
+        let heals = self.heals;
+        let since_heal = self.healed_at.elapsed();
         let call = Call { node, operation: operation.clone(), heals, since_heal };
         self.behaviour.reply.as_ref().map_or(Reply::Serve, |reply| reply(&call))
     }

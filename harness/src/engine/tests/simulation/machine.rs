@@ -35,8 +35,10 @@ impl Launcher for Cluster {
         let time = if is_broken { Duration::MAX } else { state.behaviour.restart_time };
         let ready_at = Instant::now().checked_add(time);
         let node = state.node(spec.node);
-        (node.pid, node.ready_at, node.exit, node.is_paused) =
-            (node.pid + 1, ready_at, None, false);
+        node.pid += 1;
+        node.ready_at = ready_at;
+        node.exit = None;
+        node.is_paused = false;
         Ok(node.pid)
     }
 

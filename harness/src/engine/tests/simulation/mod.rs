@@ -123,8 +123,8 @@ impl Simulation {
     /// Executes the run with these flags of a [`Request`].
     #[tokio::main(flavor = "current_thread", start_paused = true)]
     pub(super) async fn run(self, flags: &str) -> SimulatedRun {
-        let (directory, clock) =
-            (TempDir::with_prefix("harness-test-").unwrap(), RunClock::simulated());
+        let directory = TempDir::with_prefix("harness-test-").unwrap();
+        let clock = RunClock::simulated();
         let request = self.request(flags, &directory);
         let seed = request.seed.unwrap_or(Seed(1));
         let cluster = Cluster::new(self.behaviour, seed);

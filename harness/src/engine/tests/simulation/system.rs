@@ -29,7 +29,8 @@ pub(super) struct FakeSystem {
 impl FakeSystem {
     pub(super) fn new(request: &Request, cluster: Cluster) -> Self {
         let load = || SharedSystem::load(&request.selection(), ClientKind::Program).unwrap();
-        let (file, mut profile) = (is_file(&request.system).then(load), Profile::new("fake", ""));
+        let file = is_file(&request.system).then(load);
+        let mut profile = Profile::new("fake", "");
         if let Some(file) = file.as_deref().map(System::profile) {
             profile.nodes.lifecycle.clone_from(&file.nodes.lifecycle);
             profile.nodes.ready_limit = file.nodes.ready_limit;
@@ -38,9 +39,11 @@ impl FakeSystem {
             profile.clients.operations.clone_from(&file.clients.operations);
             profile.clients.workloads.clone_from(&file.clients.workloads);
             profile.faults = file.faults.clone();
-            (profile.failover, profile.is_leaderless) = (file.failover, file.is_leaderless);
+            profile.failover = file.failover;
+            profile.is_leaderless = file.is_leaderless;
         } else {
-            (profile.nodes.has_leaders, profile.nodes.takes_settings) = (true, true);
+            profile.nodes.has_leaders = true;
+            profile.nodes.takes_settings = true;
             profile.faults.recovery = Recovery::claimed(Duration::from_secs(10), 0);
         }
         let all = faults::registry::all().iter().map(|class| (class.name(), "it is not simulated"));
@@ -63,7 +66,8 @@ impl System for FakeSystem {
     }
 
     fn probe(&self, _: Option<&NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {
-        let (cluster, node) = (self.cluster.clone(), NodeId(address.port()));
+        let cluster = self.cluster.clone();
+        let node = NodeId(address.port());
         Box::new(FakeProbe { cluster, node, has_log: self.file.is_none() })
     }
 
