@@ -147,10 +147,12 @@ fn measure(path: &Path, connections: usize) -> PathMeasurement {
         }
         let mut warm = Vec::new();
         drive(&mut streams, SPAN / 7, &mut warm).await;
-        let (spent, begin) = (path.spent(), Instant::now());
+        let spent = path.spent();
+        let begin = Instant::now();
         let mut nanoseconds = Vec::new();
         drive(&mut streams, SPAN, &mut nanoseconds).await;
-        let (seconds, spent) = (begin.elapsed().as_secs_f64(), path.spent() - spent);
+        let seconds = begin.elapsed().as_secs_f64();
+        let spent = path.spent() - spent;
         nanoseconds.sort_unstable();
         let count = nanoseconds.len() as f64;
         let at = |share: f64| nanoseconds[(count * share) as usize] as f64 / 1000.0;
@@ -169,7 +171,8 @@ async fn drive(streams: &mut Vec<TcpStream>, span: Duration, into: &mut Vec<u64>
     let mut tasks = Vec::new();
     for mut stream in streams.drain(..) {
         tasks.push(tokio::task::spawn_local(async move {
-            let (mut message, mut times) = ([1; MESSAGE_BYTES], Vec::new());
+            let mut message = [1; MESSAGE_BYTES];
+            let mut times = Vec::new();
             loop {
                 let begin = Instant::now();
                 if begin >= end {
@@ -232,11 +235,14 @@ fn load() -> String {
 fn calls(proxies: &Proxies, held: Link, through: SocketAddr, busy: SocketAddr) {
     let start = Instant::now();
     let clock = move || u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
-    let (last, stop) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
+    let last = Arc::new(AtomicU64::new(0));
+    let stop = Arc::new(AtomicBool::new(false));
     let stream = std::net::TcpStream::connect(through).expect("the proxy listens");
     stream.set_nodelay(true).expect("a socket option");
-    let (mut writer, mut reader) = (stream.try_clone().expect("a descriptor"), stream);
-    let (arrived, stopped) = (Arc::clone(&last), Arc::clone(&stop));
+    let mut writer = stream.try_clone().expect("a descriptor");
+    let mut reader = stream;
+    let arrived = Arc::clone(&last);
+    let stopped = Arc::clone(&stop);
     // Only the replies of the echo server cross the held link, so only the replies are timed.
     let receiving = std::thread::spawn(move || {
         let mut message = [0; MESSAGE_BYTES];

@@ -208,7 +208,8 @@ mod tests {
 
     #[test]
     fn a_named_node_is_never_replaced_by_another() {
-        let (nodes, target) = ([1, 2, 3].map(NodeId), Target::try_from("n2".to_owned()).unwrap());
+        let nodes = [1, 2, 3].map(NodeId);
+        let target = Target::try_from("n2".to_owned()).unwrap();
         for seed in 0..10 {
             let hit = |down| {
                 resolve(target, &nodes, None, &[NodeId(down)].into(), &mut Random::new(seed, 1))

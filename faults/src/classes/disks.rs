@@ -86,7 +86,9 @@ pub(crate) async fn kill_all(context: &Context<'_>) -> Vec<ObservedProcess> {
 /// Returns the first node that was not seen running after the restart.
 pub(crate) fn first_not_running(nodes: &[NodeId], restarted: &[ObservedProcess]) -> Option<NodeId> {
     let back = |node: &&NodeId| {
-        restarted.iter().any(|one| one.node == **node && one.state == ProcessState::Running)
+        restarted
+            .iter()
+            .any(|process| process.node == **node && process.state == ProcessState::Running)
     };
     nodes.iter().find(|node| !back(node)).copied()
 }
@@ -145,7 +147,8 @@ pub(crate) fn check_crash_budget(
     nodes: usize,
     budget: &Budget,
 ) -> Result<(), String> {
-    let (hit, most) = (target.size(nodes), budget.crash);
+    let hit = target.size(nodes);
+    let most = budget.crash;
     if hit <= most {
         return Ok(());
     }

@@ -49,7 +49,7 @@ pub(super) struct Call {
     /// The registers as the program has set them.
     entry: Registers,
     /// The machine's steady time at the first entry, and the node's.
-    began: (Nanos, Nanos),
+    began: StartTime,
     /// The node's time at which the call times out, if it names one.
     deadline: Option<(Clock, Nanos)>,
     /// The argument that has been replaced.
@@ -64,14 +64,21 @@ pub(super) enum Exit {
     Restart,
 }
 
+/// The same instant on the steady clocks of the machine and of the node.
+#[derive(Clone, Copy, Debug)]
+struct StartTime {
+    machine: Nanos,
+    node: Nanos,
+}
+
 impl Call {
     pub(super) fn new(registers: &Registers, table: &Table) -> Self {
         let now = Clock::STEADY.now();
-        let began = (now, table.node_time(Clock::STEADY, now));
+        let began = StartTime { machine: now, node: table.node_time(Clock::STEADY, now) };
         Self { entry: *registers, began, deadline: None, replaced: None }
     }
 
-    /// Returns whether a thread that enters a call continues this one, and is not in a signal handler.
+    /// Returns whether the call in `registers` is a restart of this call. A call from a signal handler is not.
     pub(super) fn is_continued_by(&self, registers: &Registers) -> bool {
         [self.entry.call(), RESTART_SYSCALL].contains(&registers.call())
             && self.entry.scratch() == registers.scratch()
@@ -105,18 +112,22 @@ impl Call {
         registers: &Registers,
         table: &Table,
     ) -> Option<(usize, u64)> {
-        let (arguments, copy) = (registers.arguments(), registers.scratch());
+        // A timer's setting holds its interval, and then its first expiry.
+        const VALUE_OFFSET: u64 = 16;
+        let arguments = registers.arguments();
+        let copy = registers.scratch();
         if let Some((index, clock)) = deadline_argument(registers) {
             let deadline = thread.read_time(arguments[index], 1)?;
             self.deadline = Some((clock, deadline));
             thread.write_time(copy, table.machine_time(clock, deadline), 1)?;
             return Some((index, copy));
         }
-        let (id, has_flag) = (arguments[0] as i32, arguments[1] & 1 != 0);
+        let id = arguments[0] as i32;
+        let has_flag = arguments[1] & 1 != 0;
         let (index, unit, clock, is_absolute) = match registers.call() {
             // The kernel would begin the whole timeout again after each restart.
             EPOLL_WAIT | EPOLL_PWAIT => {
-                let waited = (Clock::STEADY.now() - self.began.0) / MILLION;
+                let waited = (Clock::STEADY.now() - self.began.machine) / MILLION;
                 let timeout = Nanos::from(arguments[3] as i32);
                 return (waited > 0 && timeout > 0).then(|| (3, (timeout - waited).max(0) as u64));
             }
@@ -127,7 +138,8 @@ impl Call {
         };
         let clock = if is_absolute { clock } else { Clock::STEADY };
         let interval = thread.read_time(arguments[index], unit)?;
-        let value = thread.read_time(arguments[index] + 16, unit).filter(|value| *value > 0)?;
+        let value =
+            thread.read_time(arguments[index] + VALUE_OFFSET, unit).filter(|value| *value > 0)?;
         let value = if is_absolute {
             table.machine_time(clock, value)
         } else {
@@ -135,12 +147,10 @@ impl Call {
         };
         // Only the interval of a descriptor can be set back after the fault.
         let is_descriptor = registers.call() == TIMERFD_SETTIME;
-        thread.write_time(
-            copy,
-            if is_descriptor { table.stretch(clock, interval) } else { interval },
-            unit,
-        )?;
-        thread.write_time(copy + 16, value + unit - 1, unit)?;
+        let interval = if is_descriptor { table.stretch(clock, interval) } else { interval };
+        thread.write_time(copy, interval, unit)?;
+        let rounded_up = value + unit - 1;
+        thread.write_time(copy + VALUE_OFFSET, rounded_up, unit)?;
         Some((index, copy))
     }
 
@@ -149,11 +159,15 @@ impl Call {
         if let Some(index) = self.replaced {
             registers.set_argument(index, arguments[index]);
         }
-        let Some(error) = registers.error().filter(|_| registers.call() >= 0) else {
+        if registers.call() < 0 {
+            return Exit::Return;
+        }
+        let Some(error) = registers.error() else {
             return Exit::Return;
         };
-        let (call, now) = (self.entry.call(), Clock::STEADY.now());
-        let due = self.began.1 + (now - self.began.0);
+        let call = self.entry.call();
+        let now = Clock::STEADY.now();
+        let due = self.began.node + (now - self.began.machine);
         let lost = due - table.node_time(Clock::STEADY, now);
         if error == ERESTART_RESTARTBLOCK && lost > 0 && matches!(call, NANOSLEEP | CLOCK_NANOSLEEP)
         {
@@ -213,7 +227,10 @@ fn deadline_argument(registers: &Registers) -> Option<(usize, Clock)> {
 
 /// Returns whether a call was interrupted. If so, it will start again, in a way that shows its deadline.
 pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
-    let Some(error) = registers.error().filter(|_| registers.call() >= 0) else { return false };
+    if registers.call() < 0 {
+        return false;
+    }
+    let Some(error) = registers.error() else { return false };
     // After an earlier pause, only the arguments tell that this is the C library's wait for a time of day.
     let [_, flags, .., bits] = registers.arguments().map(|argument| argument as i32);
     let wall_wait = libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME;

@@ -42,18 +42,15 @@ impl NodeClock {
     /// Creates clocks without skew. `list` returns the processes that the node has at the time, parents first. Only they
     /// and their later children are touched.
     pub fn new(list: impl Fn() -> Vec<i32> + Send + 'static) -> Self {
-        let (skew, has_scanner, has_processes, reading, has_fixed_timers, tracer) =
-            Default::default();
-        let (list, changed) = (Box::new(list), Instant::now());
         let state = ClockState {
-            list,
-            skew,
-            changed,
-            has_scanner,
-            has_processes,
-            reading,
-            has_fixed_timers,
-            tracer,
+            list: Box::new(list),
+            skew: Skew::default(),
+            changed: Instant::now(),
+            has_scanner: false,
+            has_processes: false,
+            reading: ClockReading::default(),
+            has_fixed_timers: false,
+            tracer: None,
         };
         Self(Arc::new(Mutex::new(state)))
     }
@@ -75,7 +72,9 @@ impl NodeClock {
             let thread = std::thread::Builder::new().name("clock-scan".to_owned());
             thread.spawn(move || keep_scanning(&shared))?;
         }
-        (state.skew, state.changed, state.has_scanner) = (skew, Instant::now(), true);
+        state.skew = skew;
+        state.changed = Instant::now();
+        state.has_scanner = true;
         state.scan().inspect_err(|_| state.skew = Skew::default())
     }
 
@@ -141,13 +140,19 @@ impl ClockState {
     fn scan(&mut self) -> io::Result<()> {
         let Some(tracer) = &self.tracer else { return Ok(()) };
         let is_blocked = |error: &io::Error| error.kind() == ErrorKind::WouldBlock;
-        let (skew, is_healed) = (self.skew, self.skew == Skew::default());
-        let (mut pids, mut adopted) = (Vec::new(), Ok(true));
+        let skew = self.skew;
+        let is_healed = self.skew == Skew::default();
+        let mut pids = Vec::new();
+        let mut adopted = Ok(true);
         for _ in 0..MAX_LISTS {
             pids = (self.list)();
             let listed = pids.clone();
             adopted = tracer.run(&pids, move |tracees| tracees.adopt(&listed, skew))?;
-            if !adopted.as_ref().map_or_else(is_blocked, |has_new| *has_new) {
+            let must_list_again = match &adopted {
+                Ok(has_new) => *has_new,
+                Err(error) => is_blocked(error),
+            };
+            if !must_list_again {
                 break;
             }
         }
@@ -159,14 +164,18 @@ impl ClockState {
             }
             (tracees.reading(), tracees.has_fixed_timers)
         })?;
-        adopted.err().filter(|error| !is_healed && !is_blocked(error)).map_or(Ok(()), Err)
+        match adopted {
+            Err(error) if !is_healed && !is_blocked(&error) => Err(error),
+            _ => Ok(()),
+        }
     }
 }
 
 /// Returns a process and its descendants, parents first.
 #[must_use]
 pub fn process_tree(root: i32) -> Vec<i32> {
-    let (mut found, mut pending) = (Vec::new(), vec![root]);
+    let mut found = Vec::new();
+    let mut pending = vec![root];
     while let Some(pid) = pending.pop() {
         found.push(pid);
         for thread in numbers_in(pid, "task") {

@@ -41,7 +41,8 @@ fn try_on_child() -> io::Result<()> {
         unsafe { nix::libc::_exit(0) }
     };
     drop(theirs);
-    let (clock, mut is_ahead) = (NodeClock::new(move || vec![child.as_raw()]), [0]);
+    let clock = NodeClock::new(move || vec![child.as_raw()]);
+    let mut is_ahead = [0];
     let result = clock
         .set(Skew { step_ms: STEP.as_millis() as i64, rate_ppm: 0 })
         .and_then(|()| ours.write_all(&[0]))

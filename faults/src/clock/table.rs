@@ -77,7 +77,8 @@ impl Line {
 
     /// Returns the line that continues this one. With a rate of 0, it leads back to the machine's clock as steeply.
     fn continued(self, now: Nanos, rate_ppm: Nanos) -> Self {
-        let (ahead, is_returning) = (self.offset_at(now), rate_ppm == 0);
+        let ahead = self.offset_at(now);
+        let is_returning = rate_ppm == 0;
         let rate_ppm = if is_returning { -ahead.signum() * self.rate_ppm.abs() } else { rate_ppm };
         Self { ahead, anchor: now, rate_ppm, is_returning }
     }
@@ -95,10 +96,12 @@ impl Table {
     pub(super) fn changed_to(mut self, skew: Skew) -> Self {
         // A clock that stands still would never reach a deadline.
         let rate_ppm = Nanos::from(skew.rate_ppm).clamp(1 - MILLION, MILLION - 1);
-        for clock in Clock::all().filter(|_| skew.rate_ppm != self.skew.rate_ppm) {
-            let line = &mut self.lines[clock.0 as usize];
-            let last = if clock.is_wall() { Line::default() } else { *line };
-            *line = last.continued(clock.now(), rate_ppm);
+        if skew.rate_ppm != self.skew.rate_ppm {
+            for clock in Clock::all() {
+                let line = &mut self.lines[clock.0 as usize];
+                let last = if clock.is_wall() { Line::default() } else { *line };
+                *line = last.continued(clock.now(), rate_ppm);
+            }
         }
         Self { skew, ..self }
     }
@@ -153,7 +156,8 @@ mod tests {
         let mut random = Random::new(1, 0);
         let mut below = |limit: u64| Nanos::from(random.below(limit));
         for _ in 0..2000 {
-            let (rate, end) = (below(1_000_000) - 500_000, below(1 << 40));
+            let rate = below(1_000_000) - 500_000;
+            let end = below(1 << 40);
             let drift = Line::default().continued(0, rate);
             let back = drift.continued(end, 0);
             assert!((drift.offset_at(end) - end * rate / MILLION).abs() <= 1, "{drift:?}");

@@ -83,7 +83,8 @@ impl Thread {
     /// # Safety
     /// If the request takes a pointer in `data`, it must be valid for the request.
     unsafe fn request(self, request: Request, address: u64, data: u64) -> nix::Result<()> {
-        let (request, thread) = (request as c_long, c_long::from(self.0));
+        let request = request as c_long;
+        let thread = c_long::from(self.0);
         // SAFETY: `address` is one of the other process, and the caller vouches for `data`.
         let result = unsafe { libc::syscall(libc::SYS_ptrace, request, thread, address, data) };
         Errno::result(result).map(drop)
@@ -132,7 +133,8 @@ impl Thread {
 
     /// Reads seconds and their fraction in `unit`s. Returns `None` for a time that the kernel would refuse.
     pub(super) fn read_time(self, address: u64, unit: Nanos) -> Option<Nanos> {
-        let (seconds, fraction) = (self.read(address)?, self.read(address + 8)? * unit);
+        let seconds = self.read(address)?;
+        let fraction = self.read(address + 8)? * unit;
         (seconds >= 0 && (0..SECOND).contains(&fraction)).then_some(seconds * SECOND + fraction)
     }
 

@@ -75,7 +75,8 @@ impl Timer {
         let flags = i32::from_str_radix(field(&text, "settime flags:")?, 8).ok()?;
         let clock = Clock::new(field(&text, "clockid:")?.parse().ok()?)?;
         let clock = if flags & libc::TFD_TIMER_ABSTIME == 0 { Clock::STEADY } else { clock };
-        let (interval, ticks) = (time("it_interval:")?, field(&text, "ticks:")?.parse().ok()?);
+        let interval = time("it_interval:")?;
+        let ticks = field(&text, "ticks:")?.parse().ok()?;
         let left = [time("it_value:")?, if ticks > 0 { interval } else { 0 }]
             .into_iter()
             .find(|left| *left > 0)?;

@@ -126,7 +126,8 @@ impl Tracees {
             Err(error) if !has_ended(&error) => return Err(error),
             _ => {}
         }
-        let (places, process) = (self.hold(pid)?, Process::open(self.vdso, pid, self.has_drift)?);
+        let places = self.hold(pid)?;
+        let process = Process::open(self.vdso, pid, self.has_drift)?;
         for (thread, place) in &places {
             self.threads.entry(*thread).or_default().is_reading |= process.is_reading_at(*place);
         }
@@ -135,7 +136,8 @@ impl Tracees {
 
     /// Keeps all threads of a process out of its code until their stops are handled. Returns where each will continue.
     fn hold(&mut self, pid: i32) -> io::Result<BTreeMap<Thread, u64>> {
-        let (deadline, mut places) = (Instant::now() + STOP_LIMIT, BTreeMap::new());
+        let deadline = Instant::now() + STOP_LIMIT;
+        let mut places = BTreeMap::new();
         loop {
             let threads = numbers_in(pid, "task").map(Thread);
             let new: Vec<Thread> = threads.filter(|thread| !places.contains_key(thread)).collect();
@@ -184,7 +186,8 @@ impl Tracees {
         // Processes may share a timer, so all timers are read before any is set.
         let armed: Vec<Timer> =
             armed.into_iter().filter_map(|fd| Timer::read(fd, &self.table)).collect();
-        (self.table, self.drifted) = (next(self.table), Clock::STEADY.now());
+        self.table = next(self.table);
+        self.drifted = Clock::STEADY.now();
         armed.iter().for_each(|timer| timer.set(&self.table));
         for (thread, tracee) in &self.threads {
             if matches!(&tracee.activity, Activity::Calling(call) if call.has_deadline()) {
@@ -197,7 +200,8 @@ impl Tracees {
     pub(super) fn release(&mut self) -> bool {
         if self.is_active && self.table.is_settled() {
             self.change(|_| Table::default());
-            (self.is_active, self.has_drift) = (false, false);
+            self.is_active = false;
+            self.has_drift = false;
             for pid in self.processes() {
                 // A process that keeps the patch reads the right time, only more slowly.
                 let _ = self
@@ -246,8 +250,10 @@ impl Tracees {
         let is_alarm =
             status == libc::SIGALRM || (status == CALL_STOP && calls::sets_alarm(&before));
         let lost = if is_alarm { self.mark_alarm(thread, status != CALL_STOP) } else { 0 };
-        let (tracee, mut registers) = (self.threads.entry(thread).or_default(), before);
-        let (table, mut is_done) = (&self.table, false);
+        let tracee = self.threads.entry(thread).or_default();
+        let mut registers = before;
+        let table = &self.table;
+        let mut is_done = false;
         tracee.is_reading &= status != CALL_STOP;
         tracee.activity = match (tracee.activity, status) {
             _ if status >> 8 == libc::PTRACE_EVENT_EXEC => {

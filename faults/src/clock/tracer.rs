@@ -38,7 +38,8 @@ impl Tracer {
     pub(super) fn start() -> io::Result<Self> {
         let vdso = Vdso::get().map_err(io::Error::other)?;
         let timer = Arc::new(TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC)?);
-        let ((jobs, queue), shared) = (mpsc::sync_channel(1), Arc::clone(&timer));
+        let (jobs, queue) = mpsc::sync_channel(1);
+        let shared = Arc::clone(&timer);
         let thread = std::thread::Builder::new().name("clock-tracer".to_owned());
         thread.spawn(move || serve(Tracees::new(vdso), &queue, &shared))?;
         Ok(Self { jobs: Some(jobs), timer })
@@ -91,15 +92,18 @@ fn ring_at(timer: &TimerFd, time: Nanos) {
 }
 
 fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Result<()> {
-    let (alarm, mut stops) = (Alarm::start(timer)?, Vec::new());
+    let alarm = Alarm::start(timer)?;
+    let mut stops = Vec::new();
     // The whole node waits for this thread. Only root may raise its priority.
     // SAFETY: the call takes only numbers.
     unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, -10) };
     loop {
-        // This may overwrite a caller's ring, so the jobs are looked at afterwards.
+        // A caller announces a job through the timer. Setting the timer may erase that, so the queue is read afterwards.
         let due = tracees.resume_due();
         let is_due = due.is_some_and(|due| due - Clock::STEADY.now() < SPIN_LIMIT);
-        due.filter(|_| !is_due).into_iter().for_each(|due| ring_at(timer, due));
+        if !is_due && let Some(due) = due {
+            ring_at(timer, due);
+        }
         let job = jobs.try_recv();
         let mut flags = if is_due || job.is_ok() { libc::WNOHANG } else { 0 };
         match job {
@@ -135,15 +139,21 @@ fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Res
 
 /// Returns a child or tracee of this thread with the status of its stop, or with `None` if it has ended.
 fn wait(thread: Option<Thread>, flags: c_int) -> Option<(Thread, Option<i32>)> {
-    let (kind, id) =
-        thread.map_or((libc::P_ALL, 0), |thread| (libc::P_PID, thread.0.unsigned_abs()));
+    let (kind, id) = match thread {
+        Some(thread) => (libc::P_PID, thread.0.unsigned_abs()),
+        None => (libc::P_ALL, 0),
+    };
     let flags = flags | libc::WEXITED | libc::WSTOPPED | libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: the structure consists of integers, and stays zero unless the call reports a child.
     unsafe {
         let mut info: libc::siginfo_t = std::mem::zeroed();
         libc::waitid(kind, id, &raw mut info, flags);
+        if info.si_pid() == 0 {
+            return None;
+        }
         let is_stop = matches!(info.si_code, libc::CLD_TRAPPED | libc::CLD_STOPPED);
-        (info.si_pid() != 0).then_some((Thread(info.si_pid()), is_stop.then_some(info.si_status())))
+        let stop_status = is_stop.then_some(info.si_status());
+        Some((Thread(info.si_pid()), stop_status))
     }
 }
 
@@ -177,7 +187,8 @@ impl Alarm {
         signals.thread_block()?;
         // The lowest word of the stack serves as the arguments.
         let mut stack = vec![[Pid::this().as_raw(), timer.as_fd().as_raw_fd()]; ALARM_STACK_WORDS];
-        let (ends, flags) = (stack.as_mut_ptr_range(), libc::CLONE_VM | libc::CLONE_FILES);
+        let ends = stack.as_mut_ptr_range();
+        let flags = libc::CLONE_VM | libc::CLONE_FILES;
         // SAFETY: the stack is freed only after the child has been reaped.
         let pid = unsafe { libc::clone(run, ends.end.cast(), flags, ends.start.cast()) };
         Ok(Self { pid: Pid::from_raw(Errno::result(pid)?), _stack: stack })

@@ -68,7 +68,8 @@ impl Vdso {
             // mov eax, call; syscall; ret
             patched.extend([0xb8, call as u8, 0, 0, 0, 0x0f, 0x05, 0xc3]);
         }
-        let (mut bypassed, target) = (patched.clone(), bypass.map_or(calls, |_| code));
+        let mut bypassed = patched.clone();
+        let target = bypass.map_or(calls, |_| code);
         bypassed[entries[0]..][..JUMP_BYTES].copy_from_slice(&jump(entries[0], target));
         Ok(Self { original, patched, bypassed, entries, code, calls })
     }
@@ -83,7 +84,8 @@ fn jump(from: usize, to: usize) -> [u8; JUMP_BYTES] {
 /// Returns the bypass for `place`, with the instructions that the jump at `entry` overwrites. `None` if they are unusual.
 fn bypass(elf: &[u8], entry: usize, place: usize) -> Option<Vec<u8>> {
     // cmp edi, CLOCK_MONOTONIC; jne to the system call that follows the bypass
-    let (mut code, mut next) = (vec![0x83, 0xff, 1, 0x75, BYPASS_BYTES as u8 - 5], entry);
+    let mut code = vec![0x83, 0xff, 1, 0x75, BYPASS_BYTES as u8 - 5];
+    let mut next = entry;
     while (entry..entry + JUMP_BYTES).contains(&next) {
         // These are pushes, moves between registers, `endbr64`, and a jump.
         let length = match elf[next..] {
@@ -121,21 +123,25 @@ fn number(elf: &[u8], at: usize, bytes: usize) -> Option<usize> {
 
 /// Returns the end of the loaded segment. The vDSO has only one.
 fn loaded_bytes(elf: &[u8]) -> Option<usize> {
-    let (first, count) = (number(elf, 32, 8)?, number(elf, 56, 2)?);
+    let first = number(elf, 32, 8)?;
+    let count = number(elf, 56, 2)?;
     let mut headers = (0..count).map(|index| first + 56 * index);
     number(elf, headers.find(|at| number(elf, *at, 4) == Some(SEGMENT_LOAD))? + 40, 8)
 }
 
 /// Returns the place of a function that is long enough for a jump.
 fn function(elf: &[u8], name: &str) -> Option<usize> {
-    let (first, count) = (number(elf, 40, 8)?, number(elf, 60, 2)?);
+    let first = number(elf, 40, 8)?;
+    let count = number(elf, 60, 2)?;
     let mut headers = (0..count).map(|index| first + 64 * index);
     let header = headers.find(|at| number(elf, at + 4, 4) == Some(SECTION_SYMBOLS))?;
     let names = number(elf, first + 64 * number(elf, header + 40, 4)? + 24, 8)?;
-    let (start, size) = (number(elf, header + 24, 8)?, number(elf, header + 32, 8)?);
+    let start = number(elf, header + 24, 8)?;
+    let size = number(elf, header + 32, 8)?;
     let name_of = |at| elf.get(names + number(elf, at, 4)?..)?.split(|byte| *byte == 0).next();
     let symbol =
         (start..start + size).step_by(24).find(|at| name_of(*at) == Some(name.as_bytes()))?;
-    let (place, length) = (number(elf, symbol + 8, 8)?, number(elf, symbol + 16, 8)?);
+    let place = number(elf, symbol + 8, 8)?;
+    let length = number(elf, symbol + 16, 8)?;
     (length >= JUMP_BYTES && place + length <= loaded_bytes(elf)?).then_some(place)
 }

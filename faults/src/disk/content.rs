@@ -69,7 +69,10 @@ impl Content {
 
     /// Returns where the next data or the next hole begins, like `lseek`. A page that is only allocated is a hole.
     pub(super) fn seek(&self, offset: u64, wants_data: bool) -> Option<u64> {
-        let first = (offset < self.size).then_some(offset / PAGE as u64)?;
+        if offset >= self.size {
+            return None;
+        }
+        let first = offset / PAGE as u64;
         let page = if wants_data {
             *self.pages.range(first..).find(|(_, page)| !Arc::ptr_eq(page, &UNWRITTEN_PAGE))?.0
         } else {
@@ -85,7 +88,8 @@ impl Content {
             if Arc::ptr_eq(page, &UNWRITTEN_PAGE) {
                 *page = Arc::clone(&ZERO_PAGE);
             }
-            let (place, bytes) = (within..within + piece.len(), &bytes[piece]);
+            let place = within..within + piece.len();
+            let bytes = &bytes[piece];
             if page[place.clone()] != *bytes {
                 Arc::make_mut(page)[place].copy_from_slice(bytes);
             }

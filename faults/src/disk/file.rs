@@ -145,7 +145,8 @@ impl File {
 
     /// Returns whether the write needs the journal, because it extends the file or fills a page for the first time.
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8], now: u64) -> bool {
-        let (pages, size) = (pages_of(offset, bytes.len() as u64), self.live.size());
+        let pages = pages_of(offset, bytes.len() as u64);
+        let size = self.live.size();
         let fills = pages.clone().any(|page| self.live.written(page).is_none());
         self.remember(pages.clone(), now);
         self.live.write(offset, bytes);
@@ -203,7 +204,8 @@ impl File {
             self.durable.set_page(page, self.live.page(page).cloned());
         }
         self.forget_all_but(0);
-        (self.is_syncing, self.has_direct_writes) = (false, false);
+        self.is_syncing = false;
+        self.has_direct_writes = false;
     }
 
     /// Makes these pages durable, with the length that they need. Holes and preallocated space are no data, so they become
@@ -277,17 +279,23 @@ impl File {
             let times = self.changes.iter().map(|change| (1, change.time));
             random.weighted(&times.filter(|(_, time)| *time < end).collect::<Vec<_>>())
         };
-        let older =
-            draw_before(u64::MAX, random).filter(|_| !random.chance(LATEST_VERSION_PERCENT));
+        let mut older = draw_before(u64::MAX, random);
+        if older.is_some() && random.chance(LATEST_VERSION_PERCENT) {
+            older = None;
+        }
         let last = older.or(self.changes.back().map(|change| change.time)).unwrap_or(u64::MAX);
-        let earlier =
-            draw_before(last, random).filter(|_| random.chance(EARLIER_WRITEBACK_PERCENT));
-        let (mut disk, mut size) = (self.durable.clone(), 0);
+        let mut earlier = draw_before(last, random);
+        if earlier.is_some() && !random.chance(EARLIER_WRITEBACK_PERCENT) {
+            earlier = None;
+        }
+        let mut disk = self.durable.clone();
+        let mut size = 0;
         for time in earlier.into_iter().chain([last]) {
             let sectors = self.unsynced(time, cut, &disk);
             let kept =
                 if time == last { torn.keep(&sectors, random) } else { vec![true; sectors.len()] };
-            let (mut end, mut limit) = (0, self.version(time.min(cut.time), None).size());
+            let mut end = 0;
+            let mut limit = self.version(time.min(cut.time), None).size();
             for ((sector, bytes), is_kept) in sectors.into_iter().zip(kept) {
                 let start = sector_offset(sector);
                 if is_kept {
@@ -303,7 +311,8 @@ impl File {
             let time = draw_before(u64::MAX, random).unwrap_or(u64::MAX);
             size = self.version(time.min(cut.time), None).size();
             // A write extends the file page by page.
-            let (first, last) = (self.durable.size() / PAGE as u64, size / PAGE as u64);
+            let first = self.durable.size() / PAGE as u64;
+            let last = size / PAGE as u64;
             if first < last && random.chance(PARTIAL_LENGTH_PERCENT) {
                 size = (last - random.below(last - first)) * PAGE as u64;
             }
@@ -325,7 +334,7 @@ impl File {
             let length =
                 version.size().saturating_sub(sector_offset((page, sector))).min(SECTOR as u64);
             let pairs = version.sector(page, sector).iter().zip(other.sector(page, sector));
-            pairs.take(length as usize).filter(|(one, other)| one != other).count() as u64
+            pairs.take(length as usize).filter(|(a, b)| a != b).count() as u64
         });
         counts.sum()
     }
@@ -362,9 +371,8 @@ impl Torn {
     /// Chooses for each unsynced sector whether it survives the power loss.
     fn keep(self, unsynced: &[(Sector, &[u8])], random: &mut Random) -> Vec<bool> {
         let has_whole_pages = self == Self::Pages || (self == Self::Subset && random.chance(50));
-        let units: Vec<_> = unsynced
-            .chunk_by(|((one, _), _), ((other, _), _)| has_whole_pages && one == other)
-            .collect();
+        let units: Vec<_> =
+            unsynced.chunk_by(|((a, _), _), ((b, _), _)| has_whole_pages && a == b).collect();
         let prefix = random.below(units.len() as u64 + 1);
         let kept = units.into_iter().zip(0..).flat_map(|(unit, place)| {
             let is_kept = match self {

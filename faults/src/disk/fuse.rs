@@ -82,8 +82,10 @@ impl Header {
         let mut fields = Arguments(arguments.bytes(HEADER_BYTES)?);
         fields.u32()?;
         let operation = fields.u32()?;
-        let (unique, inode) = (fields.u64()?, fields.u64()?);
-        let (user, group) = (fields.u32()?, fields.u32()?);
+        let unique = fields.u64()?;
+        let inode = fields.u64()?;
+        let user = fields.u32()?;
+        let group = fields.u32()?;
         let thread = fields.u32()?.cast_signed();
         Ok((Self { operation, unique, inode, user, group, thread }, arguments))
     }
@@ -156,8 +158,10 @@ impl Body {
 
 /// Returns the reply to `INIT`, the first request. Fails if the kernel speaks an unsupported version.
 pub(super) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
-    let (major, minor) = (arguments.u32()?, arguments.u32()?);
-    let (read_ahead, offered) = (arguments.u32()?, arguments.u32()?);
+    let major = arguments.u32()?;
+    let minor = arguments.u32()?;
+    let read_ahead = arguments.u32()?;
+    let offered = arguments.u32()?;
     if major != MAJOR || minor < MINOR {
         return Err(Errno::EPROTO);
     }
@@ -209,16 +213,18 @@ pub(super) type DirectoryEntry = (String, u64, u32);
 
 /// Returns the reply to a directory listing: as many entries as fit in `limit` bytes, starting at index `from`.
 pub(super) fn directory_reply(all: &[DirectoryEntry], from: u64, limit: usize) -> Vec<u8> {
+    const ENTRY_HEADER_BYTES: usize = 24;
     let mut body = Body::default();
     let from = usize::try_from(from).unwrap_or(usize::MAX);
     for (place, (name, inode, mode)) in all.iter().enumerate().skip(from) {
-        let size = (24 + name.len()).next_multiple_of(8);
-        if body.0.len() + size > limit {
+        let size = (ENTRY_HEADER_BYTES + name.len()).next_multiple_of(8);
+        let end = body.0.len() + size;
+        if end > limit {
             break;
         }
-        let end = body.0.len() + size;
-        body.u64(*inode).u64(place as u64 + 1).u32(name.len() as u32);
-        body.u32(mode >> 12);
+        let next_offset = place as u64 + 1;
+        let file_type = mode >> 12;
+        body.u64(*inode).u64(next_offset).u32(name.len() as u32).u32(file_type);
         body.0.extend(name.as_bytes());
         body.0.resize(end, 0);
     }
@@ -227,11 +233,16 @@ pub(super) fn directory_reply(all: &[DirectoryEntry], from: u64, limit: usize) -
 
 /// Returns the reply to a request for file system statistics. Both parameters are in bytes.
 pub(super) fn statfs_reply(capacity: u64, taken: u64) -> Vec<u8> {
+    const BLOCK_BYTES: u32 = 4096;
+    const INODES: u64 = 1 << 20;
+    const LONGEST_NAME: u32 = 255;
+    const UNUSED_FIELDS: usize = 7;
     let mut body = Body::default();
-    let free = capacity.saturating_sub(taken) / 4096;
-    body.u64(capacity / 4096).u64(free).u64(free).u64(1 << 20).u64(1 << 20);
-    body.u32(4096).u32(255).u32(4096).u32(0);
-    for _ in 0..6 {
+    let blocks = capacity / u64::from(BLOCK_BYTES);
+    let free_blocks = capacity.saturating_sub(taken) / u64::from(BLOCK_BYTES);
+    body.u64(blocks).u64(free_blocks).u64(free_blocks).u64(INODES).u64(INODES);
+    body.u32(BLOCK_BYTES).u32(LONGEST_NAME).u32(BLOCK_BYTES);
+    for _ in 0..UNUSED_FIELDS {
         body.u32(0);
     }
     body.0

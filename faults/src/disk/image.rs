@@ -76,15 +76,17 @@ impl Image {
     /// Returns a 64-bit hash of the image (FNV-1a). Collisions are very unlikely.
     #[must_use]
     pub fn digest(&self) -> u64 {
+        // The prime and the offset basis of FNV-1a.
         const PRIME: u64 = 0x0100_0000_01b3;
         let mut digest = 0xcbf2_9ce4_8422_2325_u64;
         let mut take = |zeros: u64, bytes: &[u8]| {
-            // A zero byte only multiplies the digest.
-            let power = PRIME.wrapping_pow(1 << 16).wrapping_pow((zeros >> 16) as u32);
-            digest =
-                digest.wrapping_mul(power).wrapping_mul(PRIME.wrapping_pow(zeros as u32 & 0xffff));
-            digest =
-                bytes.iter().fold(digest, |all, byte| (all ^ u64::from(*byte)).wrapping_mul(PRIME));
+            // A zero byte only multiplies the digest. The count is split because an exponent has 32 bits.
+            let high_factor = PRIME.wrapping_pow(1 << 16).wrapping_pow((zeros >> 16) as u32);
+            let low_factor = PRIME.wrapping_pow(zeros as u32 & 0xffff);
+            digest = digest.wrapping_mul(high_factor).wrapping_mul(low_factor);
+            for &byte in bytes {
+                digest = (digest ^ u64::from(byte)).wrapping_mul(PRIME);
+            }
         };
         for (path, content) in &self.0 {
             take(0, path.as_bytes());
@@ -106,7 +108,8 @@ impl Image {
 /// # Errors
 /// If the file is not seekable.
 pub fn data_ranges(file: &File) -> std::io::Result<Vec<Range<u64>>> {
-    let (mut ranges, mut end) = (Vec::new(), 0);
+    let mut ranges = Vec::new();
+    let mut end = 0;
     loop {
         let start = match lseek(file, end, Whence::SeekData) {
             Err(Errno::ENXIO) => return Ok(ranges),

@@ -165,7 +165,7 @@ impl Tree {
         for Record { time, change } in chosen {
             match change {
                 Change::Names { namings, .. } => {
-                    namings.into_iter().for_each(|one| self.commit_name(one))
+                    namings.into_iter().for_each(|naming| self.commit_name(naming))
                 }
                 Change::Xattrs(inode, xattrs) => {
                     if let Ok(metadata) = self.metadata_mut(inode) {
@@ -195,8 +195,8 @@ impl Tree {
     /// renames link to it.
     fn commit_for(&mut self, inode: u64, only_data: bool) {
         if self.promises == Promises::Ext4 {
-            let one = &self.inodes[&inode];
-            return self.commit_until(if only_data { one.data_changed } else { one.changed });
+            let synced = &self.inodes[&inode];
+            return self.commit_until(if only_data { synced.data_changed } else { synced.changed });
         }
         let mut together = BTreeSet::from([inode]);
         let is_of = |together: &BTreeSet<u64>, record: &Record| {
@@ -247,7 +247,7 @@ impl Tree {
         let is_whole = self.file(inode)?.is_clean_outside(pages);
         if self.promises == Promises::Ext4 {
             let is_reshape =
-                |one: &&Record| matches!(one.change, Change::Shape(file, _) if file == inode);
+                |record: &&Record| matches!(record.change, Change::Shape(file, _) if file == inode);
             self.commit_until(
                 self.journal.iter().rfind(is_reshape).map_or(0, |record| record.time),
             );
@@ -297,7 +297,8 @@ impl Tree {
             self.committed + random.below(self.clock - self.committed + 1)
         };
         let is_ordered = self.promises == Promises::Ext4 || random.chance(50);
-        let (mut lost, mut has_lost_directory) = (BTreeSet::new(), false);
+        let mut lost = BTreeSet::new();
+        let mut has_lost_directory = false;
         // The changes of one name or file keep their order. So do all changes around one of a directory, because files
         // could otherwise move into a directory that does not exist.
         self.commit(|record| {
@@ -342,11 +343,13 @@ impl Tree {
     }
 
     fn file_paths(&self) -> BTreeMap<String, u64> {
-        let (mut files, mut next) = (BTreeMap::new(), vec![(String::new(), ROOT)]);
+        let mut files = BTreeMap::new();
+        let mut next = vec![(String::new(), ROOT)];
         while let Some((path, inode)) = next.pop() {
             match self.entries(inode) {
-                Ok(entries) => next
-                    .extend(entries.into_iter().map(|(name, one)| (format!("{path}/{name}"), one))),
+                Ok(entries) => next.extend(
+                    entries.into_iter().map(|(name, child)| (format!("{path}/{name}"), child)),
+                ),
                 Err(_) => drop(files.insert(path.trim_start_matches('/').to_owned(), inode)),
             }
         }
@@ -364,9 +367,10 @@ impl Tree {
                 lost_shapes.entry(inode).or_default().push((time, reshape));
             }
         }
-        let (mut lost, is_ext4) = (LostData::default(), self.promises == Promises::Ext4);
+        let mut lost = LostData::default();
+        let is_ext4 = self.promises == Promises::Ext4;
         for (number, inode) in &mut self.inodes {
-            // What the program had removed is not missed.
+            // Data of an inode that the program has removed does not count as lost.
             let mut ignored = LostData::default();
             let lost = if inode.links.is_removed { &mut ignored } else { &mut lost };
             lost.names += u64::from(inode.metadata.xattrs != inode.metadata.durable_xattrs);
@@ -379,7 +383,9 @@ impl Tree {
                     let has_data_first = is_ext4 && file.is_syncing;
                     let bytes = lost.bytes;
                     file.lose(torn, Cut { time, lost: shapes, has_data_first }, random, lost);
-                    files.extend((lost.bytes > bytes).then_some(*number));
+                    if lost.bytes > bytes {
+                        files.insert(*number);
+                    }
                 }
                 Kind::Directory { live, durable } => {
                     let changed =

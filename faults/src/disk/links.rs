@@ -19,7 +19,8 @@ impl Tree {
     }
 
     pub(super) fn stat(&self, inode: u64) -> Result<Stat, Errno> {
-        let (attributes, metadata) = (self.attributes(inode)?, self.metadata(inode)?);
+        let attributes = self.attributes(inode)?;
+        let metadata = self.metadata(inode)?;
         let (file_type, size, device) = match &metadata.special {
             _ if attributes.directory => (S_IFDIR, PAGE as u64, 0),
             Some(Special::Symlink(target)) => (S_IFLNK, target.len() as u64, 0),
@@ -29,7 +30,8 @@ impl Tree {
         let Links { names, subdirectories, .. } = self.inodes[&inode].links;
         let has_dots = attributes.directory && (names > 0 || inode == ROOT);
         let links = if has_dots { 2 + subdirectories } else { names };
-        let (taken, mode) = (attributes.taken, file_type | attributes.mode);
+        let taken = attributes.taken;
+        let mode = file_type | attributes.mode;
         let Metadata { user, group, times, .. } = *metadata;
         Ok(Stat { inode, size, taken, mode, links, user, group, device, times })
     }
@@ -43,9 +45,12 @@ impl Tree {
     }
 
     /// Swaps two names atomically.
-    pub(super) fn exchange(&mut self, one: (u64, &str), other: (u64, &str)) -> Result<(), Errno> {
-        let inodes = (self.lookup(one.0, one.1)?, self.lookup(other.0, other.1)?);
-        self.set_names(&[(one.0, one.1, Some(inodes.1)), (other.0, other.1, Some(inodes.0))])
+    pub(super) fn exchange(&mut self, a: (u64, &str), b: (u64, &str)) -> Result<(), Errno> {
+        let (parent_a, name_a) = a;
+        let (parent_b, name_b) = b;
+        let inode_a = self.lookup(parent_a, name_a)?;
+        let inode_b = self.lookup(parent_b, name_b)?;
+        self.set_names(&[(parent_a, name_a, Some(inode_b)), (parent_b, name_b, Some(inode_a))])
     }
 
     /// Counts a live name that an inode has gained or lost. A new name is in the journal too.

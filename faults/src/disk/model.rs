@@ -59,7 +59,9 @@ pub(super) struct Links {
 
 impl Inode {
     fn new(mode: u32, kind: Kind) -> Self {
-        let (mode, metadata, links) = (mode & 0o7777, Metadata::default(), Links::default());
+        let mode = mode & 0o7777;
+        let metadata = Metadata::default();
+        let links = Links::default();
         Self { mode, kind, metadata, written: 0, changed: 0, data_changed: 0, links }
     }
 
@@ -283,17 +285,20 @@ impl Tree {
     /// # Errors
     /// The errors that POSIX defines for `rename`.
     pub fn rename(&mut self, from: (u64, &str), to: (u64, &str)) -> Result<(), Errno> {
-        let inode = self.lookup(from.0, from.1)?;
-        if to.1.len() > NAME_LIMIT_BYTES {
+        let (from_parent, from_name) = from;
+        let (to_parent, to_name) = to;
+        let inode = self.lookup(from_parent, from_name)?;
+        if to_name.len() > NAME_LIMIT_BYTES {
             return Err(Errno::ENAMETOOLONG);
         }
-        let old = self.names(to.0)?.get(to.1).copied();
+        let old = self.names(to_parent)?.get(to_name).copied();
         if let Some(old) = old {
-            let (old, new) = (self.attributes(old)?.directory, self.attributes(inode)?.directory);
-            match (new, old) {
+            let replaces_directory = self.attributes(old)?.directory;
+            let is_directory = self.attributes(inode)?.directory;
+            match (is_directory, replaces_directory) {
                 (false, true) => return Err(Errno::EISDIR),
                 (true, false) => return Err(Errno::ENOTDIR),
-                (true, true) if !self.names(self.lookup(to.0, to.1)?)?.is_empty() => {
+                (true, true) if !self.names(self.lookup(to_parent, to_name)?)?.is_empty() => {
                     return Err(Errno::ENOTEMPTY);
                 }
                 _ => {}
@@ -305,7 +310,7 @@ impl Tree {
         if old.is_some() {
             self.start_writeback(inode);
         }
-        self.set_names(&[(from.0, from.1, None), (to.0, to.1, Some(inode))])
+        self.set_names(&[(from_parent, from_name, None), (to_parent, to_name, Some(inode))])
     }
 
     /// Reads bytes from a file. Returns fewer bytes at the end of the file.

@@ -40,7 +40,8 @@ impl IdMaps {
     /// Prepares the maps for the current user.
     #[must_use]
     pub fn new() -> Self {
-        let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
+        let uid = nix::unistd::geteuid();
+        let gid = nix::unistd::getegid();
         Self { uid_map: format!("{uid} {uid} 1"), gid_map: format!("{gid} {gid} 1") }
     }
 
@@ -136,7 +137,8 @@ pub fn keep_capabilities() -> nix::Result<()> {
     const KEPT: [libc::c_ulong; 5] = [12, 13, 18, 19, 21];
     const VERSION: u32 = 0x2008_0522;
     // Each set has 32 capabilities in three words: the effective, the permitted and the inheritable ones.
-    let (mut header, mut sets) = ([VERSION, 0], [[0_u32; 3]; 2]);
+    let mut header = [VERSION, 0];
+    let mut sets = [[0_u32; 3]; 2];
     // SAFETY: the arrays have the layout that this version of the calls reads and writes.
     unsafe {
         Errno::result(libc::syscall(libc::SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()))?;
@@ -152,7 +154,8 @@ pub(crate) fn forget_capabilities() -> nix::Result<()> {
 }
 
 fn set_ambient(action: libc::c_int, capability: libc::c_ulong) -> nix::Result<()> {
-    let (action, unused) = (action as libc::c_ulong, 0 as libc::c_ulong);
+    let action = action as libc::c_ulong;
+    let unused = 0 as libc::c_ulong;
     // SAFETY: all arguments are plain numbers.
     Errno::result(unsafe { libc::prctl(libc::PR_CAP_AMBIENT, action, capability, unused, unused) })
         .map(drop)
@@ -171,7 +174,8 @@ pub(crate) fn set(file: &str, text: &str) -> nix::Result<()> {
 pub fn mount_fuse(place: &Path) -> nix::Result<OwnedFd> {
     let flags = OFlag::O_RDWR | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
     let device = open("/dev/fuse", flags, Mode::empty())?;
-    let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
+    let uid = nix::unistd::geteuid();
+    let gid = nix::unistd::getegid();
     let mut text = [0_u8; 128];
     let mut left = &mut text[..];
     let fd = device.as_raw_fd();

@@ -26,7 +26,8 @@ pub(super) fn touch_inode(tree: &mut Tree, inode: u64) -> nix::Result<()> {
 /// Sets the modification time of an inode to now. On ext4, that changes the inode only if the kernel's coarse clock has
 /// ticked since, which it does at least every 10 ms.
 fn touch(tree: &mut Tree, inode: u64) -> nix::Result<()> {
-    let (times, now) = (&mut tree.metadata_mut(inode)?.times, now());
+    let times = &mut tree.metadata_mut(inode)?.times;
+    let now = now();
     let before = std::mem::replace(&mut times.modified, now);
     times.changed = now;
     if before.as_millis() / 10 != now.as_millis() / 10 {
@@ -68,15 +69,18 @@ pub(super) fn add_name(
             return touch(tree, directory).map(|()| inode);
         }
         op::MKDIR => {
-            let (mode, _umask) = (fields.u32()?, fields.u32()?);
+            let mode = fields.u32()?;
+            let _umask = fields.u32()?;
             (tree.make_directory(directory, fields.name()?, mode | inherited)?, None)
         }
         op::SYMLINK => {
-            let (name, target) = (fields.name()?, fields.name()?);
+            let name = fields.name()?;
+            let target = fields.name()?;
             (tree.create(directory, name, 0o777)?, Some(Special::Symlink(target.to_owned())))
         }
         op::MKNOD => {
-            let (mode, device) = (fields.u32()?, fields.u32()?);
+            let mode = fields.u32()?;
+            let device = fields.u32()?;
             fields.bytes(8)?;
             let file_type = mode & libc::S_IFMT;
             let special =
@@ -84,11 +88,13 @@ pub(super) fn add_name(
             (tree.create(directory, fields.name()?, mode)?, special)
         }
         op::TMPFILE => {
-            let (_flags, mode) = (fields.u32()?, fields.u32()?);
+            let _flags = fields.u32()?;
+            let mode = fields.u32()?;
             (tree.create_unnamed(mode), None)
         }
         _ => {
-            let (_flags, mode) = (fields.u32()?, fields.u32()?);
+            let _flags = fields.u32()?;
+            let mode = fields.u32()?;
             fields.bytes(8)?;
             (tree.create(directory, fields.name()?, mode)?, None)
         }
@@ -121,7 +127,8 @@ pub(super) fn remove_name(
                 op::RENAME2 => (fields.u32()?, fields.u32()?),
                 _ => (0, 0),
             };
-            let (from, to) = ((directory, fields.name()?), (other, fields.name()?));
+            let from = (directory, fields.name()?);
+            let to = (other, fields.name()?);
             let inodes = [from, to].map(|(directory, name)| tree.lookup(directory, name));
             match flags {
                 // The kernel has already refused `RENAME_NOREPLACE` if the new name exists.
@@ -156,7 +163,8 @@ pub(super) fn set_attributes(
     const DROP_PRIVILEGES: u32 = 1 << 11;
     let which = fields.u32()?;
     fields.bytes(12)?;
-    let (size, _lock_owner) = (fields.u64()?, fields.u64()?);
+    let size = fields.u64()?;
+    let _lock_owner = fields.u64()?;
     let seconds = [fields.u64()?, fields.u64()?, fields.u64()?];
     let nanoseconds = [fields.u32()?, fields.u32()?, fields.u32()?];
     let [mode, _, user, group] = [fields.u32()?, fields.u32()?, fields.u32()?, fields.u32()?];
@@ -215,7 +223,8 @@ pub(super) fn write(
 /// Parses the flags of a write: those of FUSE, and those of `open`. The latter include the effect of `RWF_DSYNC`.
 pub(super) fn write_flags(mut fields: Arguments<'_>) -> nix::Result<(u32, i32)> {
     handle_and_range(&mut fields)?;
-    let (flags, _lock_owner) = (fields.u32()?, fields.u64()?);
+    let flags = fields.u32()?;
+    let _lock_owner = fields.u64()?;
     Ok((flags, fields.u32()?.cast_signed()))
 }
 
@@ -257,15 +266,18 @@ pub(super) fn kind(header: Header, fields: Arguments<'_>) -> Option<OperationKin
 
 pub(super) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) -> nix::Result<()> {
     let _handle = fields.u64()?;
-    let (range, mode) = ((fields.u64()?, fields.u64()?), fields.u32()?.cast_signed());
+    let offset = fields.u64()?;
+    let length = fields.u64()?;
+    let range = (offset, length);
+    let mode = fields.u32()?.cast_signed();
     let keep_size = mode & libc::FALLOC_FL_KEEP_SIZE != 0;
     match mode & !libc::FALLOC_FL_KEEP_SIZE {
         0 => tree.allocate(inode, range, keep_size),
-        libc::FALLOC_FL_PUNCH_HOLE => tree.reshape(inode, Reshape::Punch(range.0, range.1)),
+        libc::FALLOC_FL_PUNCH_HOLE => tree.reshape(inode, Reshape::Punch(offset, length)),
         libc::FALLOC_FL_ZERO_RANGE => {
             // Allocate first, so that the content stays if there is no space.
             tree.allocate(inode, range, keep_size)?;
-            tree.reshape(inode, Reshape::Punch(range.0, range.1))?;
+            tree.reshape(inode, Reshape::Punch(offset, length))?;
             tree.allocate(inode, range, keep_size)
         }
         _ => Err(Errno::EOPNOTSUPP),
@@ -277,8 +289,12 @@ pub(super) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) 
 /// the other requests that ext4 knows.
 pub(super) fn control(fields: &mut Arguments<'_>) -> nix::Result<Vec<u8>> {
     const HEADER_BYTES: usize = 16;
-    let (_handle, _flags, request) = (fields.u64()?, fields.u32()?, fields.u32()?);
-    let (_address, _in_size, out_size) = (fields.u64()?, fields.u32()?, fields.u32()?);
+    let _handle = fields.u64()?;
+    let _flags = fields.u32()?;
+    let request = fields.u32()?;
+    let _address = fields.u64()?;
+    let _in_size = fields.u32()?;
+    let out_size = fields.u32()?;
     match (request as u16).to_be_bytes() {
         // `FS_IOC_GETFLAGS` and `FS_IOC_GETVERSION` write an `int`, although their numbers say `long`.
         [b'f' | b'v', 1] => Ok(vec![0; HEADER_BYTES + out_size.min(4) as usize]),

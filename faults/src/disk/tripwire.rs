@@ -119,7 +119,8 @@ impl Drop for Tripwire {
 
 /// The helper: dirties the page, sets off the tripwire once, and dirties the page again for each byte on the socket.
 fn keep_dirty(path: &CStr, socket: RawFd) -> ! {
-    let (access, mut byte) = (libc::PROT_READ | libc::PROT_WRITE, 0_u8);
+    let access = libc::PROT_READ | libc::PROT_WRITE;
+    let mut byte = 0_u8;
     // SAFETY: this process never uses the closed descriptors again. The page is written only if it is mapped, and the
     // buffer of the socket calls is `byte`.
     unsafe {

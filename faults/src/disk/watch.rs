@@ -88,11 +88,12 @@ impl Watch {
             WatchCommand::StopAt(moments, seed) => {
                 let wanted = moments.into_iter().map(|(moment, delay)| {
                     let is_series =
-                        matches!(&moment, Moment::Between(Some(one), next) if one == next);
+                        matches!(&moment, Moment::Between(Some(previous), next) if previous == next);
                     let skips = if is_series { seed % SERIES_LENGTH } else { 0 };
                     Wanted { moment, from: now + delay, after: None, skips }
                 });
-                (self.wanted, self.seed) = (wanted.collect(), seed);
+                self.wanted = wanted.collect();
+                self.seed = seed;
             }
         }
         self.last_command = Some(now);
@@ -114,7 +115,9 @@ impl Watch {
     }
 
     fn release(&mut self) {
-        (self.wanted, self.sightings.reached, self.tear) = (Vec::new(), None, None);
+        self.wanted = Vec::new();
+        self.sightings.reached = None;
+        self.tear = None;
     }
 
     /// Simulates a power loss. The first part of a held write becomes durable just before it. Also returns the
@@ -131,7 +134,8 @@ impl Watch {
         self.release();
         self.paths.clear();
         let before = (torn == Torn::Nothing).then(|| tree.durable().digest());
-        let (mut lost, files) = tree.lose_files(torn, tear.as_ref().map(|one| one.inode), random);
+        let (mut lost, files) =
+            tree.lose_files(torn, tear.as_ref().map(|write| write.inode), random);
         self.lost_files = files.into_iter().take(FILES_LIMIT).collect();
         if let Some(Tear { kept, lost_bytes, .. }) = tear {
             lost.torn_bytes += kept.len() as u64;
@@ -142,10 +146,13 @@ impl Watch {
 
     /// Notes a request before it is carried out. Afterwards the watch may be holding.
     pub(super) fn observe(&mut self, tree: &Tree, header: Header, fields: Arguments<'_>) {
-        let change = self.last_command.and_then(|_| requests::change(header, fields));
-        let Some((verb, name)) = change.filter(|_| !self.is_controller(header.thread)) else {
+        if self.last_command.is_none() {
             return;
-        };
+        }
+        let Some((verb, name)) = requests::change(header, fields) else { return };
+        if self.is_controller(header.thread) {
+            return;
+        }
         let path = self.paths.entry(header.inode).or_insert_with(|| find_path(tree, header.inode));
         let Some(path) = path else { return };
         let path = if path.is_empty() && name.is_empty() {
@@ -156,7 +163,8 @@ impl Watch {
         if matches!(verb, "rename" | "remove") || self.paths.len() > MEMORY_LIMIT {
             self.paths.clear();
         }
-        let (operation, cut) = (format!("{verb} {path}"), self.cut(tree, header, fields));
+        let operation = format!("{verb} {path}");
+        let cut = self.cut(tree, header, fields);
         let now = Instant::now();
         let mut due = self.wanted.iter_mut().enumerate().filter(|(_, wanted)| wanted.from <= now);
         self.sightings.reached = due.find_map(|(place, wanted)| {
@@ -190,7 +198,10 @@ impl Watch {
         }
         let own = self.previous_of_thread.insert(thread, operation.to_owned());
         let last = self.previous.replace(operation.to_owned())?;
-        Some(own.filter(|_| !last.ends_with(path)).unwrap_or(last))
+        match own {
+            Some(own) if !last.ends_with(path) => Some(own),
+            _ => Some(last),
+        }
     }
 
     pub(super) fn is_controller(&mut self, thread: i32) -> bool {

@@ -19,7 +19,8 @@ pub(super) fn read(
     header: Header,
     fields: &mut Arguments<'_>,
 ) -> nix::Result<Vec<u8>> {
-    let (limit, _padding) = (fields.u32()? as usize, fields.u32()?);
+    let limit = fields.u32()? as usize;
+    let _padding = fields.u32()?;
     let xattrs = &tree.metadata(header.inode)?.xattrs;
     let bytes = match header.operation {
         op::GETXATTR => {
@@ -48,7 +49,9 @@ pub(super) fn change(
             return if is_access_list(name) { Ok(()) } else { Err(why_missing(name)) };
         }
     } else {
-        let (size, flags, name) = (fields.u32()?, fields.u32()?.cast_signed(), fields.name()?);
+        let size = fields.u32()?;
+        let flags = fields.u32()?.cast_signed();
+        let name = fields.name()?;
         let padded =
             [without_namespace(name)?.len(), size as usize].map(|bytes| bytes.next_multiple_of(4));
         if padded.iter().sum::<usize>() > SINGLE_LIMIT_BYTES {
@@ -69,7 +72,9 @@ pub(super) fn change(
 
 /// Returns whether a `SETXATTR` sets an access control list that `chmod` cannot replace.
 pub(super) fn sets_access_list(mut fields: Arguments<'_>) -> bool {
-    let (size, _flags, name) = (fields.u32(), fields.u32(), fields.name());
+    let size = fields.u32();
+    let _flags = fields.u32();
+    let name = fields.name();
     name.is_ok_and(is_access_list)
         && (size, name) != (Ok(PLAIN_LIST_BYTES), Ok("system.posix_acl_access"))
 }
@@ -84,7 +89,10 @@ fn without_namespace(name: &str) -> nix::Result<&str> {
 }
 
 fn why_missing(name: &str) -> Errno {
-    without_namespace(name).err().filter(|_| !is_access_list(name)).unwrap_or(Errno::ENODATA)
+    match without_namespace(name) {
+        Err(error) if !is_access_list(name) => error,
+        _ => Errno::ENODATA,
+    }
 }
 
 fn is_access_list(name: &str) -> bool {

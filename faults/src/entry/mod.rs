@@ -103,8 +103,12 @@ impl Entry {
     /// Returns the latest time at which the fault can still be in effect, if nothing is delayed.
     #[must_use]
     pub fn latest_end(&self) -> Duration {
-        let further = |aim: Aim| aim.within + self.duration * u32::from(aim.in_restart);
-        self.trigger.latest() + self.aim().map_or(Duration::ZERO, further) + self.duration
+        let wait_for_moment = match self.aim() {
+            Some(aim) if aim.in_restart => aim.within + self.duration,
+            Some(aim) => aim.within,
+            None => Duration::ZERO,
+        };
+        self.trigger.latest() + wait_for_moment + self.duration
     }
 
     /// Shortens the wait for a moment, so that the entry ends by `end` if it can.

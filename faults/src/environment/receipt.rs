@@ -124,8 +124,11 @@ impl Receipt {
     /// Returns why the fault does not count as effective, or `None` if it does.
     #[must_use]
     pub fn cause(&self) -> Option<Cause> {
-        let released = || Cause::from_released_reason(&self.reason);
-        (!self.effective).then(|| Cause::stored(&self.evidence).unwrap_or_else(released))
+        if self.effective {
+            return None;
+        }
+        let stored = Cause::stored(&self.evidence);
+        Some(stored.unwrap_or_else(|| Cause::from_released_reason(&self.reason)))
     }
 
     /// Returns the error of a command of an [own class](crate::OwnClass) that failed on some node.

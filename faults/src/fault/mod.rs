@@ -67,10 +67,11 @@ pub(crate) fn draw_target(
     random: &mut Random,
     nodes: usize,
     budget: &Budget,
-    [leader, one, several]: [u64; 3],
+    [leader, any_node, several]: [u64; 3],
 ) -> Target {
     let several = if budget.down > 1 && nodes > 2 { several } else { 0 };
-    let choices = [(leader, Target::Leader), (one, Target::One), (several, Target::LeaderMinority)];
+    let choices =
+        [(leader, Target::Leader), (any_node, Target::One), (several, Target::LeaderMinority)];
     random.weighted(&choices).unwrap_or(Target::One)
 }
 

@@ -94,7 +94,8 @@ async fn serve(
     mut down: CallerConnection,
 ) {
     let mut calls = JoinSet::new();
-    let (mut last, mut unanswered) = (None, Vec::new());
+    let mut last = None;
+    let mut unanswered = Vec::new();
     loop {
         if calls.is_empty() && !unanswered.is_empty() {
             last = last.map(|last: Instant| last.min(Instant::now() + FLUSH_TIME));

@@ -89,7 +89,9 @@ mod tests {
         let lengths = [0, 1, 300, MESSAGE_LIMIT_BYTES + 7, 2, MESSAGE_LIMIT_BYTES - 5];
         let data: Vec<u8> = lengths.iter().flat_map(|&length| message(length)).collect();
         for slice in [1, 3, 16_384, data.len()] {
-            let (mut framer, mut all, mut whole) = (grpc(), Vec::new(), Vec::new());
+            let mut framer = grpc();
+            let mut all = Vec::new();
+            let mut whole = Vec::new();
             for part in data.chunks(slice) {
                 framer.push(part);
                 while let Some(piece) = framer.next() {

@@ -150,8 +150,11 @@ impl RelayLink {
 
     fn replay_call(&self, active: &Arc<ActiveRule>, draws: &mut Random) {
         let memory = self.memory.lock();
-        let call = choose(&memory.calls, draws).filter(|_| memory.has_calls_of(active));
-        let Some(((head, message), sender)) = call.zip(memory.sender.clone()) else { return };
+        let Some((head, message)) = choose(&memory.calls, draws) else { return };
+        if !memory.has_calls_of(active) {
+            return;
+        }
+        let Some(sender) = memory.sender.clone() else { return };
         drop(memory);
         let active = Arc::clone(active);
         self.call(sender, head, message, move |link| {

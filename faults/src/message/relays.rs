@@ -65,7 +65,8 @@ impl Relays {
         listen: impl Fn() -> std::io::Result<TcpListener>,
     ) -> std::io::Result<Self> {
         let rules = Arc::new(ActiveRules::default());
-        let (mut addresses, mut ports) = (BTreeMap::new(), Vec::new());
+        let mut addresses = BTreeMap::new();
+        let mut ports = Vec::new();
         for (&link, &upstream) in upstreams {
             let port = listen()?;
             port.set_nonblocking(true)?;

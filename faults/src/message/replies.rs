@@ -29,7 +29,8 @@ pub(super) async fn pass_on(
         reason = poll_fn(|context| respond.poll_reset(context)) => return Err(reset_reason(reason)),
     };
     let (head, body) = response.into_parts();
-    let (framer, ended) = (Framer::of(&head.headers), body.is_end_stream());
+    let framer = Framer::of(&head.headers);
+    let ended = body.is_end_stream();
     let mut to = respond.send_response(Response::from_parts(head, ()), ended)?;
     if ended {
         return Ok(RequestEnd::Sent);

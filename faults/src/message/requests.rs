@@ -75,7 +75,8 @@ impl Requests {
         body: RecvStream,
         to: SendStream<Bytes>,
     ) -> Self {
-        let (framer, changes) = (Framer::of(&head.headers), relay.rules.changes());
+        let framer = Framer::of(&head.headers);
+        let changes = relay.rules.changes();
         let ended = body.is_end_stream();
         Self {
             relay,
@@ -228,7 +229,8 @@ impl Requests {
             self.relay.add_call(Arc::clone(&self.head), message, &active);
         }
         if let Some((copy, active)) = self.copy.take() {
-            let (sender, head) = (self.sender.clone(), Arc::clone(&self.head));
+            let sender = self.sender.clone();
+            let head = Arc::clone(&self.head);
             self.relay.call(sender, head, copy, move |link| {
                 active.count(link, |counts| counts.duplicated += 1);
             });

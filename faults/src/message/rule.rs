@@ -42,7 +42,7 @@ impl MessageRule {
     pub fn check(&self) -> Result<(), String> {
         let within = |word: &str, value: f64, most: f64| {
             let fits = (0.0..=most).contains(&value);
-            fits.then_some(()).ok_or_else(|| format!("`{word}` must be from 0 to {most}"))
+            if fits { Ok(()) } else { Err(format!("`{word}` must be from 0 to {most}")) }
         };
         within("drop_request", self.drop_request, MAX_LOSS)?;
         within("drop_reply", self.drop_reply, MAX_LOSS)?;
@@ -51,8 +51,8 @@ impl MessageRule {
         if low > high || high > MAX_DELAY_MS {
             return Err(format!("`delay_ms` must be [least, most], at most {MAX_DELAY_MS}"));
         }
-        let lost = self.drop_request + self.drop_reply + self.duplicate;
-        if lost == 0.0 && low == high && !self.replay {
+        let disturbed = self.drop_request + self.drop_reply + self.duplicate;
+        if disturbed == 0.0 && low == high && !self.replay {
             return Err("its `how` has no observable effect".to_owned());
         }
         Ok(())
@@ -76,6 +76,7 @@ impl MessageRule {
 /// Returns the random stream for one message.
 pub(super) fn stream(seed: u64, link: Link, number: u64) -> Random {
     let pair = u64::from(link.from.0) << 32 | u64::from(link.to.0);
+    // Multiplying by 2^64 divided by the golden ratio spreads the pair over all bits.
     Random::new(seed ^ pair.wrapping_mul(0x9E37_79B9_7F4A_7C15), number)
 }
 

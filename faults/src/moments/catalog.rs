@@ -16,6 +16,13 @@ const RARE_STRIKES: u128 = 3;
 /// A moment that came so often is a part of the usual work.
 const USUAL: u64 = 50;
 
+/// A moment of a step, with its counts for one class.
+struct Candidate<'a> {
+    moment: &'a Moment,
+    tries: u128,
+    seen: u128,
+}
+
 /// A moment that a class should strike.
 pub(crate) struct WantedMoment {
     pub(crate) moment: Moment,
@@ -113,34 +120,34 @@ impl Catalog {
         fits: impl Fn(&Moment) -> bool,
         random: &mut Random,
     ) -> Vec<WantedMoment> {
-        let (key, mut steps) = (MomentRecord::key(class, in_restart), BTreeMap::<_, Vec<_>>::new());
+        let key = MomentRecord::key(class, in_restart);
+        let mut steps = BTreeMap::<_, Vec<Candidate<'_>>>::new();
         let is_torn = |moment: &Moment| matches!(moment, Moment::DuringWrite(_));
         let fits = |moment: &Moment| fits(moment) && (class == "power-loss" || !is_torn(moment));
         for (moment, record) in self.0.iter().filter(|(moment, _)| fits(moment)) {
             let struck = u128::from(record.struck.get(&key).copied().unwrap_or(0));
-            let (seen, tries) = match in_restart {
-                true => (record.seen_in_restart, struck * 2 + u128::from(record.restarts)),
-                false => (record.seen, struck),
-            };
-            steps.entry(moment.step()).or_default().push((
-                tries,
-                Reverse(u128::from(seen)),
-                moment,
-            ));
+            let seen = u128::from(if in_restart { record.seen_in_restart } else { record.seen });
+            let tries = if in_restart { struck * 2 + u128::from(record.restarts) } else { struck };
+            steps.entry(moment.step()).or_default().push(Candidate { moment, tries, seen });
         }
         let most_seen = u128::from(self.0.values().map(|record| record.seen).max().unwrap_or(0));
-        let mut ranked = Vec::from_iter(steps.values().filter_map(|step| {
-            let (tries, seen): (u128, u128) =
-                step.iter().fold((0, 0), |(tries, seen), one| (tries + one.0, seen + one.1.0));
-            let &(.., moment) = step.iter().filter(|one| one.1.0 > 0).min()?;
-            let is_seldom = seen * RARITY <= most_seen || !moment.is_on_disk() && seen <= RARITY;
+        let mut ranked = Vec::new();
+        for step in steps.values() {
+            let next_in_turn =
+                step.iter().filter(|candidate| candidate.seen > 0).min_by_key(|candidate| {
+                    (candidate.tries, Reverse(candidate.seen), candidate.moment)
+                });
+            let Some(&Candidate { moment, .. }) = next_in_turn else { continue };
+            let tries: u128 = step.iter().map(|candidate| candidate.tries).sum();
+            let seen: u128 = step.iter().map(|candidate| candidate.seen).sum();
+            let is_seldom = seen * RARITY <= most_seen || (!moment.is_on_disk() && seen <= RARITY);
             let is_rare = !in_restart && (is_seldom || moment.follows_layout_change());
             let tries = if is_rare { tries } else { tries * RARE_STRIKES };
             let tries = tries.min(u32::MAX.into()) as u64;
             // Writes are frequent, but a torn one is as rare as anything.
             let rank = (tries, !is_torn(moment), seen.ilog2());
-            Some((rank, WantedMoment { moment: moment.clone(), tries, is_rare }))
-        }));
+            ranked.push((rank, WantedMoment { moment: moment.clone(), tries, is_rare }));
+        }
         random.shuffle(&mut ranked);
         ranked.sort_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, wanted)| wanted).collect()
@@ -201,14 +208,14 @@ mod tests {
             ("after write log, before rename snap", 1, 0),
         ]
         .map(|(text, seen, struck)| {
-            let (moment, struck) =
-                (Moment::try_from(text.to_owned()).unwrap(), [("kill".to_owned(), struck)].into());
+            let moment = Moment::try_from(text.to_owned()).unwrap();
+            let struck = [("kill".to_owned(), struck)].into();
             catalog.update(&moment, |record| (record.seen, record.struck) = (seen, struck));
             moment
         });
         let wanted = catalog.most_wanted("kill", false, |_| true, &mut Random::new(1, 1));
-        assert_eq!(Vec::from_iter(wanted.iter().map(|one| one.is_rare)), [true, false, true]);
-        assert_eq!(Vec::from_iter(wanted.into_iter().map(|one| one.moment)), moments[..3]);
+        assert_eq!(Vec::from_iter(wanted.iter().map(|wanted| wanted.is_rare)), [true, false, true]);
+        assert_eq!(Vec::from_iter(wanted.into_iter().map(|wanted| wanted.moment)), moments[..3]);
     }
 
     #[test]

@@ -84,7 +84,8 @@ impl Moment {
     pub fn describe(&self) -> String {
         let noun = |operation: &str| {
             let (verb, path) = operation.split_once(' ').unwrap_or_default();
-            let noun = OPERATIONS.iter().find(|(name, _)| *name == verb).map_or(verb, |one| one.1);
+            let noun =
+                OPERATIONS.iter().find(|(name, _)| *name == verb).map_or(verb, |&(_, noun)| noun);
             match path {
                 "./" => format!("the {noun} of the data folder"),
                 "*" => format!("the next {noun}"),
@@ -170,7 +171,8 @@ fn path(text: &str) -> Result<String, String> {
 }
 
 fn operation(text: &str) -> Result<String, String> {
-    let ((verb, rest), known) = (first_word(text), OPERATIONS.map(|(name, _)| name));
+    let (verb, rest) = first_word(text);
+    let known = OPERATIONS.map(|(name, _)| name);
     if !known.contains(&verb) {
         return Err(format!("unknown disk operation `{verb}`; write one of {}", known.join(", ")));
     }
@@ -210,9 +212,10 @@ impl Aim {
 
     /// Returns after how long the moment at this place counts.
     pub(crate) fn delay(&self, place: usize) -> Duration {
-        let Some(later) = place.checked_sub(self.at_once).filter(|_| !self.in_restart) else {
+        if self.in_restart || place < self.at_once {
             return Duration::ZERO;
-        };
+        }
+        let later = place - self.at_once;
         let share = later as f64 / self.any_of.len().saturating_sub(self.at_once).max(1) as f64;
         let share = if self.at_once > 0 { 0.5 + share / 2.0 } else { share };
         Duration::from_millis(self.within.mul_f64(share).as_millis() as u64)

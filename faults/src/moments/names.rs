@@ -37,7 +37,8 @@ fn is_random(word: &str) -> bool {
 
 /// Returns a path with `N` in place of each number or id: `snap/0a1f-17.tmp` becomes `snap/N.tmp`.
 pub(crate) fn path_kind(path: &str) -> String {
-    let (mut kind, mut rest) = (String::new(), path);
+    let mut kind = String::new();
+    let mut rest = path;
     while let Some(first) = rest.chars().next() {
         let is_temporary = rest.starts_with("tmp");
         let is_letter = |c: char| c.is_ascii_alphanumeric() || (is_temporary && c == '_');

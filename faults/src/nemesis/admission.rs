@@ -59,7 +59,8 @@ impl Cluster {
         let lost: Vec<String> = self.lost.iter().map(NodeId::to_string).collect();
         let verb = if lost.len() == 1 { "was" } else { "were" };
         let what = if kept == 0 { "skipped".to_owned() } else { format!("shrunk to {kept}") };
-        let (lost, down) = (lost.join(" and "), self.budget.down);
+        let lost = lost.join(" and ");
+        let down = self.budget.down;
         let why = if self.lost.is_empty() {
             "other faults were in effect".to_owned()
         } else {

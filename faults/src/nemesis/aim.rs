@@ -55,13 +55,16 @@ impl Player<'_> {
         aim: &Aim,
         stopped: &Receiver<bool>,
     ) -> Option<Reached> {
-        let (environment, start) = (self.environment, Instant::now());
+        let environment = self.environment;
+        let start = Instant::now();
         let mut last_looks = BTreeMap::new();
         while start.elapsed() < aim.within && !*stopped.borrow() {
-            let (free, waited) = (self.free_nodes(entry, fault), start.elapsed());
+            let free = self.free_nodes(entry, fault);
+            let waited = start.elapsed();
             let due = (0..aim.any_of.len()).take_while(|place| aim.delay(*place) <= waited).count();
             for node in environment.nodes() {
-                let (last_look, now) = (last_looks.remove(&node), environment.now());
+                let last_look = last_looks.remove(&node);
+                let now = environment.now();
                 let command = match (free.contains(&node), last_look) {
                     (true, None) => stop_at(aim, waited, entry.seed),
                     (true, Some(_)) => Report,
@@ -95,8 +98,10 @@ impl Player<'_> {
     /// Returns the nodes that fit the entry's target, and that no other fault keeps from it.
     fn free_nodes(&self, entry: &Entry, fault: &dyn Fault) -> Vec<NodeId> {
         let scope = Scope::of(entry, self.environment);
-        let (leader, dead) = (scope.leader(), self.environment.dead_nodes());
-        let (active, hit) = (self.active.lock(), self.hit.lock());
+        let leader = scope.leader();
+        let dead = self.environment.dead_nodes();
+        let active = self.active.lock();
+        let hit = self.hit.lock();
         let fits = |node: &NodeId| match (entry.same_as, entry.target) {
             (Some(earlier), _) => hit.get(&earlier).is_some_and(|nodes| nodes.contains(node)),
             (_, Target::Leader | Target::LeaderMinority) => {
@@ -154,10 +159,12 @@ impl Player<'_> {
         aim: &Aim,
         seen: &mut Value,
     ) -> Result<Option<Evidence>, EnvironmentError> {
-        let (environment, &[node]) = (self.environment, context.nodes) else { return Ok(None) };
+        let environment = self.environment;
+        let &[node] = context.nodes else { return Ok(None) };
         let arm = stop_at(aim, Duration::ZERO, context.entry.seed);
         watch(environment, node, arm, Stage::Running, &[]).await;
-        let (mut healed, mut stopped) = (None, context.stopped.clone());
+        let mut healed = None;
+        let mut stopped = context.stopped.clone();
         // If no moment comes, the fault was an ordinary one.
         let mut plain = context.entry.clone();
         plain.set_aim(None);
@@ -204,23 +211,25 @@ impl Player<'_> {
     fn note_strike(&self, entry: &Entry, reached: Reached, in_effect: Nanos) {
         let Reached { node, place, moment, not_before, waited } = reached;
         let Some(aim) = entry.aim() else { return };
-        let (delay, mut exact) = (aim.delay(place), entry.clone());
+        let delay = aim.delay(place);
+        let mut exact = entry.clone();
         let within = if aim.in_restart { aim.within } else { aim.within.max(LEAST_SECOND_WAIT) };
         let any_of = vec![aim.any_of[place].clone()];
         exact.set_aim(Some(&Aim { any_of, within, at_once: 0, ..aim }));
         if let Trigger::At { time } = &mut exact.trigger {
             *time += delay;
         }
+        let delay_ns = in_effect.0.saturating_sub(not_before.0);
         let strike = Strike {
             node,
             moment: moment.clone(),
             in_restart: aim.in_restart,
             waited: waited.saturating_sub(delay),
-            delay_ms: (!moment.is_on_disk())
-                .then(|| in_effect.0.saturating_sub(not_before.0).div_ceil(1_000_000)),
+            delay_ms: if moment.is_on_disk() { None } else { Some(delay_ns.div_ceil(1_000_000)) },
         };
         self.update(entry.id, |receipt| {
-            (receipt.how, receipt.planned) = (exact.how.clone(), Some(exact.trigger));
+            receipt.how = exact.how.clone();
+            receipt.planned = Some(exact.trigger);
             receipt.set_strike(&strike);
         });
         let Some(Ok(mut log)) = self.environment.moments().map(|log| log.lock()) else { return };
@@ -230,9 +239,12 @@ impl Player<'_> {
             *record.struck.entry(MomentRecord::key(class, aim.in_restart)).or_default() += 1
         });
         log.note_growth(in_effect);
-        let mut recorded = log.strikes.last_mut().into_iter().flat_map(|round| &mut round.entries);
-        if let Some(recorded) = recorded.find(|one| one.seed == entry.seed) {
-            (recorded.how, recorded.trigger) = (exact.how, exact.trigger);
+        if let Some(round) = log.strikes.last_mut()
+            && let Some(recorded) =
+                round.entries.iter_mut().find(|candidate| candidate.seed == entry.seed)
+        {
+            recorded.how = exact.how;
+            recorded.trigger = exact.trigger;
         }
     }
 }

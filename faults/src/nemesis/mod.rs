@@ -17,6 +17,7 @@
 
 mod admission;
 mod aim;
+mod healing;
 mod load;
 mod quiet;
 mod rounds;
@@ -39,6 +40,7 @@ use crate::schedule::repeat::Repeats;
 use crate::schedule::rounds::restarts_nodes;
 use crate::target::{Target, resolve, resolve_again};
 use admission::{Cluster, counts_as_lost, spared_from_damage};
+use healing::heal;
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use scope::Scope;
@@ -203,7 +205,9 @@ impl<'a> Player<'a> {
     fn new(environment: &'a dyn Environment) -> Self {
         let start = Instant::now();
         let plans = ActivePlans::default();
-        let (active, unrecovered, hit) = (Mutex::default(), Mutex::default(), Mutex::default());
+        let active = Mutex::default();
+        let unrecovered = Mutex::default();
+        let hit = Mutex::default();
         Self { environment, start, plans, active, unrecovered, hit, loads: Mutex::default() }
     }
 
@@ -220,7 +224,9 @@ impl<'a> Player<'a> {
             let Some((receipt, failure)) = self.play(&entry, repeats, stopped.clone()).await else {
                 break;
             };
-            if let (Some(repeats), None) = (repeats, &failure) {
+            if failure.is_none()
+                && let Some(repeats) = repeats
+            {
                 let leader = self.environment.leader();
                 next = repeats.next(&entry, &receipt, leader, self.start.elapsed());
             }
@@ -344,20 +350,17 @@ impl<'a> Player<'a> {
     ) -> (Receipt, bool) {
         let mut active = self.active.lock();
         let scope = Scope::of(entry, self.environment);
-        let (nodes, cluster) = (&scope.nodes, self.cluster(&active, &scope));
-        let mut down: BTreeSet<NodeId> = active
-            .values()
-            .filter(|other| other.excludes(fault))
-            .flat_map(|other| other.receipt.nodes.iter().copied())
-            .chain(self.unrecovered.lock().iter().copied())
-            .chain(cluster.iter().flat_map(|cluster| cluster.lost.iter().copied()))
-            .filter(|node| nodes.contains(node))
-            .collect();
-        let spared =
-            cluster.as_ref().filter(|_| fault.damages_files()).map_or_else(Vec::new, |cluster| {
-                let damaged: Vec<NodeId> = scope.among(self.environment.damaged_nodes());
-                spared_from_damage(nodes, &damaged, &cluster.budget)
-            });
+        let nodes = &scope.nodes;
+        let cluster = self.cluster(&active, &scope);
+        let mut down = self.unavailable_nodes(&active, fault, cluster.as_ref(), nodes);
+        let spared = if let Some(cluster) = &cluster
+            && fault.damages_files()
+        {
+            let damaged: Vec<NodeId> = scope.among(self.environment.damaged_nodes());
+            spared_from_damage(nodes, &damaged, &cluster.budget)
+        } else {
+            Vec::new()
+        };
         down.extend(&spared);
         let unchanged: Vec<NodeId> = scope.among(fault.unchanged_nodes(self.environment, entry));
         down.extend(&unchanged);
@@ -377,25 +380,29 @@ impl<'a> Player<'a> {
             .unwrap_or_else(|| resolve(entry.target, nodes, leader, &avoided, &mut random));
         resolved.include(struck.filter(|node| !down.contains(node)));
         let mut limited =
-            cluster.as_ref().and_then(|one| one.admit(entry, fault, &mut resolved.nodes));
-        if limited.is_none() && resolved.nodes.is_empty() && !spared.is_empty() {
-            limited = Some("skipped: the system survives damage to no further node".to_owned());
-        }
-        if limited.is_none() && resolved.nodes.is_empty() && !unchanged.is_empty() {
-            limited =
-                Some("skipped: the target has no running node that it would change".to_owned());
+            cluster.as_ref().and_then(|cluster| cluster.admit(entry, fault, &mut resolved.nodes));
+        if limited.is_none() && resolved.nodes.is_empty() {
+            if !spared.is_empty() {
+                limited = Some("skipped: the system survives damage to no further node".to_owned());
+            } else if !unchanged.is_empty() {
+                limited =
+                    Some("skipped: the target has no running node that it would change".to_owned());
+            }
         }
         let is_skipped = resolved.nodes.is_empty()
             && (limited.is_some() || matches!(entry.target, Target::Node(_)));
-        let load = cluster.map_or(Load::Nodes(0), |one| fault.load(entry, one.size, &one.budget));
-        let (is_lost, is_outage) = (counts_as_lost(fault), load == Load::Outage && !is_skipped);
+        let load = cluster
+            .map_or(Load::Nodes(0), |cluster| fault.load(entry, cluster.size, &cluster.budget));
+        let is_lost = counts_as_lost(fault);
+        let is_outage = load == Load::Outage && !is_skipped;
         let load = if limited.is_some() { resolved.nodes.len() } else { load.nodes() };
         hit.insert(entry.id, resolved.nodes.clone());
         let mut receipt = Receipt::begin(entry, self.environment.now());
         if !resolved.nodes.is_empty() {
             receipt.cut = scope.cut(fault, entry, &resolved.nodes);
         }
-        (receipt.nodes, receipt.event_seen) = (resolved.nodes, event_seen);
+        receipt.nodes = resolved.nodes;
+        receipt.event_seen = event_seen;
         receipt.note = limited.or(resolved.note);
         self.environment.record(&entry.fault, event(&receipt, "start"));
         let begun = ActiveFault {
@@ -419,6 +426,24 @@ impl<'a> Player<'a> {
         }
     }
 
+    /// Returns those of `nodes` that are lost, or that an active fault keeps `fault` from choosing.
+    fn unavailable_nodes(
+        &self,
+        active: &BTreeMap<u64, ActiveFault>,
+        fault: &dyn Fault,
+        cluster: Option<&Cluster>,
+        nodes: &[NodeId],
+    ) -> BTreeSet<NodeId> {
+        active
+            .values()
+            .filter(|other| other.excludes(fault))
+            .flat_map(|other| other.receipt.nodes.iter().copied())
+            .chain(self.unrecovered.lock().iter().copied())
+            .chain(cluster.iter().flat_map(|cluster| cluster.lost.iter().copied()))
+            .filter(|node| nodes.contains(node))
+            .collect()
+    }
+
     /// Returns the state of the nodes in a scope, or `None` if the environment has no budget.
     fn cluster(&self, active: &BTreeMap<u64, ActiveFault>, scope: &Scope<'_>) -> Option<Cluster> {
         let budget = scope.budget()?;
@@ -429,18 +454,20 @@ impl<'a> Player<'a> {
         for fault in active.values().filter(|fault| fault.down && now <= fault.expected_end) {
             lost.retain(|node| !fault.receipt.nodes.contains(node));
         }
-        let counted = active.values().filter(|one| one.is_lost).flat_map(|one| &one.receipt.nodes);
+        let counted =
+            active.values().filter(|other| other.is_lost).flat_map(|other| &other.receipt.nodes);
         lost.extend(counted.filter(|node| scope.nodes.contains(node)));
-        let has_outage = active.values().any(|one| one.is_outage);
+        let has_outage = active.values().any(|other| other.is_outage);
         let counted_twice = |fault: &ActiveFault| {
             fault.receipt.nodes.iter().filter(|node| lost.contains(node)).count()
         };
-        let is_in_scope =
-            |one: &&ActiveFault| one.receipt.nodes.iter().any(|node| scope.nodes.contains(node));
+        let is_in_scope = |other: &&ActiveFault| {
+            other.receipt.nodes.iter().any(|node| scope.nodes.contains(node))
+        };
         let disabled = active
             .values()
             .filter(is_in_scope)
-            .map(|one| one.load.saturating_sub(counted_twice(one)))
+            .map(|other| other.load.saturating_sub(counted_twice(other)))
             .sum();
         Some(Cluster { budget, size: scope.nodes.len(), lost, disabled, has_outage })
     }
@@ -468,17 +495,21 @@ impl<'a> Player<'a> {
                 receipt.healed = Some(self.environment.now());
                 let strike = receipt.strike();
                 receipt.evidence = found.evidence;
-                strike.iter().for_each(|strike| receipt.set_strike(strike));
+                if let Some(strike) = &strike {
+                    receipt.set_strike(strike);
+                }
                 receipt.effective = found.effective && failed.is_none();
                 receipt.reason = found.reason;
                 // The cause that the class has found counts only if the fault was in place.
-                let cause = Cause::stored(&receipt.evidence).filter(|_| failed.is_none());
+                let cause = if failed.is_none() { Cause::stored(&receipt.evidence) } else { None };
                 if !receipt.effective {
                     cause.unwrap_or(Cause::Other).store(&mut receipt.evidence);
                 }
             }
             Err((error, cause)) => {
-                cause.iter().for_each(|cause| cause.store(&mut receipt.evidence));
+                if let Some(cause) = cause {
+                    cause.store(&mut receipt.evidence);
+                }
                 receipt.reason = format!("could not be healed: {error}");
                 failure = Some(receipt.reason.clone());
                 if down {
@@ -524,33 +555,6 @@ impl Drop for Player<'_> {
 /// Returns how long slow restarts may add to one step of a fault, which may restart its nodes one after the other.
 fn restart_time(restart_limit: Duration, nodes: usize) -> Duration {
     restart_limit.saturating_mul(u32::try_from(nodes).unwrap_or(u32::MAX))
-}
-
-async fn heal(
-    fault: &dyn Fault,
-    context: &Context<'_>,
-    seen: &Value,
-    limit: Duration,
-) -> HealResult {
-    let administration =
-        context.administration().ok().filter(|_| fault.power() == Capability::Membership);
-    let timeouts = || administration.map_or(Some(0), |one| one.timed_out_changes(context.nodes));
-    let (mut attempt, patience) = (1, Instant::now() + limit);
-    loop {
-        let before = timeouts();
-        let cause = |now| if Some(now) > before { Cause::MembersUnchanged } else { Cause::Other };
-        match with_time_limit(limit, "the heal", fault.heal(context, seen)).await {
-            Err(_) if attempt < HEAL_ATTEMPTS => attempt += 1,
-            last => return last.map_err(|error| (error, timeouts().map(cause))),
-        }
-        sleep(HEAL_PAUSE).await;
-        // The command of an own fault may need a node that another fault has crashed meanwhile.
-        let is_down = |node: &NodeId| context.environment.dead_nodes().contains(node);
-        let needs_nodes = fault.is_own() && !fault.takes_down();
-        while needs_nodes && context.nodes.iter().any(is_down) && Instant::now() < patience {
-            sleep(HEAL_PAUSE).await;
-        }
-    }
 }
 
 /// Returns the value of a nemesis event in the history.

@@ -31,9 +31,9 @@ pub(super) async fn watch(
     };
     let mut add = |moment: Moment, line: &str| {
         let names_line = |text: &str| contains(text, line) || text == released_line_kind(line);
-        let is_wanted = |one: &Moment| {
-            *one == moment
-                || matches!(one, Moment::Log(text) if !line.is_empty() && names_line(text))
+        let is_wanted = |candidate: &Moment| {
+            *candidate == moment
+                || matches!(candidate, Moment::Log(text) if !line.is_empty() && names_line(text))
         };
         if reached.is_none() {
             reached = wanted.iter().position(is_wanted).map(|place| (place, moment.clone()));
@@ -43,7 +43,8 @@ pub(super) async fn watch(
     for line in environment.new_log_lines(node) {
         add(Moment::of_line(&line), &line);
     }
-    let (mut log, now) = (log.lock().ok()?, connections(environment, node));
+    let mut log = log.lock().ok()?;
+    let now = connections(environment, node);
     let before = log.connections.insert(node, now).unwrap_or(now);
     for (moment, side) in [(Moment::Connect, 0), (Moment::Accept, 1)] {
         if now[side] > before[side] {

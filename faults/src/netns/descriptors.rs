@@ -57,7 +57,8 @@ pub fn close_on_exec() -> nix::Result<()> {
 fn for_each(mut visit: impl FnMut(RawFd)) -> nix::Result<()> {
     let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
     let folder = open(c"/proc/self/fd", flags, Mode::empty())?;
-    let (own, mut buffer) = (folder.as_raw_fd(), [0_u8; 4096]);
+    let own = folder.as_raw_fd();
+    let mut buffer = [0_u8; 4096];
     loop {
         // SAFETY: the pointer and the length describe the buffer.
         let count =

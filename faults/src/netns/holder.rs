@@ -272,10 +272,10 @@ fn serve(pair: &OwnedFd, namespaces: &mut [OwnedFd]) -> bool {
     let done = open_in(namespace, resource, &mut made[..wanted]);
     let have = if done.is_ok() { wanted } else { 0 };
     let sent = send_reply(pair, 0, done, &made[..have]);
-    for one in made.into_iter().filter(|&one| one >= 0) {
+    for descriptor in made.into_iter().filter(|&descriptor| descriptor >= 0) {
         // SAFETY: `open_in` opened the descriptor and returned only its number. It is closed here and nowhere
         // else.
-        drop(unsafe { OwnedFd::from_raw_fd(one) });
+        drop(unsafe { OwnedFd::from_raw_fd(descriptor) });
     }
     sent.and_then(|()| send_reply(pair, 0, Ok(()), &[])).is_ok()
 }
@@ -285,7 +285,7 @@ fn open_in(namespace: Option<&mut OwnedFd>, resource: u8, made: &mut [RawFd]) ->
     let namespace = namespace.ok_or(Errno::EINVAL)?;
     setns(&*namespace, CloneFlags::CLONE_NEWNET)?;
     let flags = SockFlag::SOCK_CLOEXEC;
-    for one in made {
+    for descriptor in made {
         let new = match resource {
             Resource::Stream => {
                 socket(AddressFamily::Inet, SockType::Stream, flags | SockFlag::SOCK_NONBLOCK, None)
@@ -305,7 +305,7 @@ fn open_in(namespace: Option<&mut OwnedFd>, resource: u8, made: &mut [RawFd]) ->
             #[cfg(test)]
             Resource::Datagram => socket(AddressFamily::Inet, SockType::Datagram, flags, None),
         };
-        *one = new?.into_raw_fd();
+        *descriptor = new?.into_raw_fd();
     }
     Ok(())
 }

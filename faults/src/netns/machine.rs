@@ -137,7 +137,8 @@ impl OwnFolder {
         needed.dedup();
         let source = store.join(path.file_name().unwrap_or_default());
         let overlay = (path == Path::new(TMP)).then(|| {
-            let (place, work) = (store.join("overlay"), store.join("work"));
+            let place = store.join("overlay");
+            let work = store.join("work");
             let layers =
                 format!("lowerdir={TMP},upperdir={},workdir={}", source.display(), work.display());
             let options = ["redirect_dir=on", "userxattr"].map(|more| format!("{layers},{more}"));
@@ -168,8 +169,10 @@ impl OwnFolder {
         create_like(&at, &self.path)?;
         self.overlay.iter().try_for_each(|overlay| fs::create_dir(below(root, &overlay.place)))?;
         for entry in fs::read_dir(&self.path)?.flatten() {
-            let (real, name) = (entry.path(), entry.file_name());
-            let (own, about) = (at.join(&name), entry.metadata());
+            let real = entry.path();
+            let name = entry.file_name();
+            let own = at.join(&name);
+            let about = entry.metadata();
             // An error means that another program has just removed the entry.
             let _ = match about {
                 _ if self.needed.contains(&real) => fs::create_dir(own),
@@ -251,7 +254,8 @@ fn clone_mounts(folder: impl AsFd, path: &Path) -> nix::Result<OwnedFd> {
 
 fn attach(mounts: &OwnedFd, at: &Path) -> nix::Result<()> {
     const MOVE_MOUNT_F_EMPTY_PATH: libc::c_int = 4;
-    let (from, flags) = (mounts.as_raw_fd(), MOVE_MOUNT_F_EMPTY_PATH);
+    let from = mounts.as_raw_fd();
+    let flags = MOVE_MOUNT_F_EMPTY_PATH;
     // SAFETY: both paths are C strings that outlive the call.
     let done = at.with_nix_path(|at| unsafe {
         libc::syscall(libc::SYS_move_mount, from, c"".as_ptr(), libc::AT_FDCWD, at.as_ptr(), flags)

@@ -137,7 +137,8 @@ impl Namespaces {
     pub(crate) fn empty(nodes: &[NodeId], others: &[NodeId]) -> Result<Self, NamespaceError> {
         let nodes: BTreeSet<NodeId> = nodes.iter().copied().collect();
         let holder = Arc::new(Holder::start(&IdMaps::new(), nodes.len() + others.len())?);
-        let (mut namespaces, mut user) = (BTreeMap::new(), None);
+        let mut namespaces = BTreeMap::new();
+        let mut user = None;
         for (index, &node) in (0_u16..).zip(nodes.iter().chain(others)) {
             let mut descriptors = holder.receive_namespace()?.into_iter();
             let net =
@@ -216,7 +217,8 @@ impl Namespaces {
     /// Lets the namespace of `host` stand in for those of nodes that run where this process cannot enter.
     pub(crate) fn share(&mut self, host: NodeId, nodes: &[NodeId]) {
         for &node in nodes {
-            self.namespaces.extend(self.namespaces.get(&host).cloned().map(|one| (node, one)));
+            self.namespaces
+                .extend(self.namespaces.get(&host).cloned().map(|namespace| (node, namespace)));
             self.names.extend(self.names.get(&host).cloned().map(|names| (node, names)));
         }
         self.nodes.extend(nodes);
@@ -488,7 +490,7 @@ mod tests {
     /// Returns the number of open sockets of a process.
     fn sockets_of(process: i32) -> usize {
         let open = std::fs::read_dir(format!("/proc/{process}/fd")).unwrap().flatten();
-        let open = open.filter_map(|one| std::fs::read_link(one.path()).ok());
+        let open = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
         open.filter(|to| to.to_string_lossy().starts_with("socket:")).count()
     }
 

@@ -64,7 +64,11 @@ pub(super) fn receive(
     for part in message.cmsgs()? {
         if let ControlMessageOwned::ScmRights(descriptors) = part {
             // SAFETY: the kernel has just opened them for this process, and nothing else owns them.
-            rights.extend(descriptors.into_iter().map(|one| unsafe { OwnedFd::from_raw_fd(one) }));
+            rights.extend(
+                descriptors
+                    .into_iter()
+                    .map(|descriptor| unsafe { OwnedFd::from_raw_fd(descriptor) }),
+            );
         }
     }
     Ok((message.bytes, rights))
@@ -80,23 +84,23 @@ mod tests {
     #[test]
     fn descriptors_arrive_in_order_with_their_text() {
         let flags = SockFlag::SOCK_CLOEXEC;
-        let (one, other) =
+        let (sender, other) =
             socketpair(AddressFamily::Unix, SockType::SeqPacket, None, flags).unwrap();
         for count in [0, 1, 3, MAX_DESCRIPTORS] {
             let pipes: Vec<_> = (0..count).map(|_| std::io::pipe().unwrap()).collect();
             let raw: Vec<RawFd> = pipes.iter().map(|(_, write)| write.as_raw_fd()).collect();
-            send(one.as_fd(), b"text", &raw).unwrap();
+            send(sender.as_fd(), b"text", &raw).unwrap();
             let mut text = [0; 8];
             let (bytes, rights) = receive(other.as_fd(), &mut text).unwrap();
             assert_eq!((&text[..bytes], rights.len()), (&b"text"[..], count));
             for (right, (_, write)) in rights.iter().zip(&pipes) {
-                let [arrived, sent] =
-                    [right.as_fd(), write.as_fd()].map(|one| fstat(one).unwrap().st_ino);
+                let [arrived, sent] = [right.as_fd(), write.as_fd()]
+                    .map(|descriptor| fstat(descriptor).unwrap().st_ino);
                 assert_eq!(arrived, sent);
             }
         }
-        assert_eq!(send(one.as_fd(), b"text", &[0; MAX_DESCRIPTORS + 1]), Err(Errno::E2BIG));
-        drop(one);
+        assert_eq!(send(sender.as_fd(), b"text", &[0; MAX_DESCRIPTORS + 1]), Err(Errno::E2BIG));
+        drop(sender);
         assert_eq!(receive(other.as_fd(), &mut [0; 8]).unwrap().0, 0, "nobody is there any more");
     }
 }

@@ -153,7 +153,8 @@ impl FlapPeriod {
     #[must_use]
     pub(crate) fn at(&self, since: Duration) -> (bool, Duration) {
         let least = Duration::from_millis(1);
-        let (held, free) = (self.held.max(least).as_nanos(), self.free.max(least).as_nanos());
+        let held = self.held.max(least).as_nanos();
+        let free = self.free.max(least).as_nanos();
         let into = since.as_nanos() % (held + free);
         let (holds, left) =
             if into < held { (true, held - into) } else { (false, held + free - into) };
@@ -201,10 +202,8 @@ mod tests {
     fn stalls_are_as_frequent_as_asked_and_as_long_as_retransmissions() {
         let stalls = Pace { stall_percent: 10, seed: 3, ..Pace::default() };
         let drawn: Vec<u128> = (0..4000).map(|slot| stalls.extra(9, slot).as_millis()).collect();
-        let (stalled, again) = (
-            drawn.iter().filter(|&&ms| ms > 0).count(),
-            drawn.iter().filter(|&&ms| ms > 200).count(),
-        );
+        let stalled = drawn.iter().filter(|&&ms| ms > 0).count();
+        let again = drawn.iter().filter(|&&ms| ms > 200).count();
         assert!((320..480).contains(&stalled), "{stalled}");
         assert!((20..70).contains(&again), "{again}");
         assert!(drawn.iter().all(|ms| [0, 200, 400, 800, 1600, 3200].contains(ms)));

@@ -185,7 +185,8 @@ fn ring(nodes: &[NodeId], random: &mut Random) -> BTreeSet<Link> {
     random.shuffle(&mut order);
     let count = order.len();
     let majority = count / 2 + 1;
-    let (behind, ahead) = ((majority - 1) / 2, majority / 2);
+    let behind = (majority - 1) / 2;
+    let ahead = majority / 2;
     let mut links = BTreeSet::new();
     for (place, &hearer) in order.iter().enumerate() {
         for steps in ahead + 1..count - behind {

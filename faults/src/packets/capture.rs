@@ -58,9 +58,10 @@ impl Capture {
     }
 
     pub(super) fn add(&mut self, now: Instant, frame: &[u8], fate: Fate) {
-        let Some(packet) = frame::ip_packet(frame).filter(|_| self.totals.full.is_none()) else {
+        if self.totals.full.is_some() {
             return;
-        };
+        }
+        let Some(packet) = frame::ip_packet(frame) else { return };
         let (interface, comment) = match fate {
             Fate::Delivered => (0, None),
             Fate::Released(since) => {
@@ -108,8 +109,8 @@ fn head(table: &Table) -> Vec<u8> {
     let section = block(SECTION, words(&[0x1a2b_3c4d, 1, u32::MAX, u32::MAX]), None);
     let interfaces =
         INTERFACES.map(|name| block(INTERFACE, words(&[RAW_IP, 0]), Some((2, name.into()))));
-    let names = table.interfaces.iter().map(|(address, one)| {
-        (1, [&address.octets()[..], host_name(one.host).as_bytes(), &[0]].concat())
+    let names = table.interfaces.iter().map(|(address, interface)| {
+        (1, [&address.octets()[..], host_name(interface.host).as_bytes(), &[0]].concat())
     });
     [section, interfaces.concat(), block(NAMES, Vec::new(), names)].concat()
 }

@@ -108,7 +108,7 @@ impl Connections {
 
     /// Returns the established connections from clients to these nodes, ordered by id.
     pub(super) fn of_clients(&self, nodes: &[NodeId]) -> Vec<ClientConnection> {
-        let open = self.tracked.values().filter(|one| one.is_established());
+        let open = self.tracked.values().filter(|connection| connection.is_established());
         let describe = |Connection { id, ends: [caller, callee], .. }: &Connection| {
             (caller.host == CLIENTS && nodes.contains(&callee.host)).then(|| ClientConnection {
                 id: *id,
@@ -118,7 +118,7 @@ impl Connections {
             })
         };
         let mut open: Vec<ClientConnection> = open.filter_map(describe).collect();
-        open.sort_unstable_by_key(|one| one.id);
+        open.sort_unstable_by_key(|connection| connection.id);
         open
     }
 

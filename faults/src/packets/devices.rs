@@ -29,8 +29,8 @@ const FIRST_UPLINK: u32 = 100_000;
 
 /// Connects every host that has a namespace, and gives it its addresses.
 pub(super) fn connect(namespaces: &Namespaces, table: &Table) -> Result<(), NamespaceError> {
-    let own = table.interfaces.values().filter(|one| matches!(one.port, Port::Host(_)));
-    let hosts = BTreeSet::from_iter(own.map(|one| one.host));
+    let own = table.interfaces.values().filter(|interface| matches!(interface.port, Port::Host(_)));
+    let hosts = BTreeSet::from_iter(own.map(|interface| interface.host));
     hosts.into_iter().try_for_each(|host| connect_host(namespaces, table, host))
 }
 
@@ -52,9 +52,12 @@ fn connect_host(
     table: &Table,
     host: NodeId,
 ) -> Result<(), NamespaceError> {
-    let (switch, inside) = (namespaces.netlink(SWITCH)?, handle(namespaces, SWITCH)?);
+    let switch = namespaces.netlink(SWITCH)?;
+    let inside = handle(namespaces, SWITCH)?;
     let mtu = if table.spread.is_some() { trunk::MTU } else { MTU };
-    let (own, far, port) = (namespaces.netlink(host)?, handle(namespaces, host)?, Port::Host(host));
+    let own = namespaces.netlink(host)?;
+    let far = handle(namespaces, host)?;
+    let port = Port::Host(host);
     let [inside, far] = [&inside, &far].map(|handle| handle.descriptors().1);
     let near = Device { index: index(port), name: &name(port), mtu, namespace: inside };
     let far = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu, namespace: far };

@@ -144,14 +144,19 @@ impl Disturbances {
             }
             match *disturbance {
                 Disturbance::HoldConnection | Disturbance::ResetConnection => {}
-                Disturbance::Lose => (copies, counts.affected) = (0, counts.affected + 1),
+                Disturbance::Lose => {
+                    copies = 0;
+                    counts.affected += 1;
+                }
                 Disturbance::Repeat => {
-                    (copies, counts.affected) = (copies + 1, counts.affected + 1)
+                    copies += 1;
+                    counts.affected += 1;
                 }
                 Disturbance::Reorder(_) if self.delayed_bytes >= QUEUE_LIMIT_BYTES => {}
                 Disturbance::Reorder(longest) => {
                     let due = now + random.between(Duration::from_millis(1), longest);
-                    let (parcel, passed) = (parcel(), *self.passed.entry(link).or_default());
+                    let parcel = parcel();
+                    let passed = *self.passed.entry(link).or_default();
                     self.delayed_bytes += parcel.frame.len();
                     self.last_number += 1;
                     self.delayed.insert((due, self.last_number), Delayed { parcel, id, passed });

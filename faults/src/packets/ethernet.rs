@@ -67,8 +67,8 @@ impl<D: Devices> Ethernet<D> {
     pub(super) fn new(devices: D, table: Arc<Table>, now: Instant) -> Self {
         let unknown = |port| Neighbour { port, mac: None, silent_rounds: GONE_AFTER };
         let containers = (table.interfaces.iter())
-            .filter(|(_, one)| matches!(one.port, Port::Uplink(_)))
-            .map(|(address, one)| (*address, unknown(one.port)))
+            .filter(|(_, interface)| matches!(interface.port, Port::Uplink(_)))
+            .map(|(address, interface)| (*address, unknown(interface.port)))
             .collect();
         Self {
             devices,
@@ -87,7 +87,7 @@ impl<D: Devices> Ethernet<D> {
 
     fn has_power(&self, address: Ipv4Addr) -> bool {
         let is_at = |host: &NodeId| {
-            self.table.interfaces.get(&address).is_some_and(|one| one.host == *host)
+            self.table.interfaces.get(&address).is_some_and(|interface| interface.host == *host)
         };
         !self.unpowered.iter().any(is_at)
     }
@@ -105,7 +105,8 @@ impl<D: Devices> Ethernet<D> {
         if matches!(port, Port::Uplink(_)) {
             return self.container(port, mac, source);
         }
-        let is_own = self.table.interfaces.get(&source).is_some_and(|one| one.port == port);
+        let is_own =
+            self.table.interfaces.get(&source).is_some_and(|interface| interface.port == port);
         if is_own { Some(source) } else { Some(self.table.behind(port).next()?.0) }
     }
 
@@ -113,13 +114,18 @@ impl<D: Devices> Ethernet<D> {
     pub(super) fn ask(&mut self, now: Instant) -> Option<Instant> {
         if now >= self.next_round {
             self.next_round = now + ROUND;
-            for (address, one) in &mut self.containers {
-                one.silent_rounds = one.silent_rounds.saturating_add(1);
-                one.mac = one.mac.filter(|_| one.silent_rounds < GONE_AFTER);
-                if one.silent_rounds >= ASK_AFTER {
-                    let to = one.mac.filter(|_| one.silent_rounds == ASK_AFTER).unwrap_or(EVERYONE);
+            for (address, neighbour) in &mut self.containers {
+                neighbour.silent_rounds = neighbour.silent_rounds.saturating_add(1);
+                if neighbour.silent_rounds >= GONE_AFTER {
+                    neighbour.mac = None;
+                }
+                if neighbour.silent_rounds >= ASK_AFTER {
+                    let to = match neighbour.mac {
+                        Some(mac) if neighbour.silent_rounds == ASK_AFTER => mac,
+                        _ => EVERYONE,
+                    };
                     let question = Arp::probe(*address, mac_of(Ipv4Addr::BROADCAST));
-                    self.devices.send(one.port, to, &question);
+                    self.devices.send(neighbour.port, to, &question);
                 }
             }
         }
@@ -133,24 +139,29 @@ impl<D: Devices> Ethernet<D> {
         if mac == MACHINE || mac[0] & 1 == 1 {
             return None;
         }
-        if let Some(one) = self.containers.get_mut(&source).filter(|one| one.port == port) {
-            (one.mac, one.silent_rounds) = (Some(mac), 0);
+        if let Some(neighbour) =
+            self.containers.get_mut(&source).filter(|neighbour| neighbour.port == port)
+        {
+            neighbour.mac = Some(mac);
+            neighbour.silent_rounds = 0;
             return Some(source);
         }
         let mut containers = self.containers.iter();
-        containers.find(|(_, one)| one.port == port && one.mac == Some(mac)).map(|(at, _)| *at)
+        containers
+            .find(|(_, neighbour)| neighbour.port == port && neighbour.mac == Some(mac))
+            .map(|(at, _)| *at)
     }
 }
 
 impl<D: Devices> Ports for Ethernet<D> {
     fn send(&mut self, to: Ipv4Addr, frame: &[u8]) -> Sent {
-        let Some(port) = self.table.interfaces.get(&to).map(|one| one.port) else {
+        let Some(port) = self.table.interfaces.get(&to).map(|interface| interface.port) else {
             return Sent::NoReceiver;
         };
         let mac = match port {
             _ if !self.has_power(to) => return Sent::NoPower,
             Port::Host(host) => Some(mac_of(address(host))),
-            Port::Uplink(_) => self.containers.get(&to).and_then(|one| one.mac),
+            Port::Uplink(_) => self.containers.get(&to).and_then(|neighbour| neighbour.mac),
             Port::Trunk(part) => return self.send_to_part(part, Label::Deliver { to }, frame),
         };
         match mac.map(|mac| self.devices.send(port, mac, frame)) {

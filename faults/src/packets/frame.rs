@@ -53,25 +53,28 @@ impl Packet {
     /// Returns `None` if the frame holds no complete IPv4 header.
     pub(super) fn parse(frame: &[u8]) -> Option<Self> {
         let ip = ip_packet(frame)?;
-        let body = ip.get(usize::from(ip[0] & 15) * 4..usize::from(short(ip, 2)))?;
+        let body = ip_body(ip)?;
         // Only the first fragment of a packet has ports.
-        let protocol = if short(ip, 6) & 0x1fff == 0 { ip[9] } else { 0 };
+        let fragment_offset = short(ip, 6) & 0x1fff;
+        let protocol = if fragment_offset == 0 { ip[9] } else { 0 };
         let (header_bytes, segment) = match protocol {
             TCP if body.len() >= 20 => {
-                let (sequence, acknowledged) = (long(body, 4), long(body, 8));
+                let sequence = long(body, 4);
+                let acknowledged = long(body, 8);
                 let segment = Segment { sequence, acknowledged, flags: body[13] };
                 (usize::from(body[12] >> 4) * 4, Some(segment))
             }
             UDP if body.len() >= 8 => (8, None),
             _ => (0, None),
         };
-        let end = |address, port| {
-            let port = if header_bytes > 0 { short(body, port) } else { 0 };
-            SocketAddrV4::new(long(ip, address).into(), port)
+        let endpoint = |address_offset, port_offset| {
+            let port = if header_bytes > 0 { short(body, port_offset) } else { 0 };
+            SocketAddrV4::new(long(ip, address_offset).into(), port)
         };
         let least = usize::from(segment.is_none());
         let payload_bytes = body.len().saturating_sub(header_bytes).max(least) as u64;
-        let (source, destination) = (end(12, 0), end(16, 2));
+        let source = endpoint(12, 0);
+        let destination = endpoint(16, 2);
         Some(Self { source, destination, receiver: *destination.ip(), payload_bytes, segment })
     }
 
@@ -87,7 +90,10 @@ impl Packet {
 
     /// Returns the frame that makes the sender of this segment give up its connection. A reset is never answered.
     pub(super) fn reset(&self) -> Option<Vec<u8>> {
-        let segment = self.segment.filter(|_| !self.has(RST))?;
+        if self.has(RST) {
+            return None;
+        }
+        let segment = self.segment?;
         let answer = if self.has(ACK) {
             Segment { sequence: segment.acknowledged, acknowledged: 0, flags: RST }
         } else {
@@ -184,15 +190,19 @@ pub(super) fn unreachable(frame: &[u8], packet: &Packet) -> Vec<u8> {
 /// Returns the answer that a name does not exist, if the packet is a question to a name server.
 pub(super) fn no_such_name(frame: &[u8], packet: &Packet) -> Option<Vec<u8>> {
     let is_lookup = packet.segment.is_none() && packet.destination.port() == DNS_PORT;
-    let ip = ip_packet(frame).filter(|_| is_lookup)?;
-    let mut body = ip.get(usize::from(ip[0] & 15) * 4..usize::from(short(ip, 2)))?.to_vec();
+    if !is_lookup {
+        return None;
+    }
+    let ip = ip_packet(frame)?;
+    let mut body = ip_body(ip)?.to_vec();
     // The headers of UDP and of DNS. The first bit of the flags marks an answer.
     let headers = body.get_mut(..20).filter(|headers| headers[10] & 0x80 == 0)?;
     headers[..4].rotate_left(2);
     // No checksum.
     headers[6..8].fill(0);
     // An authoritative answer, with recursion available and the code NXDOMAIN.
-    (headers[10], headers[11]) = (headers[10] | 0x84, 0x83);
+    headers[10] |= 0x84;
+    headers[11] = 0x83;
     Some(ip_frame(*packet.destination.ip(), *packet.source.ip(), UDP, &body))
 }
 
@@ -220,4 +230,11 @@ fn short(bytes: &[u8], at: usize) -> u16 {
 
 fn long(bytes: &[u8], at: usize) -> u32 {
     u32::from(short(bytes, at)) << 16 | u32::from(short(bytes, at + 2))
+}
+
+/// Returns what follows the header of an IPv4 packet.
+fn ip_body(ip: &[u8]) -> Option<&[u8]> {
+    let header_bytes = usize::from(ip[0] & 15) * 4;
+    let total_bytes = usize::from(short(ip, 2));
+    ip.get(header_bytes..total_bytes)
 }

@@ -38,7 +38,8 @@ pub(super) struct Lane {
 impl Lane {
     /// Creates a lane whose rule has no effect.
     pub(super) fn new(now: Instant) -> Self {
-        let (rule, queue) = (LinkRule::default(), VecDeque::new());
+        let rule = LinkRule::default();
+        let queue = VecDeque::new();
         Self { rule, is_held: false, since: now, busy_until: now, queue, queued_bytes: 0 }
     }
 
@@ -57,9 +58,10 @@ impl Lane {
 
     /// Returns whether the rule holds the lane at this moment, and when a flap changes that.
     pub(super) fn phase(&self, now: Instant) -> (bool, Option<Instant>) {
-        let Some(flap) = self.rule.flap.filter(|_| self.rule.holds()) else {
-            return (self.rule.holds(), None);
-        };
+        if !self.rule.holds() {
+            return (false, None);
+        }
+        let Some(flap) = self.rule.flap else { return (true, None) };
         let (holds, until) = flap.at(now.saturating_duration_since(self.since));
         (holds, Some(self.since + until))
     }
@@ -75,10 +77,10 @@ impl Lane {
             return false;
         }
         self.busy_until = self.busy_until.max(now) + self.sending_time(parcel.packet.payload_bytes);
-        let slot =
-            self.busy_until.saturating_duration_since(self.since).as_millis() / SLOT.as_millis();
-        let number = u32::from(parcel.link.from.0) << 16 | u32::from(parcel.link.to.0);
-        let extra = self.rule.pace.extra(number, u64::try_from(slot).unwrap_or(u64::MAX));
+        let rule_age = self.busy_until.saturating_duration_since(self.since);
+        let slot = rule_age.as_millis() / SLOT.as_millis();
+        let link_number = u32::from(parcel.link.from.0) << 16 | u32::from(parcel.link.to.0);
+        let extra = self.rule.pace.extra(link_number, u64::try_from(slot).unwrap_or(u64::MAX));
         self.queued_bytes += parcel.frame.len();
         self.queue.push_back((self.busy_until + self.rule.delay + extra, parcel));
         true
@@ -94,7 +96,10 @@ impl Lane {
 
     /// Returns when the first packet may leave.
     pub(super) fn next_due(&self) -> Option<Instant> {
-        self.queue.front().filter(|_| !self.is_held).map(|(due, _)| *due)
+        if self.is_held {
+            return None;
+        }
+        self.queue.front().map(|(due, _)| *due)
     }
 
     /// Drops the packets that `is_lost` chooses.

@@ -111,8 +111,8 @@ pub fn probe() -> Result<(), NamespaceError> {
 
 /// Creates a host for each node and one for the clients, and connects them to the namespace of the switch.
 fn numbered_hosts(nodes: &[NodeId]) -> Result<(Namespaces, Table), NamespaceError> {
-    let (mut namespaces, table) =
-        (Namespaces::empty(nodes, &[CLIENTS, SWITCH])?, Table::numbered(nodes));
+    let mut namespaces = Namespaces::empty(nodes, &[CLIENTS, SWITCH])?;
+    let table = Table::numbered(nodes);
     devices::connect(&namespaces, &table)?;
     let names = namespaces.nodes().map(|node| (node, node.to_string()));
     let names: Vec<_> = names.chain([(CLIENTS, "clients".to_owned())]).collect();
@@ -204,7 +204,9 @@ impl PacketNetwork {
     ) -> Result<Self, NamespaceError> {
         let (socket, ring) = PacketSocket::new(namespaces.packet_socket(SWITCH)?)
             .map_err(|why| NamespaceError::Forbidden { what: "setting up a packet socket", why })?;
-        let (socket, table, now) = (Arc::new(socket), Arc::new(table), Instant::now());
+        let socket = Arc::new(socket);
+        let table = Arc::new(table);
+        let now = Instant::now();
         let mut ports = Ethernet::new(Arc::clone(&socket), Arc::clone(&table), now);
         ports.trunk = trunk;
         let switch = Switch::new(table, base, ports, now);
@@ -349,7 +351,7 @@ fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut woken: &Uni
     let datagrams = shared.switch().ports.trunk.as_ref().map(|trunk| Arc::clone(&trunk.socket));
     let sources =
         [woken.as_fd(), socket.as_fd()].into_iter().chain(datagrams.as_ref().map(AsFd::as_fd));
-    let mut sources = Vec::from_iter(sources.map(|one| PollFd::new(one, PollFlags::POLLIN)));
+    let mut sources = Vec::from_iter(sources.map(|source| PollFd::new(source, PollFlags::POLLIN)));
     loop {
         let mut switch = shared.switch();
         let now = Instant::now();

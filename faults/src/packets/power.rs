@@ -38,7 +38,11 @@ impl PacketNetwork {
     ) -> Result<Vec<PowerEffect>, NamespaceError> {
         use PowerEffect::{EmptyShm, HalfOpenClients, HalfOpenPeers, NewNetworkStack, Silence};
         let table = Arc::clone(&self.shared.switch().table);
-        let port = table.interfaces.values().find(|one| one.host == node).map(|one| one.port);
+        let port = table
+            .interfaces
+            .values()
+            .find(|interface| interface.host == node)
+            .map(|interface| interface.port);
         Ok(match (step, port) {
             (_, None | Some(Port::Trunk(_))) => Vec::new(),
             (PowerStep::Off, _) => {

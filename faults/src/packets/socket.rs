@@ -90,7 +90,8 @@ impl PacketSocket {
     pub(super) fn take_dropped(&self) -> u64 {
         let mut counts: [libc::c_uint; 2] = [0; 2];
         let mut size = size_of_val(&counts) as libc::socklen_t;
-        let (socket, place) = (self.0.as_raw_fd(), counts.as_mut_ptr().cast());
+        let socket = self.0.as_raw_fd();
+        let place = counts.as_mut_ptr().cast();
         // SAFETY: the kernel writes at most `size` bytes to `counts`. After an error, the counts stay 0.
         unsafe {
             libc::getsockopt(socket, libc::SOL_PACKET, PACKET_STATISTICS, place, &raw mut size)
@@ -99,7 +100,8 @@ impl PacketSocket {
     }
 
     fn set<T>(&self, option: libc::c_int, value: &T) -> nix::Result<()> {
-        let (place, size) = (std::ptr::from_ref(value).cast(), size_of::<T>() as libc::socklen_t);
+        let place = std::ptr::from_ref(value).cast();
+        let size = size_of::<T>() as libc::socklen_t;
         // SAFETY: the pointer and the size describe `value`, which the kernel only reads.
         let set =
             unsafe { libc::setsockopt(self.0.as_raw_fd(), libc::SOL_PACKET, option, place, size) };

@@ -125,7 +125,10 @@ impl Table {
 
     /// Returns the host with the address `to`, if it is in this subnet.
     pub(super) fn host_at(&self, subnet: Subnet, to: Ipv4Addr) -> Option<NodeId> {
-        self.interfaces.get(&to).filter(|one| one.subnet == subnet).map(|one| one.host)
+        self.interfaces
+            .get(&to)
+            .filter(|interface| interface.subnet == subnet)
+            .map(|interface| interface.host)
     }
 
     /// Returns the receivers of a broadcast or multicast in a subnet. `None` if `to` is the address of a single host.
@@ -134,24 +137,25 @@ impl Table {
         subnet: Subnet,
         to: Ipv4Addr,
     ) -> Option<impl Iterator<Item = (Ipv4Addr, NodeId)>> {
-        let is_member = move |one: &Interface| {
-            let is_container = matches!(one.port, Port::Uplink(_));
-            one.subnet == subnet && (is_container || !matches!(one.host, CLIENTS | PROBES))
+        let is_member = move |interface: &Interface| {
+            let is_container = matches!(interface.port, Port::Uplink(_));
+            interface.subnet == subnet
+                && (is_container || !matches!(interface.host, CLIENTS | PROBES))
         };
-        let members = self.interfaces.iter().filter(move |(_, one)| is_member(one));
+        let members = self.interfaces.iter().filter(move |(_, interface)| is_member(interface));
         let is_group = to.is_multicast() || to.is_broadcast() || to == subnet.broadcast();
-        is_group.then(|| members.map(|(address, one)| (*address, one.host)))
+        is_group.then(|| members.map(|(address, interface)| (*address, interface.host)))
     }
 
     /// Returns whether an address belongs to any subnet of the network.
     pub(super) fn is_inside(&self, address: Ipv4Addr) -> bool {
-        self.interfaces.values().any(|one| one.subnet.contains(address))
+        self.interfaces.values().any(|interface| interface.subnet.contains(address))
     }
 
     /// Returns the addresses behind a port, with their subnets.
     pub(super) fn behind(&self, port: Port) -> impl Iterator<Item = (Ipv4Addr, Subnet)> {
-        let behind = self.interfaces.iter().filter(move |(_, one)| one.port == port);
-        behind.map(|(address, one)| (*address, one.subnet))
+        let behind = self.interfaces.iter().filter(move |(_, interface)| interface.port == port);
+        behind.map(|(address, interface)| (*address, interface.subnet))
     }
 
     /// Returns the links on which faults can act: those between two nodes, or between a node and the clients.

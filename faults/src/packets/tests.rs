@@ -91,7 +91,8 @@ fn a_stream_arrives_whole_despite_repeated_and_reordered_packets() {
 #[test]
 fn datagrams_wait_behind_a_cut_and_large_ones_arrive_whole() {
     let Some(network) = network() else { return };
-    let (one, other) = (udp(&network, N1), udp(&network, N2));
+    let one = udp(&network, N1);
+    let other = udp(&network, N2);
     assert!(
         network.namespaces.has_udp_port(N1, PORT)
             && !network.namespaces.has_udp_port(CLIENTS, PORT)
@@ -158,8 +159,8 @@ fn a_machine_keeps_its_own_folders_and_boot_id_until_its_power_fails() {
     let namespaces = &network.namespaces;
     namespaces.create_machines(&crate::netns::VOLATILE_FOLDERS, &[needed.path().into()]).unwrap();
     let run = |node, line: &str| {
-        let (host, mut command) =
-            (namespaces.handle(node).unwrap(), std::process::Command::new("sh"));
+        let host = namespaces.handle(node).unwrap();
+        let mut command = std::process::Command::new("sh");
         command.args(["-ec", line]).env("N", needed.path()).env("O", other.path());
         // SAFETY: `enter` makes only system calls.
         let output = unsafe { command.pre_exec(move || Ok(host.enter()?)) }.output().unwrap();

@@ -110,8 +110,8 @@ impl LinkTraffic {
             *bucket *= 2;
             links.values_mut().for_each(|all| *all = all.chunks(2).map(merge).collect());
         }
-        let (at, all) =
-            ((elapsed.as_nanos() / bucket.as_nanos()) as usize, links.entry(link).or_default());
+        let at = (elapsed.as_nanos() / bucket.as_nanos()) as usize;
+        let all = links.entry(link).or_default();
         all.resize(all.len().max(at + 1), Bucket::default());
         &mut all[at]
     }
@@ -120,9 +120,9 @@ impl LinkTraffic {
 fn merge(buckets: &[Bucket]) -> Bucket {
     let sum = |field: fn(&Bucket) -> u64| buckets.iter().map(field).sum();
     Bucket {
-        bytes: sum(|one| one.bytes),
-        held: sum(|one| one.held),
-        dropped: sum(|one| one.dropped),
+        bytes: sum(|bucket| bucket.bytes),
+        held: sum(|bucket| bucket.held),
+        dropped: sum(|bucket| bucket.dropped),
     }
 }
 
@@ -133,7 +133,8 @@ mod tests {
 
     #[test]
     fn the_traffic_of_a_day_keeps_every_packet_in_few_buckets() {
-        let (mut monitor, link) = (Monitor::new(Instant::now()), Link::new(NodeId(1), NodeId(2)));
+        let mut monitor = Monitor::new(Instant::now());
+        let link = Link::new(NodeId(1), NodeId(2));
         for _ in 0..86_400 {
             monitor.hold(link);
             monitor.now += Duration::from_secs(1);

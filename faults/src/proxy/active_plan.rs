@@ -240,36 +240,36 @@ impl ActivePlan {
         let mut flapped = self.0.flapped.borrow_mut();
         let mut next: Option<Instant> = None;
         for (&link, rule) in &mut plan.rules {
-            let flap = rule.flap.filter(|_| rule.holds());
-            let start = since.get(&rule.pace.seed).copied().unwrap_or(now);
-            let phase = flap.map(|flap| flap.at(now - start));
-            next = next.into_iter().chain(phase.map(|(_, until)| start + until)).min();
-            if phase.is_some_and(|(holds, _)| !holds) {
-                rule.mode = crate::network::link::LinkMode::Deliver;
+            let mut is_held_by_flap = false;
+            if rule.holds()
+                && let Some(flap) = rule.flap
+            {
+                let start = since.get(&rule.pace.seed).copied().unwrap_or(now);
+                let (holds, until) = flap.at(now - start);
+                let change = start + until;
+                next = Some(next.map_or(change, |next| next.min(change)));
+                is_held_by_flap = holds;
+                if !holds {
+                    rule.mode = crate::network::link::LinkMode::Deliver;
+                }
             }
             let Some(counters) = self.0.shared.link_counters(link) else { continue };
             let passed = counters.forwarded.load(Relaxed);
-            match phase {
-                Some((true, _)) if !flapped.contains_key(&link) => {
+            if is_held_by_flap {
+                flapped.entry(link).or_insert_with(|| {
                     count(&counters.flaps);
-                    flapped.insert(link, passed);
-                }
-                Some((true, _)) => {}
-                _ => {
-                    if let Some(before) = flapped.remove(&link) {
-                        add(
-                            &counters.leaked,
-                            usize::try_from(passed - before).unwrap_or(usize::MAX),
-                        );
-                    }
-                }
+                    passed
+                });
+            } else if let Some(before) = flapped.remove(&link) {
+                add(&counters.leaked, usize::try_from(passed - before).unwrap_or(usize::MAX));
             }
         }
         // For links that have left the plan, count the bytes that leaked during their last hold.
         flapped.retain(|&link, before| {
-            let counters =
-                self.0.shared.link_counters(link).filter(|_| !plan.rules.contains_key(&link));
-            let Some(counters) = counters else { return true };
+            if plan.rules.contains_key(&link) {
+                return true;
+            }
+            let Some(counters) = self.0.shared.link_counters(link) else { return true };
             let passed = counters.forwarded.load(Relaxed) - *before;
             add(&counters.leaked, usize::try_from(passed).unwrap_or(usize::MAX));
             false
@@ -290,7 +290,8 @@ impl ActivePlan {
                 Heal::Cut => resets.entry(scope).or_default().all += 1,
                 Heal::Mixed => {
                     let resets = resets.entry(scope).or_default();
-                    (resets.some, resets.seed) = (resets.some + 1, rule.pace.seed);
+                    resets.some += 1;
+                    resets.seed = rule.pace.seed;
                 }
             }
         }
@@ -316,7 +317,8 @@ impl ActivePlan {
     }
 
     pub(super) fn current_rule(&self, direction: Direction) -> CurrentRule {
-        let (plan, resets) = (self.0.plan.borrow(), self.0.resets.borrow());
+        let plan = self.0.plan.borrow();
+        let resets = self.0.resets.borrow();
         let resets_of = |scope| resets.get(&scope).copied().unwrap_or_default();
         let (rule, resets) = match direction {
             Direction::Peer(link) => {
@@ -328,7 +330,8 @@ impl ActivePlan {
                 let all = RuleScope::Clients(node, inward);
                 let named = plan.connections.contains_key(&connection);
                 let rule = rule_of(&plan, if named { alone } else { all });
-                let (mine, every) = (resets_of(alone), resets_of(all));
+                let mine = resets_of(alone);
+                let every = resets_of(all);
                 let seed = if named { mine.seed } else { every.seed };
                 (rule, Resets { all: mine.all + every.all, some: mine.some + every.some, seed })
             }

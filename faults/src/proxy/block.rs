@@ -72,9 +72,9 @@ impl AddressBlock {
 /// Returns the node that an address belongs to, in any block.
 #[must_use]
 pub fn node_at(address: Ipv4Addr) -> Option<NodeId> {
-    let [one, a, _, last] = address.octets();
+    let [network, a, _, last] = address.octets();
     let is_one =
-        one == 127 && (FIRST_A..FIRST_A + A_COUNT).contains(&a) && (1..=254).contains(&last);
+        network == 127 && (FIRST_A..FIRST_A + A_COUNT).contains(&a) && (1..=254).contains(&last);
     is_one.then(|| NodeId(last.into()))
 }
 

@@ -43,7 +43,8 @@ pub(super) async fn admit(
     active_plan: ActivePlan,
 ) {
     let shared = active_plan.shared();
-    let accepted = addresses(&stream).filter(|_| shared.connections() < MAX_CONNECTIONS);
+    let ends = addresses(&stream);
+    let accepted = if shared.connections() < MAX_CONNECTIONS { ends } else { None };
     let mut dialler = ProxySocket::new(stream);
     let registration = shared.register(super::port::next_connection(), None);
     let who = match accepted {

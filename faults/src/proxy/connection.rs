@@ -191,7 +191,8 @@ impl Connection {
 
     /// Runs one step of both directions, without waiting.
     fn step(&mut self) -> (FlowInterest, FlowInterest) {
-        let (dialler, target) = (&mut self.dialler, &mut self.target);
+        let dialler = &mut self.dialler;
+        let target = &mut self.target;
         let before = (dialler.broken, target.broken);
         let now = Instant::now();
         let (mut forth, back) = READ_BUFFER.with_borrow_mut(|scratch| {

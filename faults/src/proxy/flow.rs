@@ -152,7 +152,8 @@ impl Flow {
     fn make_all_due(&mut self) {
         let now = Instant::now();
         for chunk in &mut self.queue {
-            (chunk.due, chunk.slow) = (now, None);
+            chunk.due = now;
+            chunk.slow = None;
         }
         if let Some((due, _)) = &mut self.end {
             *due = now;
@@ -199,7 +200,8 @@ impl Flow {
 
     /// Writes the bytes that are due, and then the end of the stream.
     fn write_due(&mut self, to: &mut ProxySocket, now: Instant, interest: &mut FlowInterest) {
-        (interest.write, interest.wake) = (false, None);
+        interest.write = false;
+        interest.wake = None;
         while !self.holds() {
             let Some(chunk) = self.queue.front_mut() else { break };
             if chunk.due > now {

@@ -83,7 +83,7 @@ impl Ingress {
                 Ok::<_, io::Error>(Route { address_kind, network: network(target)?, source })
             };
             // A loopback address cannot call a node outside the namespace.
-            let source = Some(Ipv4Addr::LOCALHOST).filter(|_| !namespaces.is_shared());
+            let source = if namespaces.is_shared() { None } else { Some(Ipv4Addr::LOCALHOST) };
             ingress.open_for_clients(target, route(TargetAddress::Clients, source)?)?;
             for &dialler in nodes.iter().filter(|&&dialler| dialler != target) {
                 for &number in numbers {
@@ -117,7 +117,8 @@ impl Ingress {
             let route =
                 |address_kind, source| Route { address_kind, network: SocketNetwork::Here, source };
             ingress.open_for_clients(target, route(TargetAddress::Clients, None))?;
-            let (known, own) = (of(block.known(target))?, of(block.own(target))?);
+            let known = of(block.known(target))?;
+            let own = of(block.own(target))?;
             for &number in numbers {
                 let open = port::open(SocketNetwork::Here, SocketAddrV4::new(known, number))?;
                 let address_kind = TargetAddress::Fixed(SocketAddrV4::new(own, number));

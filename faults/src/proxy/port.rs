@@ -207,8 +207,10 @@ impl Port {
     /// Returns the caller of the port, or `None` if several callers share the port. A shared port can neither leave
     /// connection attempts unanswered nor refuse them.
     pub(super) fn only_caller(&self) -> Option<Caller> {
-        let only = self.caller_states.first().filter(|_| self.callers.is_none());
-        only.map(|caller_state| caller_state.caller)
+        if self.callers.is_some() {
+            return None;
+        }
+        self.caller_states.first().map(|caller_state| caller_state.caller)
     }
 
     /// Returns the caller state for `node`, or `None` if the node may not use the port.
@@ -407,7 +409,8 @@ pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
             Ok(stream) => match &port.callers {
                 None => port.admit(stream, &active_plan),
                 Some(callers) => {
-                    let (port, callers) = (Rc::clone(&port), Arc::clone(callers));
+                    let port = Rc::clone(&port);
+                    let callers = Arc::clone(callers);
                     tokio::task::spawn_local(callers::admit(
                         port,
                         callers,

@@ -135,7 +135,8 @@ fn roots(entries: &[Entry]) -> BTreeMap<u64, u64> {
     let mut roots = BTreeMap::new();
     for entry in entries {
         // Each link is followed once, so a long chain costs little, and a circle ends.
-        let (mut chain, mut id) = (vec![entry.id], entry.id);
+        let mut chain = vec![entry.id];
+        let mut id = entry.id;
         while let Some(earlier) = links.remove(&id) {
             id = earlier;
             chain.push(id);

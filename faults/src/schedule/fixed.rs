@@ -36,20 +36,23 @@ impl Schedule {
     #[must_use]
     pub fn of_rounds(rounds: &[Round], settings: &Settings) -> Self {
         let work = settings.work;
-        let last_heal = work.saturating_sub(Duration::from_secs(1).max(work / 20).min(work / 4));
+        let quiet_end = Duration::from_secs(1).max(work / 20).min(work / 4);
+        let last_heal = work.saturating_sub(quiet_end);
         let mut unplayed: BTreeSet<&str> = settings.classes.iter().map(String::as_str).collect();
         let mut start = whole_milliseconds(Duration::from_millis(500).min(work / 30));
-        let (mut entries, mut misses) = (Vec::<Entry>::new(), 0);
+        let mut entries = Vec::<Entry>::new();
+        let mut misses = 0;
         for round in rounds.iter().cycle() {
             let mut schedule = round.schedule.clone();
             let left = last_heal.saturating_sub(start);
             let is_new = schedule.classes().iter().any(|class| unplayed.contains(class));
-            if let ([entry], true) = (&mut schedule.entries[..], is_new) {
+            if is_new && let [entry] = &mut schedule.entries[..] {
                 let heals = unplayed.iter().map(|class| heal_time(class)).sum();
                 let share = left.saturating_sub(heals) / unplayed.len() as u32;
                 entry.shorten(share.max(SHORTEST_FAULT));
             }
-            let ends = schedule.entries.iter().map(|one| one.latest_end() + heal_time(&one.fault));
+            let ends =
+                schedule.entries.iter().map(|entry| entry.latest_end() + heal_time(&entry.fault));
             let length = ends.max().unwrap_or_default();
             let may_play = is_new || unplayed.is_empty();
             if !may_play || length > left || !is_within_budget(&schedule.entries, settings) {
@@ -60,19 +63,18 @@ impl Schedule {
                 continue;
             }
             unplayed.retain(|class| !schedule.classes().contains(class));
-            schedule.renumber(entries.iter().map(|entry| entry.id).next_back().unwrap_or(0));
+            let last_id = entries.last().map_or(0, |entry| entry.id);
+            schedule.renumber(last_id);
             let moved = |entry: Entry| Entry { trigger: later(entry.trigger, start), ..entry };
             entries.extend(schedule.entries.into_iter().map(moved));
-            start += length + if unplayed.is_empty() { PAUSE } else { Duration::ZERO };
+            start += length;
+            if unplayed.is_empty() {
+                start += PAUSE;
+            }
             misses = 0;
         }
         entries.sort_by_key(|entry| entry.trigger.earliest());
-        let mut ids: Vec<(u64, u64)> = entries.iter().map(|entry| entry.id).zip(1..).collect();
-        ids.sort_unstable();
-        let new = |old| ids.binary_search_by_key(&old, |(old, _)| *old).map_or(0, |at| ids[at].1);
-        for entry in &mut entries {
-            (entry.id, entry.same_as) = (new(entry.id), entry.same_as.map(new));
-        }
+        number_in_order(&mut entries);
         Self { entries }
     }
 }
@@ -87,5 +89,17 @@ fn later(trigger: Trigger, by: Duration) -> Trigger {
         Trigger::OnLeaderChange { armed, after, latest } => {
             Trigger::OnLeaderChange { armed: armed + by, after, latest: latest + by }
         }
+    }
+}
+
+/// Numbers the entries from 1, and updates their references to each other.
+fn number_in_order(entries: &mut [Entry]) {
+    let mut ids: Vec<(u64, u64)> = entries.iter().map(|entry| entry.id).zip(1..).collect();
+    ids.sort_unstable();
+    let new_id =
+        |old: u64| ids.binary_search_by_key(&old, |(old, _)| *old).map_or(0, |at| ids[at].1);
+    for entry in entries {
+        entry.id = new_id(entry.id);
+        entry.same_as = entry.same_as.map(new_id);
     }
 }

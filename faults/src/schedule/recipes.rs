@@ -100,7 +100,9 @@ pub(super) const fn step(
     when: After,
     lasts: (u64, u64),
 ) -> Step {
-    let (same_as, healed, before_heal) = (None, None, false);
+    let same_as = None;
+    let healed = None;
+    let before_heal = false;
     Step {
         fault,
         target,

@@ -66,7 +66,8 @@ impl Repeats {
     /// Prepares to repeat faults of `schedule` on a system of these nodes.
     pub(crate) fn new(schedule: &Schedule, nodes: Vec<NodeId>, budget: &Budget) -> Self {
         let mut timeline = BudgetTimeline::new(budget.down);
-        let reused: BTreeSet<u64> = schedule.entries.iter().filter_map(|one| one.same_as).collect();
+        let reused: BTreeSet<u64> =
+            schedule.entries.iter().filter_map(|entry| entry.same_as).collect();
         let planned = schedule.entries.iter().filter_map(|entry| {
             let span = Span::of(entry, nodes.len(), budget)?;
             let is_linked = entry.same_as.is_some() || reused.contains(&entry.id);

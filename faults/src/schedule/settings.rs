@@ -55,7 +55,7 @@ impl Settings {
     }
 
     pub(crate) fn has(&self, class: &str) -> bool {
-        self.classes.iter().any(|one| one == class)
+        self.classes.iter().any(|name| name == class)
     }
 
     /// Returns the classes in the order of the registry, followed by any others in the order of their names.
@@ -79,8 +79,10 @@ impl Settings {
             .why_ineffective(self.nodes)
             .or_else(|| fault.why_over_budget(&self.budget))
             .or_else(|| (self.budget.down == 0).then(no_budget));
-        let refuse = |reason| ScheduleError::CannotBite { class: class.to_owned(), reason };
-        reason.map_or(Ok(fault), |reason| Err(refuse(reason)))
+        match reason {
+            Some(reason) => Err(ScheduleError::CannotBite { class: class.to_owned(), reason }),
+            None => Ok(fault),
+        }
     }
 }
 

@@ -29,7 +29,8 @@ impl Span {
     pub(crate) fn of(entry: &Entry, nodes: usize, budget: &Budget) -> Option<Self> {
         let fault = registry::by_name(&entry.fault)?;
         let end = entry.latest_end() + fault.heal_time();
-        let (load, start) = (fault.load(entry, nodes, budget), entry.trigger.earliest());
+        let load = fault.load(entry, nodes, budget);
+        let start = entry.trigger.earliest();
         Some(Self { fault, load, start, counted_end: Counting::Usual.end(entry, fault), end })
     }
 }
@@ -79,10 +80,12 @@ impl BudgetTimeline {
         if new.load == Load::Outage || beside.iter().any(|other| other.load == Load::Outage) {
             return beside.is_empty();
         }
+        // The load rises only when a span starts, so only those times are checked.
         let starts = beside.iter().map(|other| other.start).chain([new.start]);
         starts.filter(|&at| at >= new.start && at < new.counted_end).all(|at| {
             let active = beside.iter().filter(|other| other.start <= at && at < other.counted_end);
-            active.copied().chain([new]).map(|span| span.load.nodes()).sum::<usize>() <= self.down
+            let load: usize = active.copied().chain([new]).map(|span| span.load.nodes()).sum();
+            load <= self.down
         })
     }
 }

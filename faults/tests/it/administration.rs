@@ -9,7 +9,7 @@ use std::future::pending;
 use std::time::Duration;
 
 /// Plays one fault after 1 s, on three nodes with n2 as the leader.
-async fn one(stage: &FakeEnvironment, fault: &str, target: Target) -> Receipt {
+async fn play_fault(stage: &FakeEnvironment, fault: &str, target: Target) -> Receipt {
     one_with(stage, fault, target, Value::Null).await
 }
 
@@ -35,7 +35,7 @@ async fn one_with(stage: &FakeEnvironment, fault: &str, target: Target, how: Val
 #[tokio::test(start_paused = true)]
 async fn a_node_is_replaced_by_another_member() {
     let stage = FakeEnvironment::new(3);
-    let receipt = one(&stage, "membership", Target::Leader).await;
+    let receipt = play_fault(&stage, "membership", Target::Leader).await;
     assert!(receipt.effective, "{}", receipt.reason);
     assert_eq!(receipt.reason, "n2 left as of entry 1; n2, life 2 votes as of entry 3");
     let golden = "0 n2 leads
@@ -54,7 +54,7 @@ async fn a_removal_that_may_have_happened_is_completed_and_does_not_count() {
     let stage = FakeEnvironment::new(3);
     stage.fail("remove", 1);
     stage.fail("admit", 1);
-    let receipt = one(&stage, "membership", Target::Leader).await;
+    let receipt = play_fault(&stage, "membership", Target::Leader).await;
     assert!(
         !receipt.effective && receipt.reason.contains("remove fails here"),
         "{}",
@@ -71,7 +71,7 @@ async fn a_removal_that_may_have_happened_is_completed_and_does_not_count() {
 async fn a_node_that_could_not_be_replaced_is_left_alone() {
     let stage = FakeEnvironment::new(3);
     stage.fail("leave", 9);
-    let receipt = one(&stage, "membership", Target::Leader).await;
+    let receipt = play_fault(&stage, "membership", Target::Leader).await;
     assert!(!receipt.effective && receipt.reason.contains("leave fails here"), "{receipt:?}");
     let log = stage.log_text();
     assert!(["remove", "kill", "replace"].iter().all(|verb| !log.contains(verb)), "{log}");
@@ -80,23 +80,23 @@ async fn a_node_that_could_not_be_replaced_is_left_alone() {
 #[tokio::test(start_paused = true)]
 async fn leadership_moves_to_a_node_that_does_not_lead() {
     let stage = FakeEnvironment::new(3);
-    let receipt = one(&stage, "transfer", Target::Follower).await;
+    let receipt = play_fault(&stage, "transfer", Target::Follower).await;
     assert!(receipt.effective, "{}", receipt.reason);
     assert_ne!(receipt.nodes, [NodeId(2)]);
     let stage = FakeEnvironment::new(3);
     stage.fail("transfer", 1);
-    assert!(!one(&stage, "transfer", Target::Follower).await.effective);
+    assert!(!play_fault(&stage, "transfer", Target::Follower).await.effective);
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_node_without_a_snapshot_spoils_no_other() {
     let stage = FakeEnvironment::new(3);
     stage.fail("snapshot", 1);
-    let receipt = one(&stage, "snapshot", Target::All).await;
+    let receipt = play_fault(&stage, "snapshot", Target::All).await;
     assert!(receipt.effective, "{}", receipt.reason);
     assert_eq!(receipt.evidence["taken"].as_array().unwrap().len(), 2);
     stage.fail("snapshot", 3);
-    assert!(!one(&stage, "snapshot", Target::All).await.effective);
+    assert!(!play_fault(&stage, "snapshot", Target::All).await.effective);
 }
 
 #[tokio::test(start_paused = true)]
@@ -157,7 +157,8 @@ async fn a_change_is_stuck_only_if_the_last_attempt_to_heal_timed_out() {
         how: Value::Null,
         seed: 3,
     };
-    let (stage, schedule) = (FakeEnvironment::new(5), Schedule { entries: vec![entry] });
+    let stage = FakeEnvironment::new(5);
+    let schedule = Schedule { entries: vec![entry] };
     for (verb, times, cause) in [
         ("admit", 2, None),
         ("admit", 3, Some(Cause::MembersUnchanged)),

@@ -31,7 +31,8 @@ async fn a_dead_node_shrinks_faults_or_has_them_skipped() {
     let environment = cluster(5, &[2]);
     let faults = [(1, "kill", "one"), (3, "kill", "minority"), (5, "kill", "all")];
     let receipts = play(&environment, &faults).await;
-    let hit: Vec<_> = receipts.iter().map(|one| (one.nodes.len(), one.effective)).collect();
+    let hit: Vec<_> =
+        receipts.iter().map(|receipt| (receipt.nodes.len(), receipt.effective)).collect();
     assert_eq!(hit, [(1, true), (1, true), (0, false)]);
     let why = "n2 was still down, and the system survives the loss of 2";
     assert_eq!(receipts[1].note, Some(format!("shrunk to 1: {why}")));
@@ -46,7 +47,8 @@ async fn a_node_that_restarts_slowly_counts_until_it_is_back() {
     let faults =
         [(1, "kill", "one"), (5, "partition", "one"), (6, "pause", "one"), (12, "pause", "one")];
     let receipts = play(&environment, &faults).await;
-    let skipped: Vec<bool> = receipts.iter().map(|one| one.reason.starts_with("skipped")).collect();
+    let skipped: Vec<bool> =
+        receipts.iter().map(|receipt| receipt.reason.starts_with("skipped")).collect();
     assert_eq!(skipped, [false, true, true, false]);
     assert_eq!(environment.seen.lock().unwrap().most_down, 1);
 }
@@ -56,7 +58,7 @@ async fn lasting_damage_stays_on_the_same_nodes() {
     let environment = cluster(3, &[]);
     environment.seen.lock().unwrap().damaged = vec![NodeId(3)];
     let faults = [1, 4, 7, 10, 13].map(|at| (at, "bit-flip", "one"));
-    assert!(play(&environment, &faults).await.iter().all(|one| one.nodes == [NodeId(3)]));
+    assert!(play(&environment, &faults).await.iter().all(|receipt| receipt.nodes == [NodeId(3)]));
     let receipts = play(&environment, &[(1, "truncate", "n1")]).await;
     assert_eq!(receipts[0].reason, "skipped: the system survives damage to no further node");
 }

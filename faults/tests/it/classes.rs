@@ -22,7 +22,9 @@ fn every_class_has_its_own_name_and_is_described() {
     ))
     .unwrap();
     for fault in registry::all() {
-        let (name, about, step) = (fault.name(), fault.about(), fault.reproduction_step());
+        let name = fault.name();
+        let about = fault.about();
+        let step = fault.reproduction_step();
         assert_eq!(
             registry::all().iter().filter(|other| other.name() == name).count(),
             1,

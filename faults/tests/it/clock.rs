@@ -140,7 +140,8 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
     let Some((mut reader, clock)) = Reader::start() else { return };
     let original = reader.ask("entry 0");
     for rate_ppm in [400_000, -400_000] {
-        let (began, before) = (Instant::now(), clock.reading());
+        let began = Instant::now();
+        let before = clock.reading();
         clock.set(Skew { step_ms: 0, rate_ppm }).unwrap();
         std::thread::sleep(Duration::from_millis(200));
         for id in [ClockId::CLOCK_REALTIME, ClockId::CLOCK_MONOTONIC, ClockId::CLOCK_BOOTTIME] {
@@ -171,7 +172,8 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
 fn no_thread_sees_time_go_back_or_loses_a_signal_while_the_rate_changes() {
     let Some((mut reader, clock)) = Reader::start() else { return };
     reader.ask("race 2");
-    let (end, mut signals) = (Instant::now() + Duration::from_secs(1), 0);
+    let end = Instant::now() + Duration::from_secs(1);
+    let mut signals = 0;
     for rate_ppm in [-500_000, 500_000, 0].into_iter().cycle() {
         // Real-time signals are queued, so each must arrive.
         // SAFETY: the process is a child that has not been reaped.

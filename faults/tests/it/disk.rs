@@ -23,7 +23,8 @@ enum Action {
 fn draw(random: &mut Random) -> Action {
     let mut below = |bound: u64| random.below(bound);
     let pick = |value: u64| usize::try_from(value).unwrap();
-    let (directory, name) = (pick(below(2)), pick(below(5)));
+    let directory = pick(below(2));
+    let name = pick(below(5));
     // Inodes 1 to 3 are the root and the two directories, so the first file is inode 4.
     let file = 4 + below(8);
     match below(12) {
@@ -112,8 +113,7 @@ impl Oracle {
         for (directory, upto) in self.synced().into_iter().enumerate() {
             image.directory(directory.to_string());
             for (name, file) in &self.names(upto)[directory] {
-                let is_sync =
-                    |action: &Action| matches!(action, Action::SyncFile(one) if one == file);
+                let is_sync = |action: &Action| matches!(action, Action::SyncFile(synced_file) if synced_file == file);
                 let last = self.0.iter().rposition(is_sync).map_or(0, |place| place + 1);
                 image.file(format!("{directory}/{}", NAMES[*name]), self.bytes(*file, last));
             }
@@ -153,14 +153,16 @@ fn after_a_loss_there_is_what_was_synced_and_nothing_else() {
     let mut lost = 0;
     for seed in 0..1500 {
         let mut random = Random::new(seed, 1);
-        let (mut tree, mut oracle) = (tree(Promises::Posix), Oracle::default());
+        let mut tree = tree(Promises::Posix);
+        let mut oracle = Oracle::default();
         for _ in 0..60 {
             let action = draw(&mut random);
             if act(&mut tree, action).is_ok() {
                 oracle.0.push(action);
             }
         }
-        let (names, all) = (oracle.names(oracle.0.len()), oracle.0.len());
+        let names = oracle.names(oracle.0.len());
+        let all = oracle.0.len();
         for (directory, names) in names.iter().enumerate() {
             for (name, file) in names {
                 let inode = tree.lookup(directory as u64 + 2, NAMES[*name]).unwrap();
@@ -193,7 +195,8 @@ fn half_written() -> Tree {
 #[test]
 fn a_torn_write_is_cut_between_sectors_or_pages() {
     for (torn, unit) in [(Torn::Sectors, 512), (Torn::Pages, 4096), (Torn::Subset, 512)] {
-        let (mut prefixes, mut sizes) = (0, std::collections::BTreeSet::new());
+        let mut prefixes = 0;
+        let mut sizes = std::collections::BTreeSet::new();
         for seed in 0..200 {
             let mut tree = half_written();
             let lost = tree.lose(torn, &mut Random::new(seed, 1));
@@ -256,7 +259,8 @@ fn written(steps: &[Step]) -> Vec<u8> {
 /// Returns the number of steps up to the last sync that persisted this page. Only the first sync after a write to the
 /// page can persist it, and only if that sync succeeds.
 fn on_disk(steps: &[Step], page: usize) -> usize {
-    let (mut is_dirty, mut last) = (false, 0);
+    let mut is_dirty = false;
+    let mut last = 0;
     for (place, step) in steps.iter().enumerate() {
         match *step {
             Step::Write { offset, length, .. } => {
@@ -328,8 +332,8 @@ fn outcomes(promises: Promises, steps: impl Fn(&mut Tree, u64)) -> BTreeMap<Stri
     steps(&mut tree, file);
     let mut outcomes = BTreeMap::new();
     for seed in 0..1000 {
-        let (mut tree, torn) =
-            (tree.clone(), [Torn::Nothing, Torn::Sectors, Torn::Pages, Torn::Subset]);
+        let mut tree = tree.clone();
+        let torn = [Torn::Nothing, Torn::Sectors, Torn::Pages, Torn::Subset];
         tree.lose(torn[seed % 4], &mut Random::new(seed as u64, 1));
         let bytes =
             tree.lookup(2, "a").map_or(b"gone".to_vec(), |file| tree.read(file, 0, 99).unwrap());
@@ -450,8 +454,8 @@ fn no_power_loss_drops_or_doubles_a_file_that_was_moved() {
         tree.sync_all();
         let mut directories = vec![2, 3];
         for step in 0..8 {
-            let (to, name) =
-                (directories[random.below(directories.len() as u64) as usize], step.to_string());
+            let to = directories[random.below(directories.len() as u64) as usize];
+            let name = step.to_string();
             if random.chance(25) {
                 directories.push(tree.make_directory(to, &name, 0o755).unwrap());
             } else {
@@ -461,7 +465,8 @@ fn no_power_loss_drops_or_doubles_a_file_that_was_moved() {
             }
         }
         tree.lose(Torn::Subset, &mut random);
-        let (mut next, mut found) = (vec![ROOT], Vec::new());
+        let mut next = vec![ROOT];
+        let mut found = Vec::new();
         while let Some(inode) = next.pop() {
             match tree.entries(inode) {
                 Ok(entries) => next.extend(entries.into_iter().map(|(_, inode)| inode)),
@@ -532,7 +537,8 @@ fn a_page_never_goes_back_to_before_the_sync_of_its_range() {
         let mut tree = tree(if seed % 2 == 0 { Promises::Posix } else { Promises::Ext4 });
         let file = tree.create(2, "a", 0o644).unwrap();
         tree.sync_all();
-        let (mut synced, mut latest) = ([0; PAGES], [0; PAGES]);
+        let mut synced = [0; PAGES];
+        let mut latest = [0; PAGES];
         for value in 1..20 {
             let page = random.below(PAGES as u64) as usize;
             tree.write(file, (page * PAGE) as u64, &[value]).unwrap();

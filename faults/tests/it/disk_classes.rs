@@ -142,7 +142,9 @@ fn full_disks_are_full_together_and_for_long_enough() {
         let entries = schedule(&settings).unwrap().entries;
         entries.into_iter().filter(|entry| entry.fault == "disk-full").collect::<Vec<Entry>>()
     };
-    let (mut drawn, mut all, mut crash) = (0, 0, 0);
+    let mut drawn = 0;
+    let mut all = 0;
+    let mut crash = 0;
     for seed in 0..100 {
         for entry in full(&["disk-full"], 120, seed) {
             drawn += 1;
@@ -213,7 +215,8 @@ async fn a_power_loss_waits_for_its_crash_point_but_not_for_ever() {
 #[tokio::test(start_paused = true)]
 async fn a_disk_error_can_fail_every_sync_or_that_of_a_new_file() {
     for (syncs, command) in [("every", "FailEverySync"), ("new-file", "FailNewFileSync")] {
-        let (stage, how) = (FakeEnvironment::new(1), json!({ "syncs": syncs }));
+        let stage = FakeEnvironment::new(1);
+        let how = json!({ "syncs": syncs });
         play(&stage, Entry { how, ..entry("disk-error", Target::One) }).await;
         assert_eq!(asked(&stage)[1], format!("tell n1 {command}"));
     }
@@ -221,7 +224,8 @@ async fn a_disk_error_can_fail_every_sync_or_that_of_a_new_file() {
 
 #[tokio::test(start_paused = true)]
 async fn the_pages_of_a_failed_sync_can_stay_cached_across_the_restart() {
-    let (stage, how) = (FakeEnvironment::new(1), json!({ "stays_cached": true }));
+    let stage = FakeEnvironment::new(1);
+    let how = json!({ "stays_cached": true });
     play(&stage, Entry { how, ..entry("disk-error", Target::One) }).await;
     assert_eq!(asked(&stage)[2..5], ["tell n1 Heal", "kill n1", "restart n1"]);
 }

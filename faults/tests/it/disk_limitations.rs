@@ -156,7 +156,8 @@ fn a_sparse_file_of_a_terabyte_is_read_back_and_copied() {
         let calls = "os.ftruncate(file, 1 << 40); os.pwrite(file, b'far', 1 << 39); os.fsync(file)";
         let Some(mut mounted) = run_node(calls) else { return };
         let digest = mounted.tell(LOSE).unwrap().digest;
-        let (image, copy) = (Image::of(&mounted.path("")).unwrap(), tempfile::tempdir().unwrap());
+        let image = Image::of(&mounted.path("")).unwrap();
+        let copy = tempfile::tempdir().unwrap();
         assert_eq!(digest, Some(image.digest()));
         image.write(copy.path()).unwrap();
         assert!(Image::of(copy.path()).unwrap() == image);

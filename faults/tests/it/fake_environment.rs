@@ -384,7 +384,8 @@ impl Environment for FakeEnvironment {
     }
 
     fn new_log_lines(&self, node: NodeId) -> Vec<String> {
-        let (mut seen, now) = (self.seen.lock().unwrap(), self.now().0 / 1_000_000);
+        let mut seen = self.seen.lock().unwrap();
+        let now = self.now().0 / 1_000_000;
         let lines = seen.lines.extract_if(.., |(time, of, _)| *time <= now && *of == node.0);
         lines.map(|(.., line)| line.to_owned()).collect()
     }
@@ -478,20 +479,22 @@ impl Disks for FakeEnvironment {
             self.log(format!("tell {node} {order:?}"));
             self.refuses("tell")?;
             let mut seen = self.seen.lock().unwrap();
-            let one = u64::from(!seen.idle_disks);
+            let increment = u64::from(!seen.idle_disks);
             let dead = seen.down.contains(&node);
             let figures = seen.figures.entry(node).or_default();
             let before = *figures;
             match order {
                 DiskCommand::FailSync
                 | DiskCommand::FailEverySync
-                | DiskCommand::FailNewFileSync => figures.failed_syncs += one,
-                DiskCommand::Fill => figures.refused += one,
-                DiskCommand::Slow { .. } => figures.slow_syncs += one,
-                DiskCommand::Hang | DiskCommand::HangAfterRename { .. } => figures.held += one,
+                | DiskCommand::FailNewFileSync => figures.failed_syncs += increment,
+                DiskCommand::Fill => figures.refused += increment,
+                DiskCommand::Slow { .. } => figures.slow_syncs += increment,
+                DiskCommand::Hang | DiskCommand::HangAfterRename { .. } => {
+                    figures.held += increment
+                }
                 DiskCommand::Lose { .. } => {
                     assert!(dead, "the disk of {node} lost something under a living process");
-                    let lost = Some(LostData { bytes: 100 * one, ..LostData::default() });
+                    let lost = Some(LostData { bytes: 100 * increment, ..LostData::default() });
                     let digest = Some(7);
                     return Ok(DiskReply { figures: before, lost, digest, read_back: digest });
                 }

@@ -47,7 +47,8 @@ async fn write_pattern(
 }
 
 async fn read_pattern(mut from: tokio::net::tcp::OwnedReadHalf) -> usize {
-    let (mut got, mut buffer) = (0, vec![0; 100_000]);
+    let mut got = 0;
+    let mut buffer = vec![0; 100_000];
     loop {
         let read = soon("bytes", from.read(&mut buffer)).await.unwrap();
         if read == 0 {
@@ -90,7 +91,8 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
         }
         let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
         for link in links {
-            let (before, after) = (before.counters[&link], after.counters[&link]);
+            let before = before.counters[&link];
+            let after = after.counters[&link];
             assert_eq!(before.forwarded_bytes, after.forwarded_bytes, "cycle {cycle}, {link}");
             assert_eq!(before.ends, after.ends, "cycle {cycle}, {link}");
             held_bytes += after.read_bytes - before.read_bytes;

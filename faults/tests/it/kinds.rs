@@ -17,7 +17,9 @@ fn cluster() -> FakeEnvironment {
 }
 
 async fn play(environment: &FakeEnvironment, mut entry: Value, seed: u64) -> Receipt {
-    (entry["id"], entry["seed"], entry["duration_ms"]) = (json!(1), json!(seed), json!(100));
+    entry["id"] = json!(1);
+    entry["seed"] = json!(seed);
+    entry["duration_ms"] = json!(100);
     entry["trigger"] = json!({ "at": { "ms": 0 } });
     let schedule = Schedule { entries: vec![serde_json::from_value(entry).unwrap()] };
     Nemesis::play(&schedule, environment, pending()).await.receipts.remove(0)

@@ -16,7 +16,8 @@ pub(crate) const QUIET: Duration = Duration::from_millis(150);
 
 /// Waits for at most [`LIMIT`] of real time, because the timers of the proxy and of the kernel are never simulated.
 pub(crate) async fn soon<T>(what: &str, doing: impl Future<Output = T>) -> T {
-    let (start, mut doing) = (Instant::now(), std::pin::pin!(doing));
+    let start = Instant::now();
+    let mut doing = std::pin::pin!(doing);
     loop {
         match tokio::time::timeout(LIMIT, &mut doing).await {
             Ok(done) => return done,

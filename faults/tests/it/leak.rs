@@ -80,7 +80,8 @@ async fn visit(address: SocketAddr, seed: u64) {
 async fn host(listener: TcpListener) {
     let mut random = Random::new(5, 5);
     while let Ok((mut stream, _)) = listener.accept().await {
-        let (answer, wait) = (random.chance(50), random.below(10));
+        let answer = random.chance(50);
+        let wait = random.below(10);
         tokio::spawn(async move {
             if answer {
                 let _ = stream.write_all(b"hello").await;
@@ -111,7 +112,7 @@ async fn no_descriptor_is_left_behind() {
         let links = [Link::new(nodes[0], nodes[1]), Link::new(nodes[1], nodes[0])];
         let links: Vec<Link> = links.into_iter().filter(|_| random.chance(40)).collect();
         proxies.apply(NetworkPlan::hold(links, heal)).await.unwrap();
-        proxies.set_upstream(nodes[1], upstream.filter(|_| round % 7 != 3));
+        proxies.set_upstream(nodes[1], if round % 7 == 3 { None } else { upstream });
         let visits: Vec<_> =
             (0..EACH).map(|i| tokio::spawn(visit(address, round * EACH + i))).collect();
         for visit in visits {

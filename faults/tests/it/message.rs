@@ -135,7 +135,8 @@ async fn delays_reorder_what_is_sent_and_lose_nothing() {
     assert_eq!(soon("a count", caller.count(numbered(100))).await.unwrap(), 100);
     let counts = end(&stand);
     let mut seen = stand.seen();
-    let (mut overtaken, mut highest) = (0, None);
+    let mut overtaken = 0;
+    let mut highest = None;
     for message in &seen {
         overtaken += u64::from(highest.as_ref().is_some_and(|highest| message < highest));
         highest = highest.max(Some(message.clone()));
@@ -189,7 +190,8 @@ async fn old_messages_are_sent_again_into_streams_and_as_calls() {
 
 #[tokio::test]
 async fn a_held_link_holds_what_a_relay_kept_back() {
-    let (one, two) = (NodeId(1), NodeId(2));
+    let one = NodeId(1);
+    let two = NodeId(2);
     let proxies = Proxies::start(&[one, two]).unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();
@@ -251,7 +253,8 @@ async fn a_rule_begins_and_ends_and_counts_only_if_something_came_of_it() {
 #[test]
 fn every_drawn_rule_passes_the_check_of_written_ones() {
     let fault = registry::by_name("message").unwrap();
-    let (budget, mut entries) = (Budget::majority(5), 0);
+    let budget = Budget::majority(5);
+    let mut entries = 0;
     for seed in 0..50 {
         let drawn =
             schedule(&Settings::new(&["message"], 5, Duration::from_secs(60), seed)).unwrap();
@@ -276,7 +279,8 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
 async fn a_caller_is_disconnected_without_a_drain_if_the_target_dies_during_a_call() {
     simulate_time!();
     let listen = || tokio::net::TcpListener::bind("127.0.0.1:0");
-    let (front, back) = (listen().await.unwrap(), listen().await.unwrap());
+    let front = listen().await.unwrap();
+    let back = listen().await.unwrap();
     let server = back.local_addr().unwrap();
     let stand = RelayedEcho::in_front_of(front.local_addr().unwrap(), back);
     // Aborting this task closes the relay's connection, as the death of the target would.

@@ -77,9 +77,10 @@ async fn run(seed: u64, replayed: Vec<Schedule>) -> MomentLog {
     environment.moments.as_ref().unwrap().lock().unwrap().replayed = replayed;
     let mut settings = Settings::new(&["pause", "partition"], 3, Duration::from_secs(120), seed);
     settings.budget = Budget { down: 1, crash: 1, ..Budget::default() };
-    let (rounds, mut playback) =
-        (Round::draw(&settings, &RoundOptions::default()).unwrap(), Playback::default());
-    (playback.strikes_moments, playback.election) = (true, Some(Duration::from_millis(100)));
+    let rounds = Round::draw(&settings, &RoundOptions::default()).unwrap();
+    let mut playback = Playback::default();
+    playback.strikes_moments = true;
+    playback.election = Some(Duration::from_millis(100));
 
     Nemesis::play_drawn(&rounds, &settings, playback, &environment, |_| pending(), pending()).await;
     environment.moments.unwrap().into_inner().unwrap()
@@ -109,21 +110,26 @@ async fn a_run_strikes_every_moment_and_a_replay_repeats_them() {
 /// Makes nodes log what they do only in rare states: in a snapshot, when the leader is paused, and on their return from
 /// a partition of more than 12 s.
 async fn log_rare_states(environment: &FakeEnvironment) {
-    let (mut events, mut receipts) = (0, 0);
+    let mut events = 0;
+    let mut receipts = 0;
     loop {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        let (mut seen, mut lines) = (environment.seen.lock().unwrap(), Vec::new());
+        let mut seen = environment.seen.lock().unwrap();
+        let mut lines = Vec::new();
         let soon = environment.now().0 / 1_000_000 + 60;
-        for (class, event) in seen.events[events..].iter().filter(|one| one.1["phase"] == "start") {
+        for (class, event) in
+            seen.events[events..].iter().filter(|event| event.1["phase"] == "start")
+        {
             for node in serde_json::from_value::<Vec<NodeId>>(event["nodes"].clone()).unwrap() {
                 lines.extend((class == "snapshot").then_some((soon, node.0, "compacting")));
                 let is_missed = class == "pause" && event["target"] == "leader";
                 lines.extend(is_missed.then_some((soon, node.0 % 3 + 1, "campaigning")));
             }
         }
-        let returns = seen.receipts[receipts..].iter().filter(|one| seconds(one) > 12.0);
-        lines.extend(returns.map(|one| (soon, one.nodes[0].0, "installing")));
-        (events, receipts) = (seen.events.len(), seen.receipts.len());
+        let returns = seen.receipts[receipts..].iter().filter(|receipt| seconds(receipt) > 12.0);
+        lines.extend(returns.map(|receipt| (soon, receipt.nodes[0].0, "installing")));
+        events = seen.events.len();
+        receipts = seen.receipts.len();
         seen.lines.extend(lines);
     }
 }
@@ -153,9 +159,11 @@ async fn explore_without(
     let classes = ["kill", "partition", "pause", "snapshot", "transfer"];
     let mut settings = Settings::new(&classes, 3, Duration::from_secs(900), seed);
     settings.budget.crash = crash;
-    let (mut options, mut playback) = (RoundOptions::default(), Playback::default());
+    let mut options = RoundOptions::default();
+    let mut playback = Playback::default();
     options.election = Some(Duration::from_millis(500));
-    (playback.strikes_moments, playback.explores) = (true, true);
+    playback.strikes_moments = true;
+    playback.explores = true;
     playback.election = options.election;
     let rounds = Round::draw(&settings, &options).unwrap();
     let played = tokio::select! {
@@ -173,7 +181,7 @@ fn is_struck_at(receipt: &Receipt, line: &str) -> bool {
 #[tokio::test(start_paused = true)]
 async fn an_absence_grows_until_the_return_differs_which_is_struck_and_then_leads() {
     let (_, receipts) = explore(3, Vec::new()).await;
-    let struck = receipts.iter().position(|one| is_struck_at(one, "installing")).unwrap();
+    let struck = receipts.iter().position(|receipt| is_struck_at(receipt, "installing")).unwrap();
     let [absence, crash, next] = &receipts[struck - 1..struck + 2] else { unreachable!() };
     assert!((12.0..24.0).contains(&seconds(absence)), "{absence:?}");
     assert_eq!([&absence.nodes, &next.nodes], [&crash.nodes; 2]);
@@ -184,7 +192,7 @@ async fn an_absence_grows_until_the_return_differs_which_is_struck_and_then_lead
 async fn maintenance_and_elections_are_struck_only_within_the_claim() {
     for crash in [1, 3] {
         let (environment, receipts) = explore_without(&[], crash, Vec::new()).await;
-        let count = |line| receipts.iter().filter(|one| is_struck_at(one, line)).count();
+        let count = |line| receipts.iter().filter(|receipt| is_struck_at(receipt, line)).count();
         assert!(count("compacting") > 10, "{}", count("compacting"));
         assert_eq!(count("campaigning") > 0, crash == 3);
         assert_eq!(environment.seen.lock().unwrap().most_down > 1, crash == 3);
@@ -194,19 +202,20 @@ async fn maintenance_and_elections_are_struck_only_within_the_claim() {
 #[tokio::test(start_paused = true)]
 async fn an_outdated_node_meets_a_restarted_one_without_the_leader() {
     let (_, receipts) = explore(3, Vec::new()).await;
-    let is_transfer = |one: &&Receipt| one.fault == "transfer" && one.effective;
-    let is_named = |one: &Receipt| one.fault == "kill" && matches!(one.target, Target::Node(_));
+    let is_transfer = |receipt: &&Receipt| receipt.fault == "transfer" && receipt.effective;
+    let is_named =
+        |receipt: &Receipt| receipt.fault == "kill" && matches!(receipt.target, Target::Node(_));
     let swaps = Vec::from_iter(
-        receipts.split(|one| !is_named(one)).filter(|all| matches!(all.len(), 3 | 5)),
+        receipts.split(|receipt| !is_named(receipt)).filter(|all| matches!(all.len(), 3 | 5)),
     );
     assert!([3, 5].iter().all(|kills| swaps.iter().any(|swap| swap.len() == *kills)));
     for swap in swaps {
         let [outdated, .., leader, witness] = swap else { unreachable!() };
-        let transfer = receipts.iter().filter(is_transfer).rfind(|one| one.id < leader.id);
-        assert_eq!(leader.nodes[0], transfer.map_or(NodeId(1), |one| one.nodes[0]));
-        assert!(swap.iter().all(|one| one.effective), "{swap:?}");
-        let down = [outdated, witness, leader].map(|one| Some(one.injected));
-        let up = [outdated, witness, leader].map(|one| one.healed);
+        let transfer = receipts.iter().filter(is_transfer).rfind(|receipt| receipt.id < leader.id);
+        assert_eq!(leader.nodes[0], transfer.map_or(NodeId(1), |receipt| receipt.nodes[0]));
+        assert!(swap.iter().all(|receipt| receipt.effective), "{swap:?}");
+        let down = [outdated, witness, leader].map(|receipt| Some(receipt.injected));
+        let up = [outdated, witness, leader].map(|receipt| receipt.healed);
         assert!([down, up].concat().is_sorted_by(|a, b| a < b), "{swap:?}");
     }
 }
@@ -217,18 +226,21 @@ async fn a_replay_repeats_all_rounds_and_loads_of_an_exploration() {
     let recorded = first.moments.as_ref().unwrap().lock().unwrap().strikes.clone();
     let (second, again) = explore(3, recorded).await;
     let by_clock = |receipts: &[Receipt]| {
-        let faults = receipts.iter().filter(|one| one.strike().is_none()).take(200);
-        Vec::from_iter(faults.map(|one| (one.fault.clone(), one.target, one.how.clone())))
+        let faults = receipts.iter().filter(|receipt| receipt.strike().is_none()).take(200);
+        Vec::from_iter(
+            faults.map(|receipt| (receipt.fault.clone(), receipt.target, receipt.how.clone())),
+        )
     };
     assert_eq!(by_clock(&receipts), by_clock(&again));
     for (environment, receipts) in [(first, receipts), (second, again)] {
         let loads = environment.seen.into_inner().unwrap().loads;
         assert_eq!(loads.last().unwrap().1, LoadChange::default());
         let has_stretch = loads.windows(2).any(|pair| {
-            let ((from, load), (to, _)) = (pair[0], pair[1]);
+            let (from, load) = pair[0];
+            let (to, _) = pair[1];
             (load.mix, load.speedup.get()) == (LoadMix::Contention, 10)
                 && to.as_seconds() - from.as_seconds() > 9.0
-                && receipts.iter().all(|one| !(from..to).contains(&one.injected))
+                && receipts.iter().all(|receipt| !(from..to).contains(&receipt.injected))
         });
         assert!(has_stretch);
     }

@@ -128,10 +128,10 @@ fn a_mounted_disk_loses_what_was_not_synced_and_a_process_reads_the_rest() {
         let image = Image::of(&root).unwrap();
         assert_eq!(answer.digest, Some(image.digest()));
         let mut left = Image::default();
-        let mut one = vec![1; 10_000];
-        left.file("two".to_owned(), one.clone());
-        one[4000..4100].fill(2);
-        left.file("one".to_owned(), one);
+        let mut content = vec![1; 10_000];
+        left.file("two".to_owned(), content.clone());
+        content[4000..4100].fill(2);
+        left.file("one".to_owned(), content);
         left.directory("sub".to_owned());
         assert_eq!(image, left, "the name in `sub` was not synced, nor the rename");
         let lost = answer.lost.unwrap();

@@ -55,7 +55,8 @@ async fn a_quiet_period_heals_faults_and_leaves_out_those_that_become_due() {
             stage.seen.lock().unwrap().quiet.send_replace(is_quiet);
         }
     });
-    let healed = played.receipts.iter().map(|one| (one.id, one.healed.unwrap().0 / 100_000_000));
+    let healed =
+        played.receipts.iter().map(|receipt| (receipt.id, receipt.healed.unwrap().0 / 100_000_000));
     assert_eq!(Vec::from_iter(healed), [(1, 3), (3, 29)]);
 }
 
@@ -205,7 +206,7 @@ async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
         assert!(slow.windows(2).all(|pair| lasted(pair[1]) >= lasted(pair[0])), "{slow:?}");
         assert!(last.healed.unwrap().0 < 20_000_000_000, "{slow:?}");
         let ids: Vec<u64> = played.receipts.iter().map(|receipt| receipt.id).collect();
-        assert!(ids.is_sorted_by(|one, next| one < next), "{ids:?}");
+        assert!(ids.is_sorted_by(|id, next| id < next), "{ids:?}");
         assert!(stage.seen.lock().unwrap().most_down <= 2);
         let kill = played.receipts.iter().find(|receipt| receipt.fault == "kill").unwrap();
         let beside = slow.iter().filter(|slow| {
@@ -228,9 +229,11 @@ async fn repeats_try_the_leader_and_then_each_node_in_place_of_tested_faults() {
     let stage = FakeEnvironment::new(3);
     stage.lead(3);
     stage.seen.lock().unwrap().idle_disks = true;
-    let (schedule, budget) = (schedule_of(entries), Budget::majority(3));
+    let schedule = schedule_of(entries);
+    let budget = Budget::majority(3);
     let played = Nemesis::play_repeating(&schedule, &budget, &stage, pending()).await;
-    let of = |class: &'static str| played.receipts.iter().filter(move |one| one.fault == class);
+    let of =
+        |class: &'static str| played.receipts.iter().filter(move |receipt| receipt.fault == class);
     let hit: Vec<u16> = of("disk-slow").map(|receipt| receipt.nodes[0].0).take(3).collect();
     assert_eq!(hit, [2, 3, 1]);
     assert_eq!(of("disk-slow").nth(1).unwrap().target, Target::Leader);
@@ -335,7 +338,8 @@ async fn a_node_that_did_not_come_back_is_chosen_by_nobody() {
         entry(2, "pause", at(5000), 500, Target::All),
     ]);
     let played = play(&stage, &schedule).await;
-    let (lost, others) = (&played.receipts[0].nodes, &played.receipts[1].nodes);
+    let lost = &played.receipts[0].nodes;
+    let others = &played.receipts[1].nodes;
     assert_eq!((lost.len(), others.len()), (1, 2), "{played:?}");
     assert!(!others.contains(&lost[0]), "{played:?}");
 }

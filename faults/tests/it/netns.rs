@@ -425,7 +425,8 @@ fn program() {
         let mut kept: BTreeMap<String, Vec<TcpStream>> = BTreeMap::new();
         while let Ok(Some(order)) = orders.next_line().await {
             let words: Vec<&str> = order.split(' ').collect();
-            let (target, wait) = (words[1].to_owned(), words.last().unwrap().parse().unwrap());
+            let target = words[1].to_owned();
+            let wait = words.last().unwrap().parse().unwrap();
             let streams: Vec<Option<TcpStream>> = match words[0] {
                 "again" => kept.remove(&target).unwrap_or_default().into_iter().map(Some).collect(),
                 _ => (0..words[2].parse().unwrap()).map(|_| None).collect(),

@@ -70,7 +70,8 @@ async fn a_flap_is_held_and_released_over_and_over() {
     let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { dialler, mut target } = wires.lab.pair(2, 1).await;
     let flap = || ("flap", Some(Heal::Deliver), json!({"held_ms": 40, "free_ms": 20}));
-    let (start, mut sent) = (std::time::Instant::now(), 0);
+    let start = std::time::Instant::now();
+    let mut sent = 0;
     let counters = || wires.lab.counters(2, 1);
     let tried = prolong(|| {
         sent += dialler.try_write(b"beat").unwrap();

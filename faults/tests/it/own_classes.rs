@@ -56,7 +56,7 @@ fn own_classes_are_drawn_and_bring_the_recipes_of_their_names() {
         let has = |wanted: &[&str]| {
             rounds
                 .iter()
-                .any(|round| wanted.iter().all(|one| round.schedule.classes().contains(one)))
+                .any(|round| wanted.iter().all(|class| round.schedule.classes().contains(class)))
         };
         assert!(names.iter().all(|name| has(&[name])), "seed {seed}");
         assert!(has(&["membership", "partition"]), "seed {seed}");
@@ -107,7 +107,8 @@ async fn a_wiped_node_counts_as_lost_until_it_has_caught_up() {
         (9000, "compact", "n3"),
         (12000, "kill", "n1"),
     ];
-    let effects = Vec::from_iter(play(&environment, &faults).await.iter().map(|one| one.effective));
+    let effects =
+        Vec::from_iter(play(&environment, &faults).await.iter().map(|receipt| receipt.effective));
     assert_eq!(effects, [true, false, true, false, false, true, true]);
 }
 

@@ -50,7 +50,8 @@ async fn jitter_is_between_nothing_and_what_was_asked_and_keeps_the_order() {
     let late = lateness(&mut pair, 30).await;
     assert!(late[0] >= ms(5), "{late:?}");
     assert!(late[29] > late[0] + ms(5), "it is not always the same: {late:?}");
-    let (read, write) = (&mut pair.target, &mut pair.dialler);
+    let read = &mut pair.target;
+    let write = &mut pair.dialler;
     let send = async {
         for number in 0..200_u64 {
             write.write_u64(number).await.unwrap();

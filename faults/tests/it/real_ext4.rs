@@ -57,8 +57,11 @@ enum Step {
 
 fn draw(random: &mut Random, value: u8) -> Step {
     let mut pick = |names: &[&'static str]| names[random.below(names.len() as u64) as usize];
-    let (file, other, directory) = (pick(&FILES), pick(&FILES), pick(&DIRECTORIES));
-    let (longest, place) = (if random.chance(30) { 6000 } else { 300 }, random.below(9000));
+    let file = pick(&FILES);
+    let other = pick(&FILES);
+    let directory = pick(&DIRECTORIES);
+    let longest = if random.chance(30) { 6000 } else { 300 };
+    let place = random.below(9000);
     let length = 1 + random.below(longest) as usize;
     let write = |truncates, offset| Step::Write { file, truncates, offset, length, value };
     let steps = [
@@ -285,7 +288,9 @@ fn with_ext4(test: impl FnOnce(Ext4) + Send + 'static) {
 fn both_models_can_leave_whatever_real_ext4_leaves() {
     with_ext4(|disk| {
         let sequences = std::env::var("EXT4_SEQUENCES").map_or(20, |count| count.parse().unwrap());
-        let (mut between, mut most, mut missing) = (0, 0, Vec::new());
+        let mut between = 0;
+        let mut most = 0;
+        let mut missing = Vec::new();
         for seed in 0..sequences {
             let root = disk.mount_point.join("root");
             let (steps, trees) = play(&root, seed);

@@ -82,7 +82,9 @@ async fn a_round_waits_until_the_cluster_has_recovered() {
     let environment = FakeEnvironment::new(3);
     environment.seen.lock().unwrap().recovery = Duration::from_secs(8);
     let receipts = play(&[round("kill"), round("pause")], &environment).await;
-    let text = |one: &Receipt| format!("{} {} {:.0}", one.id, one.fault, one.injected.as_seconds());
+    let text = |receipt: &Receipt| {
+        format!("{} {} {:.0}", receipt.id, receipt.fault, receipt.injected.as_seconds())
+    };
     let played: Vec<String> = receipts.iter().map(text).collect();
     assert_eq!(played, ["1 kill 8", "2 pause 17", "3 kill 26"]);
 }
@@ -138,10 +140,12 @@ async fn play_paced(
     let settings = Settings::new(classes, 3, Duration::from_secs(60), 1);
     let budget = Budget { crash: 1, ..settings.budget };
     let settings = Settings { budget, ..settings };
-    let (environment, failovers) = (FakeEnvironment::new(3), AtomicU16::new(0));
+    let environment = FakeEnvironment::new(3);
+    let failovers = AtomicU16::new(0);
     environment.seen.lock().unwrap().recovery = Duration::from_millis(500);
     let await_takeover = |node: NodeId| -> BoxFuture<'_, Option<Duration>> {
-        let (failovers, leader) = (&failovers, 1 + (2 + failovers.load(Relaxed) * 2) % 3);
+        let failovers = &failovers;
+        let leader = 1 + (2 + failovers.load(Relaxed) * 2) % 3;
         Box::pin(async move {
             match leadership {
                 Leadership::MovesAfter(time) if node.0 == leader => {
@@ -154,7 +158,8 @@ async fn play_paced(
             }
         })
     };
-    let (rounds, end) = (Round::paced(&settings).unwrap(), sleep(settings.work));
+    let rounds = Round::paced(&settings).unwrap();
+    let end = sleep(settings.work);
     let played =
         Nemesis::play_paced(&rounds, &settings, stated, &environment, await_takeover, end).await;
     (played.receipts, failovers.load(Relaxed))
@@ -171,12 +176,16 @@ async fn a_hidden_leader_is_found_and_cut_off_until_it_is_replaced() {
         let (receipts, failovers) = play_paced(&["partition", "pause"], None, leadership).await;
         let first: Vec<String> = receipts[..3]
             .iter()
-            .map(|one| format!("{} {:.1}", one.nodes[0], seconds(one)))
+            .map(|receipt| format!("{} {:.1}", receipt.nodes[0], seconds(receipt)))
             .collect();
         assert_eq!(first, ["n1 0.2", "n2 0.2", &format!("n3 {}.5", failover + 2)]);
         assert!(failovers >= least, "{failovers} failovers of {failover} s");
-        assert!(receipts.iter().any(|one| one.fault == "pause" && seconds(one) > failover as f64));
-        assert!(receipts.iter().all(|one| one.healed.unwrap().as_seconds() < 59.9));
+        assert!(
+            receipts
+                .iter()
+                .any(|receipt| receipt.fault == "pause" && seconds(receipt) > failover as f64)
+        );
+        assert!(receipts.iter().all(|receipt| receipt.healed.unwrap().as_seconds() < 59.9));
     }
 }
 
@@ -184,18 +193,18 @@ async fn a_hidden_leader_is_found_and_cut_off_until_it_is_replaced() {
 async fn faults_become_shorter_for_a_fast_system() {
     let leadership = Leadership::MovesAfter(Duration::from_millis(100));
     let (receipts, _) = play_paced(&["partition"], None, leadership).await;
-    assert!(receipts.len() > 50 && receipts.iter().all(|one| seconds(one) < 0.7));
+    assert!(receipts.len() > 50 && receipts.iter().all(|receipt| seconds(receipt) < 0.7));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_search_for_a_failover_ends_if_there_is_none() {
     let (receipts, _) = play_paced(&["partition"], None, Leadership::Fixed).await;
-    assert_eq!(receipts.iter().filter(|one| seconds(one) > 10.0).count(), 1);
+    assert_eq!(receipts.iter().filter(|receipt| seconds(receipt) > 10.0).count(), 1);
     assert!(receipts.len() > 10);
     let stated = Some(Duration::from_secs(4));
     let (receipts, _) = play_paced(&["partition"], stated, Leadership::Absent).await;
     let first: Vec<String> =
-        receipts[..4].iter().map(|one| format!("{:.1}", seconds(one))).collect();
+        receipts[..4].iter().map(|receipt| format!("{:.1}", seconds(receipt))).collect();
     assert_eq!(first, ["4.2", "0.2", "0.2", "5.9"], "then the stated time counts");
 }
 
@@ -204,10 +213,11 @@ fn paced_rounds_play_every_class_first_and_restart_nodes_last() {
     let classes = ["kill", "partition", "pause", "power-loss", "slow"];
     for seed in 0..10 {
         let rounds = Round::paced(&Settings::new(&classes, 5, WORK, seed)).unwrap();
-        let first: Vec<&str> = rounds[..6].iter().flat_map(|one| one.schedule.classes()).collect();
+        let first: Vec<&str> =
+            rounds[..6].iter().flat_map(|round| round.schedule.classes()).collect();
         assert_eq!(first[..2], ["partition"; 2]);
         let sorted =
-            |classes: &[&str]| BTreeSet::from_iter(classes.iter().map(|&one| one.to_owned()));
+            |classes: &[&str]| BTreeSet::from_iter(classes.iter().map(|&class| class.to_owned()));
         assert_eq!(sorted(&first[2..4]), sorted(&["pause", "slow"]));
         assert_eq!(sorted(&first[4..]), sorted(&["kill", "power-loss"]));
     }
@@ -224,10 +234,10 @@ fn a_paced_round_stays_within_the_budget_however_slow_a_restart_is() {
         for round in Round::paced(&settings).unwrap() {
             let entries = &round.schedule.entries;
             combined += usize::from(entries.len() > 1);
-            assert!(entries.iter().all(|one| one.shape.is_some() || one.target.size(5) == 1));
-            for kill in entries.iter().filter(|one| one.fault == "kill") {
+            assert!(entries.iter().all(|entry| entry.shape.is_some() || entry.target.size(5) == 1));
+            for kill in entries.iter().filter(|entry| entry.fault == "kill") {
                 let is_later =
-                    |one: &&faults::Entry| one.trigger.earliest() > kill.trigger.earliest();
+                    |entry: &&faults::Entry| entry.trigger.earliest() > kill.trigger.earliest();
                 assert_eq!(entries.iter().find(is_later), None, "{round:?}");
             }
         }
@@ -286,32 +296,39 @@ async fn every_named_class_has_its_turn_in_a_short_run_if_the_cluster_recovers()
         [(2, 100, true, 3), (3, 0, false, 3), (5, 1500, true, 2), (8, 2500, false, 2)]
     {
         let settings = Settings::new(&classes, 3, Duration::from_secs(seconds), 1);
-        let (mut options, mut playback) = (RoundOptions::default(), Playback::default());
+        let mut options = RoundOptions::default();
+        let mut playback = Playback::default();
         options.election = (!is_scaled).then_some(Duration::from_millis(300));
-        (playback.is_scaled, playback.fits_classes) = (is_scaled, true);
-        let (rounds, environment) =
-            (Round::draw(&settings, &options).unwrap(), FakeEnvironment::new(3));
+        playback.is_scaled = is_scaled;
+        playback.fits_classes = true;
+        let rounds = Round::draw(&settings, &options).unwrap();
+        let environment = FakeEnvironment::new(3);
         environment.seen.lock().unwrap().recovery = Duration::from_millis(recovery_ms);
-        let (takeover, end) = (|_| std::future::pending(), sleep(settings.work));
+        let takeover = |_| std::future::pending();
+        let end = sleep(settings.work);
         let played =
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end).await;
-        let seen = BTreeSet::from_iter(played.receipts.iter().map(|one| one.fault.as_str()));
+        let seen =
+            BTreeSet::from_iter(played.receipts.iter().map(|receipt| receipt.fault.as_str()));
         assert_eq!(seen.len(), count, "{seconds} s");
         assert!(
             played
                 .receipts
                 .iter()
-                .all(|one| one.healed.unwrap().as_seconds() < seconds as f64 - 0.3)
+                .all(|receipt| receipt.healed.unwrap().as_seconds() < seconds as f64 - 0.3)
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stuck_cluster_gets_no_further_class_in_a_long_run() {
-    let (environment, mut playback) = (FakeEnvironment::new(3), Playback::default());
+    let environment = FakeEnvironment::new(3);
+    let mut playback = Playback::default();
     playback.fits_classes = true;
-    let (rounds, settings) = ([round("kill"), round("pause")], Settings::new(&[], 3, WORK, 1));
-    let (takeover, end) = (|_| std::future::pending(), sleep(WORK));
+    let rounds = [round("kill"), round("pause")];
+    let settings = Settings::new(&[], 3, WORK, 1);
+    let takeover = |_| std::future::pending();
+    let end = sleep(WORK);
     let play = Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, end);
     let (played, ()) = tokio::join!(play, async {
         sleep(Duration::from_millis(500)).await;

@@ -219,14 +219,17 @@ fn drawn_rings_leave_a_node_that_can_lead() {
         let is_ring = |entry: &&Entry| entry.shape == Some(PartitionShape::MajoritiesRing);
         for entry in schedule.entries.iter().filter(is_ring) {
             let cut = PartitionShape::MajoritiesRing.links(&names, &[], &mut Random::new(seed, 1));
-            let reach = |one: &NodeId| {
+            let reach = |origin: &NodeId| {
                 let both = |other: &&NodeId| {
-                    !cut.contains(&Link::new(*one, **other))
-                        && !cut.contains(&Link::new(**other, *one))
+                    !cut.contains(&Link::new(*origin, **other))
+                        && !cut.contains(&Link::new(**other, *origin))
                 };
                 names.iter().filter(both).count()
             };
-            assert!(names.iter().any(|one| reach(one) > names.len() / 2), "{nodes}: {entry:?}");
+            assert!(
+                names.iter().any(|origin| reach(origin) > names.len() / 2),
+                "{nodes}: {entry:?}"
+            );
             rings += 1;
         }
     }

@@ -46,7 +46,8 @@ struct ProxyFixture {
 impl ProxyFixture {
     async fn new(count: u16) -> Self {
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
-        let (block, book) = (AddressBlock::reserve().unwrap(), Arc::new(KnownCallers::default()));
+        let block = AddressBlock::reserve().unwrap();
+        let book = Arc::new(KnownCallers::default());
         let callers: Arc<dyn Callers> = book.clone();
         let proxies = Proxies::start_shared(&nodes, &block, &[PORT], &callers).unwrap();
         let mut listeners = Vec::new();

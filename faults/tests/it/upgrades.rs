@@ -60,9 +60,13 @@ async fn each_step_takes_only_nodes_that_run_the_other_variant() {
     let steps = [("one", false), ("one", false), ("all", false), ("one", false), ("all", true)];
     let steps = (1..).zip(steps).map(|(id, (target, back))| step(id, target, back)).collect();
     let receipts = play(&FakeProcesses::new(4, true), steps).await;
-    let hit = Vec::from_iter(receipts.iter().map(|one| (one.nodes.len(), one.effective)));
+    let hit =
+        Vec::from_iter(receipts.iter().map(|receipt| (receipt.nodes.len(), receipt.effective)));
     assert_eq!(hit, [(1, true), (1, true), (2, true), (0, false), (4, true)]);
-    assert_eq!(BTreeSet::from_iter(receipts[..3].iter().flat_map(|one| &one.nodes)).len(), 4);
+    assert_eq!(
+        BTreeSet::from_iter(receipts[..3].iter().flat_map(|receipt| &receipt.nodes)).len(),
+        4
+    );
     assert!(receipts[3].reason.starts_with("skipped"), "{}", receipts[3].reason);
     let change = &receipts[4].evidence["changes"][0];
     assert_eq!([&change["before"]["version"], &change["after"]["version"]], ["2", "1"]);
@@ -84,12 +88,12 @@ async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
         environment.variants.steps = [5, 10, 15].map(|id| step(id, "one", false)).into();
         let played = Nemesis::play_rounds(&rounds, settings.work, &environment, pending()).await;
         let (steps, others): (Vec<_>, Vec<_>) =
-            played.receipts.iter().partition(|one| one.fault == "upgrade");
+            played.receipts.iter().partition(|receipt| receipt.fault == "upgrade");
         assert_eq!(
-            Vec::from_iter(steps.iter().map(|one| one.injected.0 / 5_000_000_000)),
+            Vec::from_iter(steps.iter().map(|receipt| receipt.injected.0 / 5_000_000_000)),
             [1, 2, 3]
         );
-        let is_between = |one: &&Receipt| (steps[0].id..steps[1].id).contains(&one.id);
+        let is_between = |receipt: &&Receipt| (steps[0].id..steps[1].id).contains(&receipt.id);
         assert_eq!(others.iter().any(is_between), !rounds.is_empty());
     }
 }

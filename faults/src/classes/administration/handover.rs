@@ -130,7 +130,8 @@ async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentEr
     let shards = context.environment.shards().ok_or_else(|| failed("there are no shards"))?;
     let source = shards.shard_of(context.nodes[0]).ok_or_else(|| failed("no map was seen"))?;
     let mut random = Random::new(context.entry.seed, HANDOVER_STREAM);
-    let (mut nodes, dead) = (context.environment.nodes(), context.environment.dead_nodes());
+    let mut nodes = context.environment.nodes();
+    let dead = context.environment.dead_nodes();
     nodes.retain(|node| !dead.contains(node));
     random.shuffle(&mut nodes);
     // A new leader that is cut off would stall the handover until the heal, and no node would keep an old map.

@@ -62,7 +62,8 @@ impl Fault for Membership {
         let choices = [(45, Target::Leader), (30, Target::Follower), (25, Target::One)];
         let target = random.weighted(&choices).unwrap_or(Target::One);
         let duration = random.between(Duration::from_millis(300), Duration::from_secs(3));
-        let (load, how) = (Load::Nodes(1), json!({ "lingers": random.chance(60) }));
+        let load = Load::Nodes(1);
+        let how = json!({ "lingers": random.chance(60) });
         Draft { target, shape: None, heal: None, duration, load, how }
     }
 
@@ -99,7 +100,8 @@ impl Fault for Membership {
             let MembershipOptions { lingers, .. } = context.options_or_default()?;
             let before_kill = if lingers { context.entry.duration } else { Duration::ZERO };
             context.sleep(before_kill).await;
-            let (administration, mut gone) = (administration(context)?, Vec::new());
+            let administration = administration(context)?;
+            let mut gone = Vec::new();
             for &node in context.nodes {
                 let killed = context.environment.kill(node).await.ok();
                 gone.extend(killed.or_else(|| administration.ended_process(node)));
@@ -125,7 +127,8 @@ impl Fault for Membership {
                 // The injection failed, so it is unknown whether the nodes were removed.
                 administration.remove_all(context.nodes).await?;
             }
-            let (mut replaced, mut with) = (Vec::new(), Members::default());
+            let mut replaced = Vec::new();
+            let mut with = Members::default();
             for &node in context.nodes {
                 replaced.push(administration.replace(node).await?);
             }
@@ -222,8 +225,8 @@ mod tests {
             |without: &Members, gone: &ObservedProcess| json!({"without": without, "gone": [gone]});
         let gone = sighting(20, ProcessState::Gone);
         let new = sighting(21, ProcessState::Running);
-        let (without, with) =
-            (members(7, &[(1, 0), (3, 0)]), members(9, &[(1, 0), (2, 1), (3, 0)]));
+        let without = members(7, &[(1, 0), (3, 0)]);
+        let with = members(9, &[(1, 0), (2, 1), (3, 0)]);
         let proof = prove(&seen(&without, &gone), std::slice::from_ref(&new), &with);
         assert!(proof.effective, "{}", proof.reason);
         assert_eq!(proof.reason, "n2 left as of entry 7; n2, life 2 votes as of entry 9");

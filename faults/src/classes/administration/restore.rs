@@ -95,8 +95,8 @@ impl Fault for Restore {
 
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
-            let (backups, options) =
-                (backups(context)?, context.options_or_default::<RestoreOptions>()?);
+            let backups = backups(context)?;
+            let options = context.options_or_default::<RestoreOptions>()?;
             let pause = Duration::from_millis(options.pause_ms.unwrap_or(DEFAULT_PAUSE_MS));
             let mut random = Random::new(context.entry.seed, BACKUP_STREAM);
             let end = Instant::now() + context.entry.duration;
@@ -108,7 +108,8 @@ impl Fault for Restore {
                 // A node that lags is the likeliest to serve a wrong backup.
                 let nodes: Vec<_> = context.nodes.iter().map(|node| (1, *node)).collect();
                 let may_choose = context.entry.target == Target::All && random.chance(70);
-                let first = random.weighted(&nodes).filter(|_| !may_choose);
+                let drawn = random.weighted(&nodes);
+                let first = if may_choose { None } else { drawn };
                 let outcome = tokio::select! {
                     biased;
                     outcome = backups.restore(mode, first) => outcome,
@@ -131,7 +132,8 @@ impl Fault for Restore {
 }
 
 fn draft(duration: Duration) -> Draft {
-    let (load, how) = (Load::Nodes(0), Value::Null);
+    let load = Load::Nodes(0);
+    let how = Value::Null;
     Draft { target: Target::All, shape: None, heal: None, duration, load, how }
 }
 
@@ -142,7 +144,9 @@ fn backups<'a>(context: &Context<'a>) -> Result<&'a dyn Backups, EnvironmentErro
 
 fn prove(seen: &Value) -> Evidence {
     let outcomes = Vec::<RestoreOutcome>::deserialize(seen).unwrap_or_default();
-    let (mut restored, mut unusable, mut obstacle) = (0, 0, "the fault ended first");
+    let mut restored = 0;
+    let mut unusable = 0;
+    let mut obstacle = "the fault ended first";
     for outcome in &outcomes {
         match outcome {
             RestoreOutcome::Restored { .. } => restored += 1,
@@ -178,8 +182,8 @@ mod tests {
         assert!(!nothing.effective && !prove(&Value::Null).effective);
         assert_eq!(nothing.reason, "no backup was restored: no leader");
         assert!(prove(&json!([cut])).effective);
-        let one = prove(&json!([down, read]));
-        assert_eq!((one.effective, &*one.reason), (true, "backups restored and read: 1 of 2"));
-        assert_eq!(one.evidence["backups"], json!([down, read]));
+        let proof = prove(&json!([down, read]));
+        assert_eq!((proof.effective, &*proof.reason), (true, "backups restored and read: 1 of 2"));
+        assert_eq!(proof.evidence["backups"], json!([down, read]));
     }
 }

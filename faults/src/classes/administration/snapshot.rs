@@ -45,7 +45,8 @@ impl Fault for Snapshot {
         let choices = [(50, Target::Leader), (20, Target::One), (30, Target::All)];
         let target = random.weighted(&choices).unwrap_or(Target::One);
         let duration = random.between(Duration::from_millis(100), Duration::from_millis(400));
-        let (load, how) = (Load::Nodes(0), Value::Null);
+        let load = Load::Nodes(0);
+        let how = Value::Null;
         Draft { target, shape: None, heal: None, duration, load, how }
     }
 
@@ -81,8 +82,8 @@ fn prove(seen: &Value) -> Evidence {
     let taken = Vec::<SnapshotTaken>::deserialize(seen).unwrap_or_default();
     let grew: Vec<String> = taken
         .iter()
-        .filter(|one| one.after > one.before)
-        .map(|one| format!("{} now covers entry {}", one.node, one.after))
+        .filter(|snapshot| snapshot.after > snapshot.before)
+        .map(|snapshot| format!("{} now covers entry {}", snapshot.node, snapshot.after))
         .collect();
     let reason = if grew.is_empty() {
         "no node's snapshot covers more than before".to_owned()

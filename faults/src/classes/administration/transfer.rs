@@ -45,7 +45,8 @@ impl Fault for Transfer {
 
     fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
         let duration = random.between(Duration::from_millis(100), Duration::from_millis(400));
-        let (load, how) = (Load::Nodes(0), Value::Null);
+        let load = Load::Nodes(0);
+        let how = Value::Null;
         Draft { target: Target::Follower, shape: None, heal: None, duration, load, how }
     }
 

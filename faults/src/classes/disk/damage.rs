@@ -60,7 +60,8 @@ macro_rules! damage_class {
 
             fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
                 entry.check_no_options()?;
-                let (hit, most) = (entry.target.size(nodes), budget.damaged);
+                let hit = entry.target.size(nodes);
+                let most = budget.damaged;
                 if hit <= most {
                     return Ok(());
                 }
@@ -127,7 +128,8 @@ async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, Environm
     let mut hits = Vec::new();
     for &node in context.nodes {
         context.environment.kill(node).await?;
-        let (disks, seed) = (disks(context)?, context.entry.seed ^ u64::from(node.0));
+        let disks = disks(context)?;
+        let seed = context.entry.seed ^ u64::from(node.0);
         let (name, place) = match damage {
             Damage::FlippedBit => ("flipped", json!(disks.flip(node, seed).await?)),
             Damage::Truncation => ("truncated", json!(disks.truncate(node, seed).await?)),
@@ -160,8 +162,8 @@ async fn heal(
     } else if let Some(node) = first_not_running(context.nodes, &restarted) {
         (false, format!("{node} was not seen running again"))
     } else {
-        let (all, refused) =
-            (hits.len(), hits.iter().filter(|hit| !hit["refused"].is_null()).count());
+        let all = hits.len();
+        let refused = hits.iter().filter(|hit| !hit["refused"].is_null()).count();
         let what = match damage {
             Damage::FlippedBit => "a flipped bit",
             Damage::Truncation => "a truncated file",

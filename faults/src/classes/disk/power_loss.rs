@@ -68,7 +68,7 @@ struct PowerLossOptions {
 
 /// What was observed while the power loss was injected.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Observed {
+struct SeenAtPowerLoss {
     killed: Vec<ObservedProcess>,
     lost: Vec<NodeReply>,
     /// The files of each node that lost bytes or their name.
@@ -79,7 +79,7 @@ struct Observed {
     effects: BTreeMap<NodeId, Vec<PowerEffect>>,
 }
 
-impl Observed {
+impl SeenAtPowerLoss {
     /// Carries out a step on all machines at the same time, continuing past errors.
     async fn switch_power(
         &mut self,
@@ -208,7 +208,7 @@ impl Fault for PowerLoss {
             let PowerLossOptions { slow_ms, torn, after_rename_ms, .. } =
                 context.options_or_default()?;
             command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
-            let mut seen = Observed::default();
+            let mut seen = SeenAtPowerLoss::default();
             match after_rename_ms.map(Duration::from_millis) {
                 Some(wait) => seen.crash_points = await_crash_points(context, wait).await?,
                 None => sleep(slow_time(slow_ms, context.entry.seed)).await,
@@ -240,7 +240,7 @@ impl Fault for PowerLoss {
         Box::pin(async move {
             // If the injection failed half-way, a disk may still hang.
             let healed = heal_all(context).await;
-            let mut seen = Observed::deserialize(seen).unwrap_or_default();
+            let mut seen = SeenAtPowerLoss::deserialize(seen).unwrap_or_default();
             seen.switch_power(context, PowerStep::On).await.and(healed)?;
             let restarted = context.restart_all().await?;
             Ok(seen.admit_gaps(prove(context, &seen, &restarted)))
@@ -261,7 +261,8 @@ async fn await_crash_points(
     context: &Context<'_>,
     limit: Duration,
 ) -> Result<Vec<NodeId>, EnvironmentError> {
-    let (disks, end) = (disks(context)?, Instant::now() + limit);
+    let disks = disks(context)?;
+    let end = Instant::now() + limit;
     let mut random = Random::new(context.entry.seed, CRASH_POINT_STREAM);
     let mut held_before = Vec::new();
     for &node in context.nodes {
@@ -285,14 +286,14 @@ async fn await_crash_points(
     Ok(reached)
 }
 
-fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) -> Evidence {
+fn prove(context: &Context<'_>, seen: &SeenAtPowerLoss, restarted: &[ObservedProcess]) -> Evidence {
     let mut all = LostData::default();
     for lost in seen.lost.iter().filter_map(|reply| reply.answer.lost) {
         all.bytes += lost.bytes;
         all.torn_bytes += lost.torn_bytes;
         all.names += lost.names;
     }
-    let alive = seen.killed.iter().find(|one| one.state != ProcessState::Gone);
+    let alive = seen.killed.iter().find(|process| process.state != ProcessState::Gone);
     let differs = seen.lost.iter().find(|reply| {
         reply.answer.digest.is_none() || reply.answer.digest != reply.answer.read_back
     });

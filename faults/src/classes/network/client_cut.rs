@@ -74,18 +74,20 @@ impl ClientCutOptions {
     }
 
     fn directions(self, nodes: &[NodeId]) -> Vec<TrafficDirection> {
-        let requests = nodes.iter().filter(|_| self.holds_requests());
-        let answers = nodes.iter().filter(|_| self.holds_answers());
-        requests
-            .map(|&node| TrafficDirection::FromClients(node))
-            .chain(answers.map(|&node| TrafficDirection::ToClients(node)))
-            .collect()
+        let mut directions = Vec::new();
+        if self.holds_requests() {
+            directions.extend(nodes.iter().copied().map(TrafficDirection::FromClients));
+        }
+        if self.holds_answers() {
+            directions.extend(nodes.iter().copied().map(TrafficDirection::ToClients));
+        }
+        directions
     }
 }
 
 /// Counters recorded when the fault took effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Observed {
+struct SeenAtInjection {
     traffic: Value,
     connections: Vec<ConnectionBytes>,
 }
@@ -119,7 +121,8 @@ impl Fault for ClientCut {
         let target =
             random.weighted(&[(65, Target::Leader), (35, Target::One)]).unwrap_or(Target::One);
         let duration = random.between(Duration::from_secs(1), Duration::from_secs(4));
-        let (deliver, mixed) = ((60, Heal::Deliver), (20, Heal::Mixed));
+        let deliver = (60, Heal::Deliver);
+        let mixed = (20, Heal::Mixed);
         let heal = random.weighted(&[deliver, mixed, (20, Heal::Cut)]);
         let whom = if random.chance(70) { ClientScope::All } else { ClientScope::One };
         let choices = [
@@ -148,9 +151,9 @@ impl Fault for ClientCut {
     fn unchanged_nodes(&self, environment: &dyn Environment, entry: &Entry) -> Vec<NodeId> {
         let kind = NodeKind::of(entry, environment.kinds());
         let leader = kind.map_or_else(|| environment.leader(), |kind| environment.leader_of(kind));
-        let is_free =
-            entry.target == Target::One || entry.target == Target::Leader && leader.is_none();
-        if !is_free || entry.same_as.is_some() {
+        let may_hit_any_node =
+            entry.target == Target::One || (entry.target == Target::Leader && leader.is_none());
+        if !may_hit_any_node || entry.same_as.is_some() {
             return Vec::new();
         }
         let nodes = kind.map_or_else(|| environment.nodes(), |kind| kind.nodes.clone());
@@ -179,14 +182,14 @@ impl Fault for ClientCut {
             let connections = connection_bytes(&network.client_connections(), &ids);
             let directions = how.directions(context.nodes);
             let traffic = traffic::read_counters(&applied, directions);
-            Ok(json!(Observed { traffic, connections }))
+            Ok(json!(SeenAtInjection { traffic, connections }))
         })
     }
 
     fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
         Box::pin(async move {
             let how: ClientCutOptions = context.entry.options_or_default().unwrap_or_default();
-            let seen = Observed::deserialize(seen).unwrap_or_default();
+            let seen = SeenAtInjection::deserialize(seen).unwrap_or_default();
             let network = context.environment.network();
             // Read the counters while the connections are still held.
             let ids: Vec<u64> = seen.connections.iter().map(|single| single.id).collect();
@@ -209,7 +212,7 @@ fn load(how: ClientCutOptions, chosen: usize) -> Load {
 /// Returns the nodes without a connection. Empty if no node has one, as when clients connect for each request.
 fn unused(nodes: Vec<NodeId>, open: &[ClientConnection]) -> Vec<NodeId> {
     let (used, unused): (Vec<_>, Vec<_>) =
-        nodes.into_iter().partition(|node| open.iter().any(|one| one.node == *node));
+        nodes.into_iter().partition(|node| open.iter().any(|connection| connection.node == *node));
     if used.is_empty() { used } else { unused }
 }
 
@@ -222,7 +225,11 @@ fn choose(
     let mut random = Random::new(seed, CONNECTION_STREAM);
     let mut chosen = Vec::new();
     for &node in nodes {
-        let here: Vec<u64> = open.iter().filter(|one| one.node == node).map(|one| one.id).collect();
+        let here: Vec<u64> = open
+            .iter()
+            .filter(|connection| connection.node == node)
+            .map(|connection| connection.id)
+            .collect();
         let place = usize::try_from(random.below(here.len() as u64)).unwrap_or(0);
         let none = || EnvironmentError(format!("no client is connected to {node}"));
         chosen.push(*here.get(place).ok_or_else(none)?);
@@ -231,8 +238,10 @@ fn choose(
 }
 
 fn connection_bytes(open: &[ClientConnection], ids: &[u64]) -> Vec<ConnectionBytes> {
-    let named = open.iter().filter(|one| ids.contains(&one.id));
-    named.map(|one| ConnectionBytes { id: one.id, passed: one.forwarded_bytes }).collect()
+    let named = open.iter().filter(|connection| ids.contains(&connection.id));
+    named
+        .map(|connection| ConnectionBytes { id: connection.id, passed: connection.forwarded_bytes })
+        .collect()
 }
 
 fn prove_all(deltas: &[TrafficDelta]) -> Evidence {
@@ -260,10 +269,10 @@ fn prove_one(
 ) -> Evidence {
     let held = traffic::total(deltas, |counters| counters.held_bytes);
     let directions = [how.holds_requests(), how.holds_answers()];
-    let same = |one: &ConnectionBytes| {
-        let now = after.iter().find(|other| other.id == one.id);
+    let same = |earlier: &ConnectionBytes| {
+        let now = after.iter().find(|other| other.id == earlier.id);
         now.is_some_and(|now| {
-            let both = one.passed.iter().zip(now.passed).zip(directions);
+            let both = earlier.passed.iter().zip(now.passed).zip(directions);
             both.into_iter().all(|((before, after), held)| !held || *before == after)
         })
     };
@@ -306,8 +315,8 @@ mod tests {
     fn of_one_connection_only_what_is_held_must_stand_still() {
         let tried = delta(LinkCounters { held_bytes: 4, ..LinkCounters::default() });
         let how = ClientCutOptions { whom: ClientScope::One, held: HeldDirection::Answers };
-        let (before, asked) =
-            (ConnectionBytes { id: 7, passed: [1, 1] }, ConnectionBytes { id: 7, passed: [9, 1] });
+        let before = ConnectionBytes { id: 7, passed: [1, 1] };
+        let asked = ConnectionBytes { id: 7, passed: [9, 1] };
         assert!(prove_one(how, &tried, &[before], &[asked]).effective);
         let answered = ConnectionBytes { id: 7, passed: [1, 2] };
         assert!(!prove_one(how, &tried, &[before], &[answered]).effective);

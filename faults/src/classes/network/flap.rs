@@ -68,7 +68,8 @@ impl Fault for Flap {
         let target =
             random.weighted(&[(65, Target::Leader), (35, Target::One)]).unwrap_or(Target::One);
         let duration = random.between(Duration::from_secs(2), Duration::from_secs(5));
-        let (deliver, mixed) = ((70, Heal::Deliver), (20, Heal::Mixed));
+        let deliver = (70, Heal::Deliver);
+        let mixed = (20, Heal::Mixed);
         let heal = random.weighted(&[deliver, mixed, (10, Heal::Cut)]);
         let how = FlapOptions { held_ms: 30 + random.below(301), free_ms: 30 + random.below(201) };
         let load = Load::Nodes(target.size(nodes));

@@ -83,15 +83,15 @@ impl Fault for Message {
 /// election are rare.
 fn draw_rule(random: &mut Random) -> MessageRule {
     let latest = random.weighted(&[(20, 0), (30, 40), (30, 100), (20, 200)]).unwrap_or(100);
-    let mut some = |often: u64, percents: [u32; 3]| {
-        let happens = random.chance(often);
+    let mut draw_share = |chance: u64, percents: [u32; 3]| {
+        let happens = random.chance(chance);
         let choices = percents.map(|percent| (1, percent));
-        let percent = random.weighted(&choices).filter(|_| happens).unwrap_or(0);
-        f64::from(percent) / 100.0
+        let percent = random.weighted(&choices).unwrap_or(0);
+        if happens { f64::from(percent) / 100.0 } else { 0.0 }
     };
-    let drop_request = some(60, [1, 5, 15]);
-    let drop_reply = some(40, [5, 10, 20]);
-    let duplicate = some(80, [5, 20, 50]);
+    let drop_request = draw_share(60, [1, 5, 15]);
+    let drop_reply = draw_share(40, [5, 10, 20]);
+    let duplicate = draw_share(80, [5, 20, 50]);
     let replay = random.chance(60) || (latest == 0 && duplicate == 0.0);
     MessageRule { drop_request, drop_reply, duplicate, delay_ms: [0, latest], replay }
 }
@@ -106,15 +106,15 @@ fn messages<'a>(context: &Context<'a>) -> Result<&'a dyn Messages, EnvironmentEr
 }
 
 fn prove(counts: &BTreeMap<Link, MessageCounts>) -> Evidence {
-    let all = counts.values().fold(MessageCounts::default(), |sum, one| MessageCounts {
-        requests: sum.requests + one.requests,
-        replies: sum.replies + one.replies,
-        dropped_requests: sum.dropped_requests + one.dropped_requests,
-        dropped_replies: sum.dropped_replies + one.dropped_replies,
-        duplicated: sum.duplicated + one.duplicated,
-        delayed: sum.delayed + one.delayed,
-        reordered: sum.reordered + one.reordered,
-        replayed: sum.replayed + one.replayed,
+    let all = counts.values().fold(MessageCounts::default(), |sum, link| MessageCounts {
+        requests: sum.requests + link.requests,
+        replies: sum.replies + link.replies,
+        dropped_requests: sum.dropped_requests + link.dropped_requests,
+        dropped_replies: sum.dropped_replies + link.dropped_replies,
+        duplicated: sum.duplicated + link.duplicated,
+        delayed: sum.delayed + link.delayed,
+        reordered: sum.reordered + link.reordered,
+        replayed: sum.replayed + link.replayed,
     });
     let MessageCounts {
         dropped_requests, dropped_replies, duplicated, reordered, replayed, ..

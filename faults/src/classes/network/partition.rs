@@ -168,7 +168,8 @@ impl Fault for Partition {
             10..90 => random.between(long.start, long.end),
             _ => random.between(long.end, Duration::from_secs(6)),
         };
-        let (deliver, mixed) = ((60, Heal::Deliver), (20, Heal::Mixed));
+        let deliver = (60, Heal::Deliver);
+        let mixed = (20, Heal::Mixed);
         let heal = random.weighted(&[deliver, mixed, (20, Heal::Cut)]);
         let accept = if random.chance(50) { AcceptPolicy::Hang } else { AcceptPolicy::Serve };
         let how = json!(PartitionOptions { accept, side: Vec::new(), from: None });
@@ -208,7 +209,8 @@ impl Fault for Partition {
             return Err(format!("there is no {node} among {nodes} nodes"));
         }
         let named = side.iter().collect::<std::collections::BTreeSet<_>>().len();
-        let (small, most) = (named.min(nodes - named), budget.down);
+        let small = named.min(nodes - named);
+        let most = budget.down;
         if split && (small == 0 || small > most) {
             return Err(format!(
                 "the smaller side of a split has 1 to {most} nodes here, not {small}"

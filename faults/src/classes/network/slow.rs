@@ -184,12 +184,14 @@ impl Fault for Slow {
                 links.iter().copied().map(TrafficDirection::Link).collect();
             let rules = links.into_iter().map(|link| (link, rule)).collect();
             let mut plan = NetworkPlan { rules, ..NetworkPlan::default() };
-            for &node in context.nodes.iter().filter(|_| how.clients) {
-                plan.clients.insert(node, ClientRule { inward: rule, outward: rule });
-                touched.extend([
-                    TrafficDirection::FromClients(node),
-                    TrafficDirection::ToClients(node),
-                ]);
+            if how.clients {
+                for &node in context.nodes {
+                    plan.clients.insert(node, ClientRule { inward: rule, outward: rule });
+                    touched.extend([
+                        TrafficDirection::FromClients(node),
+                        TrafficDirection::ToClients(node),
+                    ]);
+                }
             }
             let applied = context.add_plan(plan).await?;
             Ok(traffic::read_counters(&applied, touched))

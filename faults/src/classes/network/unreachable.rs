@@ -68,7 +68,9 @@ impl UnreachableOptions {
             }
         }
         let rule = ClientRule { inward: dialled, outward: established };
-        plan.clients.extend(chosen.iter().filter(|_| self.clients).map(|&node| (node, rule)));
+        if self.clients {
+            plan.clients.extend(chosen.iter().map(|&node| (node, rule)));
+        }
         plan
     }
 }
@@ -129,8 +131,9 @@ impl Fault for Unreachable {
             let nodes = context.environment.nodes();
             let mut touched: Vec<TrafficDirection> =
                 links_to(&nodes, context.nodes).map(TrafficDirection::Link).collect();
-            let clients = context.nodes.iter().filter(|_| how.clients);
-            touched.extend(clients.map(|&node| TrafficDirection::FromClients(node)));
+            if how.clients {
+                touched.extend(context.nodes.iter().copied().map(TrafficDirection::FromClients));
+            }
             let plan = how.plan(&nodes, context.nodes, LinkRule::default());
             let begin = match how.established {
                 ExistingConnections::Keep => context.add_plan(plan).await?,

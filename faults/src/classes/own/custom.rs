@@ -98,7 +98,9 @@ fn outcomes(seen: &Value) -> Vec<Outcome> {
 }
 
 fn prove(outcomes: &[Outcome]) -> Evidence {
-    let shown = |one: &Outcome| Some(statement(one.node, "gave evidence", one.evidence.as_ref()?));
+    let shown = |outcome: &Outcome| {
+        Some(statement(outcome.node, "gave evidence", outcome.evidence.as_ref()?))
+    };
     let shown: Vec<String> = outcomes.iter().filter_map(shown).collect();
     let reason = match outcomes.iter().find_map(|outcome| outcome.failure.clone()) {
         _ if !shown.is_empty() => shown.join("; "),

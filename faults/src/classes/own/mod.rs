@@ -139,9 +139,11 @@ impl Fault for OwnClass {
     }
 
     fn why_ineffective(&self, nodes: usize) -> Option<String> {
+        if let Some(class) = self.built_in() {
+            return class.why_ineffective(nodes);
+        }
         let is_alone = self.deletes_data() && nodes < 2;
-        let alone = is_alone.then(|| "a single node has no peer to catch up from".to_owned());
-        self.built_in().map_or(alone, |class| class.why_ineffective(nodes))
+        is_alone.then(|| "a single node has no peer to catch up from".to_owned())
     }
 
     /// A user who defines a fault wants it in every run.
@@ -165,7 +167,8 @@ impl Fault for OwnClass {
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
         if self.load(entry, nodes, budget).nodes() > budget.down {
-            let (target, most) = (entry.target, budget.down);
+            let target = entry.target;
+            let most = budget.down;
             return Err(format!("`{target}` is more nodes than the {most} that may be lost"));
         }
         let check = |class: &dyn Fault| class.check(entry, nodes, budget);
@@ -230,7 +233,8 @@ impl<'a> Player<'a> {
 
     /// Runs the command of a step for a node, and returns the last line that it printed.
     fn run(&self, step: CommandStep, node: NodeId, injected: &str) -> TryFuture<'a, String> {
-        let (class, injected) = (self.class.name.to_owned(), injected.to_owned());
+        let class = self.class.name.to_owned();
+        let injected = injected.to_owned();
         self.commands
             .run(node, CommandCall { class, step, injected, seed: self.context.entry.seed })
     }

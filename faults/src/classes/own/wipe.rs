@@ -58,7 +58,8 @@ impl Player<'_> {
             self.kill_removed().await;
             is_out = true;
         }
-        let (mut reasons, mut returned) = (Vec::new(), Vec::new());
+        let mut reasons = Vec::new();
+        let mut returned = Vec::new();
         let mut missed = None;
         for &node in self.context.nodes {
             let process = if is_out {

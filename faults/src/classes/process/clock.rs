@@ -75,8 +75,8 @@ impl ClockOptions {
         let share = if self.step_ms != 0 && self.rate_ppm != 0 { bound / 2 } else { bound };
         let step = i64::try_from(share.as_millis()).unwrap_or(i64::MAX);
         let rate = (share.div_duration_f64(duration + LATE_HEAL) * 1e6) as i32;
-        let (step_ms, rate_ppm) =
-            (self.step_ms.clamp(-step, step), self.rate_ppm.clamp(-rate, rate));
+        let step_ms = self.step_ms.clamp(-step, step);
+        let rate_ppm = self.rate_ppm.clamp(-rate, rate);
         Self { step_ms, rate_ppm, ..self }
     }
 
@@ -86,11 +86,13 @@ impl ClockOptions {
 
     /// Draws a random clock fault within the budget.
     fn draw(random: &mut Random, budget: &Budget) -> Self {
-        let (steps, rates) = (u64::from(budget.wall_steps), u64::from(budget.drift_ppm > 0));
+        let steps = u64::from(budget.wall_steps);
+        let rates = u64::from(budget.drift_ppm > 0);
         // Most steps go back, because that prolongs leases that should have expired. A step forwards only ends leases
         // early.
         let back = random.chance(85);
-        let (step_ms, strobe_ms) = (draw_step(random), 50 + random.below(450));
+        let step_ms = draw_step(random);
+        let strobe_ms = 50 + random.below(450);
         let full = random.chance(50);
         let some = random.below(u64::from(budget.drift_ppm)) + 1;
         let rate = if full { budget.drift_ppm } else { u32::try_from(some).unwrap_or(u32::MAX) };
@@ -227,8 +229,12 @@ impl Fault for Clock {
             let how = ClockOptions::in_effect(context)?;
             let mut found = prove(how, seen, &readings(context)?);
             let mut fixed = Vec::new();
-            for &node in context.nodes.iter().filter(|_| how.rate_ppm != 0) {
-                fixed.extend(clocks(context)?.has_fixed_timers(node)?.then_some(node));
+            if how.rate_ppm != 0 {
+                for &node in context.nodes {
+                    if clocks(context)?.has_fixed_timers(node)? {
+                        fixed.push(node);
+                    }
+                }
             }
             if !fixed.is_empty() {
                 found.evidence["fixed_timers"] = json!(fixed);
@@ -292,9 +298,10 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
     let before = Vec::<NodeClock>::deserialize(seen).unwrap_or_default();
     let differences: Vec<Difference> =
         before.iter().zip(after).map(|(first, last)| Difference::between(first, last)).collect();
-    let wall: u64 = differences.iter().map(|one| one.wall_off).sum();
-    let drifted = differences.iter().filter(|one| {
-        one.steady_off > 0 && one.steady_gained_us.signum() == i64::from(how.rate_ppm.signum())
+    let wall: u64 = differences.iter().map(|difference| difference.wall_off).sum();
+    let drifted = differences.iter().filter(|difference| {
+        difference.steady_off > 0
+            && difference.steady_gained_us.signum() == i64::from(how.rate_ppm.signum())
     });
     let drifted = drifted.count();
     let (effective, reason) = if differences.is_empty() {

@@ -145,7 +145,8 @@ impl Fault for Crash {
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
         let how = CrashOptions::from_entry(entry)?;
         how.check()?;
-        let (chosen, most) = (entry.target.size(nodes), budget.crash);
+        let chosen = entry.target.size(nodes);
+        let most = budget.crash;
         if how.kind == CrashPattern::Together && chosen > most {
             return Err(format!(
                 "{chosen} nodes crash at once; the system claims to survive {most}"

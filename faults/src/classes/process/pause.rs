@@ -49,7 +49,7 @@ impl PauseOptions {
 
 /// Observations from the start of the pause.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Observed {
+struct SeenAtInjection {
     paused: Vec<ObservedProcess>,
     /// The counters of the held links; null if no links are held.
     links: Value,
@@ -148,7 +148,7 @@ impl Fault for Pause {
             for &node in context.nodes {
                 paused.push(context.environment.pause(node).await?);
             }
-            Ok(json!(Observed { paused, links }))
+            Ok(json!(SeenAtInjection { paused, links }))
         })
     }
 
@@ -193,7 +193,7 @@ async fn release(
     if context.cut.is_empty() {
         return Ok(None);
     }
-    let before = Observed::deserialize(seen).unwrap_or_default().links;
+    let before = SeenAtInjection::deserialize(seen).unwrap_or_default().links;
     let deltas = traffic::end_plan(context, &before).await?;
     let held = partition::prove(&deltas);
     // The nodes ran in isolation even if the held links were idle, so that case counts as effective too.
@@ -206,7 +206,7 @@ async fn resume_all(context: &Context<'_>) -> Result<Vec<ObservedProcess>, Envir
 }
 
 fn prove(seen: &Value, resumed: &[ObservedProcess], crossed: Option<Evidence>) -> Evidence {
-    let paused = Observed::deserialize(seen).unwrap_or_default().paused;
+    let paused = SeenAtInjection::deserialize(seen).unwrap_or_default().paused;
     let (effective, reason) = if paused.is_empty() {
         (false, "no node was paused".to_owned())
     } else if let Some(node) = paused.iter().find(|node| node.state != ProcessState::Stopped) {

@@ -141,16 +141,18 @@ impl Fault for Starve {
             let start = Instant::now();
             while start.elapsed() < context.entry.duration && context.sleep(OBSERVE_INTERVAL).await
             {
-                for one in &mut watched {
-                    let ProcessUsage { pid, cpu_ms, stopped } = processors.look(one.node).await?;
-                    if pid != one.pid {
-                        let node = one.node;
+                for observed in &mut watched {
+                    let ProcessUsage { pid, cpu_ms, stopped } =
+                        processors.look(observed.node).await?;
+                    if pid != observed.pid {
+                        let node = observed.node;
                         return Err(EnvironmentError(format!("{node} is another process now")));
                     }
-                    one.looks += 1;
-                    one.stopped += u64::from(stopped);
-                    one.last_cpu_ms = cpu_ms;
-                    one.elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+                    observed.looks += 1;
+                    observed.stopped += u64::from(stopped);
+                    observed.last_cpu_ms = cpu_ms;
+                    observed.elapsed_ms =
+                        u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
                 }
                 *seen = json!(watched);
             }
@@ -179,14 +181,15 @@ fn processors<'a>(context: &Context<'a>) -> Result<&'a dyn Processors, Environme
 fn prove(how: StarveOptions, seen: &Value) -> Evidence {
     let watched = Vec::<ObservedNode>::deserialize(seen).unwrap_or_default();
     let wanted = 100 - how.run_percent;
-    let share = |one: &ObservedNode| 100 * one.stopped / one.looks.max(1);
+    let share = |observed: &ObservedNode| 100 * observed.stopped / observed.looks.max(1);
     let (effective, reason) = if watched.is_empty() {
         (false, "no node was starved".to_owned())
-    } else if let Some(one) = watched.iter().find(|one| one.looks < MIN_OBSERVATIONS) {
-        (false, format!("{} was sampled only {} times", one.node, one.looks))
-    } else if let Some(one) = watched.iter().find(|one| share(one) < wanted / 2) {
-        let seen = share(one);
-        (false, format!("{} was seen stopped {seen} % of the time, not {wanted} %", one.node))
+    } else if let Some(observed) = watched.iter().find(|observed| observed.looks < MIN_OBSERVATIONS)
+    {
+        (false, format!("{} was sampled only {} times", observed.node, observed.looks))
+    } else if let Some(observed) = watched.iter().find(|observed| share(observed) < wanted / 2) {
+        let seen = share(observed);
+        (false, format!("{} was seen stopped {seen} % of the time, not {wanted} %", observed.node))
     } else {
         let least = watched.iter().map(share).min().unwrap_or_default();
         (

@@ -117,7 +117,7 @@ impl Fault for Upgrade {
                 change.after = upgrades(context)?.observe(change.stopped.node).await;
             }
             let changes_version =
-                |node| upgrades(context).is_ok_and(|one| one.changes_version(node));
+                |node| upgrades(context).is_ok_and(|versions| versions.changes_version(node));
             let (effective, reason) = match first_not_running(context.nodes, &restarted) {
                 Some(node) => (false, format!("{node} was not seen running again")),
                 None => prove(&changes, changes_version),
@@ -145,8 +145,10 @@ fn prove(changes: &[Change], changes_version: impl Fn(NodeId) -> bool) -> (bool,
         (_, None, Some(program)) => format!("{node} runs {program}, and reports no version"),
         (_, None, None) => format!("{node} runs again, and reports no version"),
     };
-    let is_same =
-        |one: &Change| one.after.version.is_some() && one.after.version == one.before.version;
-    let is_missed = changes.iter().any(|one| changes_version(one.stopped.node) && is_same(one));
+    let is_same = |change: &Change| {
+        change.after.version.is_some() && change.after.version == change.before.version
+    };
+    let is_missed =
+        changes.iter().any(|change| changes_version(change.stopped.node) && is_same(change));
     (!changes.is_empty() && !is_missed, Vec::from_iter(changes.iter().map(describe)).join("; "))
 }

@@ -118,7 +118,8 @@ impl Confined {
     /// # Errors
     /// As for rename(2).
     pub fn rename(&self, target: &Self) -> Result<()> {
-        let ((from, old), (to, new)) = (self.parent()?, target.parent()?);
+        let (from, old) = self.parent()?;
+        let (to, new) = target.parent()?;
         Ok(renameat(from, old, to, new)?)
     }
 
@@ -165,7 +166,7 @@ impl Confined {
         let is_same = |other: &Metadata| (other.dev(), other.ino()) == (about.dev(), about.ino());
         let names = match about.nlink() {
             1 => 1,
-            _ => self.walk()?.iter().filter(|(_, one)| one.as_ref().is_ok_and(is_same)).count(),
+            _ => self.walk()?.iter().filter(|(_, found)| found.as_ref().is_ok_and(is_same)).count(),
         };
         if about.is_file() && names as u64 >= about.nlink() {
             let opened = file.open(OFlag::O_RDWR | OFlag::O_NONBLOCK)?;
@@ -182,11 +183,12 @@ impl Confined {
     /// # Errors
     /// If a folder cannot be read.
     pub fn walk(&self) -> Result<Vec<(PathBuf, Result<Metadata>)>> {
-        let (mut found, mut next) = (Vec::new(), vec![PathBuf::new()]);
+        let mut found = Vec::new();
+        let mut next = vec![PathBuf::new()];
         while let Some(folder) = next.pop() {
             for name in ignore(ErrorKind::NotFound, self.join(&folder).names())? {
                 let path = folder.join(name);
-                let about = self.join(&path).open(LOOK).and_then(|one| one.metadata());
+                let about = self.join(&path).open(LOOK).and_then(|file| file.metadata());
                 next.extend(about.as_ref().is_ok_and(Metadata::is_dir).then(|| path.clone()));
                 if !about.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
                     found.push((path, about));

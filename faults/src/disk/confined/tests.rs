@@ -19,7 +19,8 @@ fn the_users_file_survives(parts: usize, plant: fn(&Path, &Path)) {
             tree.join(FILE).write("keep").unwrap();
         }
         plant(&user.join(part).path(), &run.join(part).path());
-        let (data, file) = (run.join("node/data"), run.join(FILE));
+        let data = run.join("node/data");
+        let file = run.join(FILE);
         assert_eq!(data.edit(Path::new("wal/file")).unwrap_err().kind(), ErrorKind::CrossesDevices);
         let _ = [file.write("new"), file.rename(&data.join("moved")), file.remove()];
         let _ = [data.clear(&[]), data.remove(), run.remove()];

@@ -36,7 +36,8 @@ impl Latch {
     /// Watches a descriptor until it is readable for the first time. Returns whether that is possible.
     pub(super) fn arm(&self, key: u64, descriptor: BorrowedFd<'_>) -> bool {
         const POLL: u16 = 5;
-        let (descriptor, events) = (descriptor.as_raw_fd(), libc::POLLIN as u64);
+        let descriptor = descriptor.as_raw_fd();
+        let events = libc::POLLIN as u64;
         let mut request =
             Request { key, operation: POLL, descriptor, events, ..Request::default() };
         let requests = [&raw mut request];
@@ -48,7 +49,9 @@ impl Latch {
 
     /// Returns the keys of the descriptors that have been readable, without waiting.
     pub(super) fn take(&self) -> Vec<u64> {
-        let (mut events, least, timeout) = ([[0_u64; 4]; CAPACITY], 0 as c_long, [0_i64; 2]);
+        let mut events = [[0_u64; 4]; CAPACITY];
+        let least = 0 as c_long;
+        let timeout = [0_i64; 2];
         // SAFETY: an event consists of four such numbers, and the timeout of two.
         let count = unsafe {
             libc::syscall(

@@ -50,6 +50,8 @@ pub fn install() -> Result<OwnedFd> {
     const NUMBER_OFFSET: u32 = 0;
     const ARCH_OFFSET: u32 = 4;
     const SECOND_ARGUMENT_OFFSET: u32 = 24;
+    const SYNC_STEPS: usize = CALLS.len() * 6;
+    const REFUSED_STEPS: usize = 2 * 7;
     if !cfg!(any(target_arch = "x86_64", target_arch = "aarch64")) {
         return Err(Errno::ENOSYS.into());
     }
@@ -59,7 +61,8 @@ pub fn install() -> Result<OwnedFd> {
         |value, if_equal, if_not| step(libc::BPF_JMP | libc::BPF_JEQ, value, if_equal, if_not);
     let end = |action| step(libc::BPF_RET, action, 0, 0);
     let notify = end(libc::SECCOMP_RET_USER_NOTIF);
-    let tests = CALLS.into_iter().flat_map(|(arch, sync, syncfs)| {
+    // Each block of steps notifies the listener if the call matches, and otherwise skips to the next block.
+    let syncs = CALLS.into_iter().flat_map(|(arch, sync, syncfs)| {
         [
             load(ARCH_OFFSET),
             skip(arch, 0, 4),
@@ -82,8 +85,10 @@ pub fn install() -> Result<OwnedFd> {
         ];
         call.into_iter().chain([load(SECOND_ARGUMENT_OFFSET), test, notify])
     });
-    let mut steps = [end(libc::SECCOMP_RET_ALLOW); CALLS.len() * 6 + 2 * 7 + 1];
-    steps.iter_mut().zip(tests.chain(refused)).for_each(|(place, step)| *place = step);
+    let mut steps = [end(libc::SECCOMP_RET_ALLOW); SYNC_STEPS + REFUSED_STEPS + 1];
+    for (place, step) in steps.iter_mut().zip(syncs.chain(refused)) {
+        *place = step;
+    }
     let program = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
     // Like the real calls, a received call ignores all signals but SIGKILL. The filter must not slow down the processor.
     let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
@@ -112,15 +117,18 @@ pub fn is_available() -> bool {
 /// If the receiver is gone.
 pub fn send_descriptor(socket: RawFd, text: &[u8], fd: BorrowedFd<'_>) -> Result<()> {
     let mut part = libc::iovec { iov_base: text.as_ptr().cast_mut().cast(), iov_len: text.len() };
-    let (mut space, length) = ([0_u64; 4], size_of::<RawFd>() as u32);
+    let mut space = [0_u64; 4];
+    let length = size_of::<RawFd>() as u32;
     // SAFETY: zeros are an empty message. `space` is aligned, and holds a header and a descriptor. The kernel only reads.
     Errno::result(unsafe {
         let mut message: libc::msghdr = std::mem::zeroed();
-        (message.msg_iov, message.msg_iovlen) = (&raw mut part, 1);
-        (message.msg_control, message.msg_controllen) =
-            (space.as_mut_ptr().cast(), libc::CMSG_SPACE(length) as _);
+        message.msg_iov = &raw mut part;
+        message.msg_iovlen = 1;
+        message.msg_control = space.as_mut_ptr().cast();
+        message.msg_controllen = libc::CMSG_SPACE(length) as _;
         let header = libc::CMSG_FIRSTHDR(&raw const message);
-        ((*header).cmsg_level, (*header).cmsg_type) = (libc::SOL_SOCKET, libc::SCM_RIGHTS);
+        (*header).cmsg_level = libc::SOL_SOCKET;
+        (*header).cmsg_type = libc::SCM_RIGHTS;
         (*header).cmsg_len = libc::CMSG_LEN(length) as _;
         libc::CMSG_DATA(header).cast::<RawFd>().write_unaligned(fd.as_raw_fd());
         libc::sendmsg(socket, &raw const message, libc::MSG_NOSIGNAL)
@@ -210,7 +218,8 @@ impl SyncListener {
             self.next_key += 1;
         }
         self.filters.retain(|_, filter| !(has_news && filter.has(PollFlags::POLLHUP)));
-        let (mut keys, mut events) = (self.latch.take(), Vec::new());
+        let mut keys = self.latch.take();
+        let mut events = Vec::new();
         let others = self.filters.iter().filter(|(_, filter)| has_news && !filter.is_latched);
         keys.extend(others.filter(|(_, filter)| filter.has(PollFlags::POLLIN)).map(|(key, _)| key));
         for key in keys {
@@ -243,12 +252,11 @@ impl SyncListener {
         }
         let device = device_of(&descriptor);
         let is_own = device == self.devices[0];
-        if number == sync
-            || (number == syncfs && (device.is_none() || self.devices.contains(&device)))
-        {
-            events.extend(
-                (number == syncfs && !is_own).then_some(Event::Limited(Limitation::UnknownRange)),
-            );
+        let may_concern_disk = device.is_none() || self.devices.contains(&device);
+        if number == sync || (number == syncfs && may_concern_disk) {
+            if number == syncfs && !is_own {
+                events.push(Event::Limited(Limitation::UnknownRange));
+            }
             events.push(Event::Sync);
             return Some(id);
         }
@@ -257,7 +265,9 @@ impl SyncListener {
         } else {
             Limitation::Fallocate
         };
-        events.extend(is_own.then_some(Event::Limited(refused)));
+        if is_own {
+            events.push(Event::Limited(refused));
+        }
         filter.resume(id);
         None
     }

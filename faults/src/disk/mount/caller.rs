@@ -21,7 +21,8 @@ pub(super) enum SyncCall {
 /// Returns `None` without the right to trace the thread, or if a busy machine does not let it go to sleep.
 pub(super) fn sync_call(thread: i32) -> Option<SyncCall> {
     let read = || std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok();
-    let (mut text, start) = (read()?, Instant::now());
+    let mut text = read()?;
+    let start = Instant::now();
     // The thread has sent its request, but may not have gone to sleep yet.
     while text.starts_with("running") && start.elapsed() < LIMIT {
         std::thread::sleep(Duration::from_micros(20));
@@ -33,7 +34,8 @@ pub(super) fn sync_call(thread: i32) -> Option<SyncCall> {
     if hexadecimal(counter)? == 0 {
         return Some(SyncCall::Other);
     }
-    let (address, length) = (hexadecimal(address)?, hexadecimal(length)?);
+    let address = hexadecimal(address)?;
+    let length = hexadecimal(length)?;
     match number.parse().ok()? {
         libc::SYS_fsync | libc::SYS_fdatasync => Some(SyncCall::File),
         libc::SYS_msync => Some(SyncCall::Memory(address..address.checked_add(length)?)),
@@ -52,15 +54,16 @@ pub(super) fn mapped_bytes(header: Header, addresses: Range<u64>) -> Option<Rang
         let words: Vec<&str> = line.split_whitespace().collect();
         let [place, rights, offset, _, inode, ..] = words[..] else { return None };
         let (start, end) = place.split_once('-')?;
-        let (start, end, offset) = (hexadecimal(start)?, hexadecimal(end)?, hexadecimal(offset)?);
-        let (from, to) = (start.max(addresses.start), end.min(addresses.end));
+        let start = hexadecimal(start)?;
+        let end = hexadecimal(end)?;
+        let offset = hexadecimal(offset)?;
+        let from = start.max(addresses.start);
+        let to = end.min(addresses.end);
         let is_hit = from < to && rights.ends_with('s') && inode.parse() == Ok(header.inode);
         is_hit.then(|| from - start + offset..to - start + offset)
     };
     let maps = String::from_utf8_lossy(&maps);
-    maps.lines()
-        .filter_map(part)
-        .reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))
+    maps.lines().filter_map(part).reduce(|a, b| a.start.min(b.start)..a.end.max(b.end))
 }
 
 fn hexadecimal(text: &str) -> Option<u64> {
@@ -78,5 +81,5 @@ pub(super) fn is_dying(thread: i32) -> bool {
         let value = line.strip_prefix("SigPnd:").or_else(|| line.strip_prefix("ShdPnd:"))?;
         hexadecimal(value.trim())
     });
-    pending.fold(0, |all, one| all | one) & SIGKILL != 0
+    pending.fold(0, |all, signals| all | signals) & SIGKILL != 0
 }

@@ -119,7 +119,9 @@ impl Mount {
     }
 
     fn clear(&mut self) {
-        (self.sync_failure, self.sync_delay, self.hangs) = (None, Duration::ZERO, false);
+        self.sync_failure = None;
+        self.sync_delay = Duration::ZERO;
+        self.hangs = false;
         self.crash_point = None;
         self.late_operation = None;
         self.set_up = None;

@@ -124,7 +124,8 @@ impl Mount {
         let mut tree = Tree::new(promises, capacity);
         let owner = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
         requests::adopt(&mut tree, ROOT, owner)?;
-        let (covered, space) = (fstat(&covered_folder)?, fstatvfs(&covered_folder)?);
+        let covered = fstat(&covered_folder)?;
+        let space = fstatvfs(&covered_folder)?;
         tree.set_mode(ROOT, covered.st_mode)?;
         Ok(Self {
             device,
@@ -207,11 +208,8 @@ impl Mount {
 
     /// Returns whether the listener or the tripwire has news.
     fn wait(&self, control: &UnixStream) -> Result<bool> {
-        let calls = self
-            .listener
-            .iter()
-            .flat_map(|listener| &listener.calls)
-            .filter(|_| !self.is_stopped());
+        let listener = if self.is_stopped() { None } else { self.listener.as_ref() };
+        let calls = listener.into_iter().flat_map(|listener| &listener.calls);
         let dues = self.pending.iter().filter_map(|pending| pending.due);
         let next = dues.chain(calls.map(|call| call.due)).min();
         let busy = next.is_some() || !self.pending.is_empty() || self.power_loss.is_some();
@@ -226,7 +224,9 @@ impl Mount {
         let watched = [self.device.as_fd(), control.as_fd()].into_iter().chain(syncs);
         let mut watched: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         match poll(&mut watched, limit) {
-            Ok(_) | Err(Errno::EINTR) => Ok(watched[2..].iter().any(|one| one.any() == Some(true))),
+            Ok(_) | Err(Errno::EINTR) => {
+                Ok(watched[2..].iter().any(|source| source.any() == Some(true)))
+            }
             Err(errno) => Err(errno.into()),
         }
     }
@@ -368,7 +368,8 @@ impl Mount {
             let several = arguments.u32()?;
             arguments.u32()?;
             for _ in 0..several {
-                let (inode, count) = (arguments.u64()?, arguments.u64()?);
+                let inode = arguments.u64()?;
+                let count = arguments.u64()?;
                 self.release(inode, count, 0);
             }
         }
@@ -472,7 +473,8 @@ impl Mount {
     }
 
     fn seek(&self, header: Header, fields: &mut Arguments<'_>) -> KernelReply {
-        let (_handle, offset) = (fields.u64()?, fields.u64()?);
+        let _handle = fields.u64()?;
+        let offset = fields.u64()?;
         let wants_data = fields.u32()?.cast_signed() == nix::libc::SEEK_DATA;
         let content = self.tree.file(header.inode)?.live();
         let without_holes =

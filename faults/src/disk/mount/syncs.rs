@@ -70,7 +70,8 @@ impl Mount {
 
     pub(super) fn write(&mut self, header: Header, fields: Arguments<'_>) -> KernelReply {
         let (handle, offset, length) = requests::handle_and_range(&mut { fields })?;
-        let ((_, flags), end) = (requests::write_flags(fields)?, offset + length as u64);
+        let (_, flags) = requests::write_flags(fields)?;
+        let end = offset + length as u64;
         let is_writeback = requests::is_writeback(header, fields);
         // ext4 reserves the space of a mapped page before the page changes, so a full disk never drops such a change.
         let filled = self.tree.filled.take_if(|_| is_writeback);
@@ -83,7 +84,8 @@ impl Mount {
         if flags & O_DIRECT != 0 && !(offset | end).is_multiple_of(DIRECT_ALIGNMENT_BYTES) {
             self.note(Limitation::UnalignedWrite);
         }
-        let (reply, file) = (reply?, self.tree.file_mut(header.inode)?);
+        let reply = reply?;
+        let file = self.tree.file_mut(header.inode)?;
         if is_writeback {
             file.is_mapped = true;
             if self.synced_all.is_some_and(|synced| synced.elapsed() < MAPPED_WRITES_LIMIT) {
@@ -104,7 +106,9 @@ impl Mount {
     }
 
     pub(super) fn sync(&mut self, header: Header, fields: &mut Arguments<'_>) -> nix::Result<()> {
-        let (inode, handle, only_data) = (header.inode, fields.u64()?, fields.u32()? & 1 != 0);
+        let inode = header.inode;
+        let handle = fields.u64()?;
+        let only_data = fields.u32()? & 1 != 0;
         self.figures.syncs += 1;
         let pages = self.covered_pages(header, handle, only_data).unwrap_or_else(|| {
             // The controller syncs only whole files, and a disk in a user namespace may not look at its threads.
@@ -134,8 +138,8 @@ impl Mount {
         handle: u64,
         only_data: bool,
     ) -> Option<Range<u64>> {
-        let (file, handle) =
-            (self.tree.file(header.inode).ok()?, self.handles.entry(handle).or_default());
+        let file = self.tree.file(header.inode).ok()?;
+        let handle = self.handles.entry(handle).or_default();
         let written = handle.writes.remove(&header.thread).and_then(pages_around);
         let is_plain = written.is_none() && !only_data && handle.plain_syncs >= PLAIN_SYNC_LIMIT;
         if is_plain || file.is_clean_outside(&written.clone().unwrap_or_default()) {
@@ -155,7 +159,7 @@ impl Mount {
             Some(SyncCall::Other) | None => None,
         };
         handle.plain_syncs = 0;
-        pages.filter(|_| !file.has_direct_writes)
+        if file.has_direct_writes { None } else { pages }
     }
 }
 

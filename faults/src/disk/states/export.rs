@@ -20,9 +20,11 @@ use std::time::UNIX_EPOCH;
 /// Fills an empty folder. Devices are left out.
 pub(super) fn write(tree: &Tree, folder: &Path) -> Result<()> {
     let root = Confined::entry(folder);
-    let (mut first_names, mut folders) = (BTreeMap::new(), vec![(root.clone(), ROOT)]);
+    let mut first_names = BTreeMap::new();
+    let mut folders = vec![(root.clone(), ROOT)];
     for (path, (inode, length)) in listing(tree) {
-        let (place, about) = (root.join(path), tree.metadata(inode)?);
+        let place = root.join(path);
+        let about = tree.metadata(inode)?;
         match (first_names.get(&inode), &about.special) {
             (Some(first), _) => fs::hard_link(first, place.path())?,
             (_, Some(Special::Symlink(target))) => symlink(target, place.path())?,
@@ -35,7 +37,8 @@ pub(super) fn write(tree: &Tree, folder: &Path) -> Result<()> {
                 folders.push((place.clone(), inode));
             }
             _ => {
-                let (file, content) = (place.create()?, tree.file(inode)?.live().without_zeros());
+                let file = place.create()?;
+                let content = tree.file(inode)?.live().without_zeros();
                 for number in content.page_numbers() {
                     let offset = number * PAGE as u64;
                     file.write_all_at(&content.read(offset, PAGE), offset)?;
@@ -58,7 +61,8 @@ pub(super) fn write(tree: &Tree, folder: &Path) -> Result<()> {
 fn set_metadata(file: &File, tree: &Tree, inode: u64) -> Result<()> {
     let about = tree.metadata(inode)?;
     for (name, value) in &about.xattrs {
-        let (name, bytes) = (CString::new(name.as_str())?, value.as_ptr().cast());
+        let name = CString::new(name.as_str())?;
+        let bytes = value.as_ptr().cast();
         // SAFETY: the name and the value outlive the call, which only reads them.
         let done =
             unsafe { libc::fsetxattr(file.as_raw_fd(), name.as_ptr(), bytes, value.len(), 0) };

@@ -26,6 +26,14 @@ pub(super) type Listing = BTreeMap<String, (u64, u64)>;
 /// The arguments of a power loss. `None` if everything survives.
 type Form = Option<(Torn, u64)>;
 
+/// A form, and what it leaves on the disk.
+struct DrawnState {
+    form: Form,
+    files: Listing,
+    /// How many unsynced bytes survived.
+    survived: u64,
+}
+
 /// A tree at a moment.
 pub(super) struct Snapshot {
     tree: Tree,
@@ -49,7 +57,8 @@ impl Snapshot {
         };
         let (before, after) = (listing(&self.tree), listing(&tree));
         let zeros = after.iter().filter_map(|(path, &(inode, length))| {
-            let (left, written) = (end(&tree, inode, length)?, end(&self.tree, inode, length)?);
+            let left = end(&tree, inode, length)?;
+            let written = end(&self.tree, inode, length)?;
             let count = left.iter().rev().take_while(|byte| **byte == 0).count();
             let is_lost = written.iter().rev().take(count).any(|byte| *byte != 0);
             is_lost.then(|| format!("; `{path}` ends with zeros in place of data"))
@@ -80,13 +89,15 @@ impl Snapshot {
     fn choose_forms(&self) -> Vec<Form> {
         let mut forms = vec![Some((Torn::Nothing, 0))];
         let (tree, unsynced) = self.lose(forms[0]);
-        let (oldest, newest) = (listing(&tree), listing(&self.tree));
+        let oldest = listing(&tree);
+        let newest = listing(&self.tree);
         if unsynced.bytes + unsynced.names == 0 && oldest == newest {
             return forms;
         }
         forms.push(None);
-        let (mut random, began) = (Random::new(self.seed, 0), Instant::now());
-        let mut drawn: Vec<(Form, Listing, u64)> = Vec::new();
+        let mut random = Random::new(self.seed, 0);
+        let began = Instant::now();
+        let mut drawn: Vec<DrawnState> = Vec::new();
         for (count, torn) in TEARS.into_iter().cycle().take(DRAW_LIMIT).enumerate() {
             if count >= TEARS.len() && began.elapsed() > DRAW_TIME {
                 break;
@@ -95,17 +106,20 @@ impl Snapshot {
             let (tree, LostData { torn_bytes: survived, bytes: lost, .. }) = self.lose(form);
             let files = listing(&tree);
             let is_extreme = (survived == 0 && files == oldest) || (lost == 0 && files == newest);
-            if !is_extreme
-                && drawn.iter().all(|(_, one, bytes)| (one, *bytes) != (&files, survived))
-            {
-                drawn.push((form, files, survived));
+            let is_same = |state: &DrawnState| state.files == files && state.survived == survived;
+            if !is_extreme && !drawn.iter().any(is_same) {
+                drawn.push(DrawnState { form, files, survived });
             }
         }
         // Data without its names and lengths, and the reverse, are rare by chance and break most assumptions.
-        let data_first = drawn.iter().filter(|one| one.1 == oldest).max_by_key(|one| one.2);
-        let names_first = drawn.iter().filter(|one| one.1 == newest).min_by_key(|one| one.2);
-        let skewed = data_first.into_iter().chain(names_first).filter(|_| oldest != newest);
-        for (form, ..) in skewed.chain(&drawn) {
+        let mut skewed: Vec<&DrawnState> = Vec::new();
+        if oldest != newest {
+            let with_old_names = drawn.iter().filter(|state| state.files == oldest);
+            skewed.extend(with_old_names.max_by_key(|state| state.survived));
+            let with_new_names = drawn.iter().filter(|state| state.files == newest);
+            skewed.extend(with_new_names.min_by_key(|state| state.survived));
+        }
+        for DrawnState { form, .. } in skewed.into_iter().chain(&drawn) {
             if forms.len() < FORM_LIMIT && !forms.contains(form) {
                 forms.push(*form);
             }
@@ -123,7 +137,8 @@ fn end(tree: &Tree, inode: u64, length: u64) -> Option<Vec<u8>> {
 
 /// Lists all that processes see. A folder comes before its content.
 pub(super) fn listing(tree: &Tree) -> Listing {
-    let (mut found, mut folders) = (Listing::new(), vec![(String::new(), ROOT)]);
+    let mut found = Listing::new();
+    let mut folders = vec![(String::new(), ROOT)];
     while let Some((prefix, folder)) = folders.pop() {
         for (name, inode) in tree.entries(folder).unwrap_or_default() {
             let Ok(about) = tree.attributes(inode) else { continue };

@@ -100,7 +100,10 @@ impl Snapshots {
             StateCommand::NextNew => return self.take_best(false).unwrap_or_default(),
             StateCommand::KeepBaseline => self.baseline.clone_from(&self.current),
             StateCommand::Tried(moment) => {
-                self.tried.extend((self.tried.len() < SITUATION_LIMIT).then_some(moment));
+                if self.tried.len() >= SITUATION_LIMIT {
+                    return StateReply::Nothing;
+                }
+                self.tried.insert(moment);
             }
             StateCommand::Write { is_baseline, form, folder } => {
                 let snapshot = if is_baseline { &self.baseline } else { &self.current };
@@ -110,10 +113,13 @@ impl Snapshots {
                         .map_or_else(failed, |()| StateReply::Complete(survived)),
                     None => StateReply::Nothing,
                 };
-                return std::thread::Builder::new().spawn(write).map_or_else(failed, |writer| {
-                    *self.writer = Some(writer);
-                    StateReply::Writing
-                });
+                return match std::thread::Builder::new().spawn(write) {
+                    Ok(writer) => {
+                        *self.writer = Some(writer);
+                        StateReply::Writing
+                    }
+                    Err(error) => failed(error),
+                };
             }
             StateCommand::Poll => match self.writer.take_if(|writer| writer.is_finished()) {
                 Some(writer) => return writer.join().unwrap_or_else(|_| failed("a panic")),
@@ -127,15 +133,20 @@ impl Snapshots {
     fn take_best(&mut self, may_repeat: bool) -> Option<StateReply> {
         // Every operation looks rare when it first comes.
         let ranks = Vec::from_iter(self.waiting.keys().map(|situation| self.rank(situation)));
-        self.waiting.values_mut().zip(ranks).for_each(|(waiting, rank)| waiting.rank = rank);
-        let wanted = self.waiting.iter().filter(|(_, one)| may_repeat || !one.rank.is_tried);
-        let best = wanted.min_by_key(|(_, waiting)| waiting.rank)?.0.clone();
+        for (waiting, rank) in self.waiting.values_mut().zip(ranks) {
+            waiting.rank = rank;
+        }
+        let wanted =
+            self.waiting.iter().filter(|(_, snapshot)| may_repeat || !snapshot.rank.is_tried);
+        let (best, _) = wanted.min_by_key(|(_, waiting)| waiting.rank)?;
+        let best = best.clone();
         let WaitingSnapshot { tree, time, .. } = self.waiting.remove(&best)?;
         self.current = Some(Arc::new(Snapshot::new(tree, self.random.as_mut()?.draw())));
-        let is_first_sync = best.0.precedes_sync() && matches!(best.1, Some((_, 0)));
-        *self.turns.entry(best.clone()).or_default() +=
-            if is_first_sync { 1 } else { FIRST_SYNC_WEIGHT };
-        Some(StateReply::Current(best.0, time))
+        let (moment, last_change) = best.clone();
+        let is_first_sync = moment.precedes_sync() && matches!(last_change, Some((_, 0)));
+        let cost = if is_first_sync { 1 } else { FIRST_SYNC_WEIGHT };
+        *self.turns.entry(best).or_default() += cost;
+        Some(StateReply::Current(moment, time))
     }
 
     fn rank(&self, situation: &Situation) -> Rank {
@@ -180,7 +191,8 @@ impl Snapshots {
             Some("write") => {
                 let length = write.map_or(0, |(_, (_, kept, lost))| kept.len() + lost.len());
                 self.written += length.max(PAGE) as u64;
-                self.waiting.retain(|_, one| self.written - one.written < WRITTEN_LIMIT_BYTES);
+                self.waiting
+                    .retain(|_, snapshot| self.written - snapshot.written < WRITTEN_LIMIT_BYTES);
             }
             Some("sync") => {
                 let counted = self.last_change.take().map(|(change, syncs)| (change, syncs + 1));
@@ -197,26 +209,35 @@ impl Snapshots {
         situation: Situation,
         write: Option<DividedWrite<'_>>,
     ) -> Option<()> {
-        let (rank, began) = (self.rank(&situation), Instant::now());
-        let occurrences = self.waiting.get_mut(&situation).map_or(1, |earlier| {
-            earlier.occurrences += 1;
-            earlier.occurrences
-        });
+        let rank = self.rank(&situation);
+        let began = Instant::now();
+        let occurrences = match self.waiting.get_mut(&situation) {
+            Some(earlier) => {
+                earlier.occurrences += 1;
+                earlier.occurrences
+            }
+            None => 1,
+        };
         let rested = self.rested.map_or(began, |rested| rested.max(began));
         let burst = if !rank.is_tried && occurrences == 1 { BURST } else { BURST / 10 };
         // Each occurrence has the same chance to be the one that is tried.
         let is_drawn = self.random.as_mut()?.below(occurrences) == 0;
-        if self.is_behind || !is_drawn || rested > began + burst * TIME_PARTS {
+        let is_out_of_time = rested > began + burst * TIME_PARTS;
+        if self.is_behind || !is_drawn || is_out_of_time {
             return None;
         }
         self.waiting.remove(&situation);
         let limit = (FILES_LIMIT_BYTES / tree.taken().max(1)).clamp(1, SNAPSHOT_LIMIT);
         while self.waiting.len() as u64 >= limit {
-            let worst = self.waiting.iter().max_by_key(|(_, waiting)| waiting.rank);
-            let worst = worst.filter(|(_, waiting)| waiting.rank > rank)?.0.clone();
+            let (worst, snapshot) = self.waiting.iter().max_by_key(|(_, waiting)| waiting.rank)?;
+            if snapshot.rank <= rank {
+                return None;
+            }
+            let worst = worst.clone();
             self.waiting.remove(&worst);
         }
-        let (mut tree, written) = (tree.clone(), self.written);
+        let mut tree = tree.clone();
+        let written = self.written;
         if let Some((inode, (offset, kept, _))) = write {
             tree.write(inode, offset, kept).ok()?;
         }

@@ -36,7 +36,8 @@ fn a_length_without_its_data_is_described_as_zeros() {
     tree.sync_all();
     tree.write(file, 4 * PAGE as u64, &[3; 26]).unwrap();
     let snapshots = (0..20).map(|seed| Snapshot::new(tree.clone(), seed));
-    let states = snapshots.flat_map(|one| (0..5).filter_map(move |number| one.state(number)));
+    let states =
+        snapshots.flat_map(|snapshot| (0..5).filter_map(move |number| snapshot.state(number)));
     let mut described = 0;
     for (state, text) in states {
         let has_zeros = state.read(file, 4 * PAGE as u64, PAGE).unwrap() == [0; 26];
@@ -48,7 +49,8 @@ fn a_length_without_its_data_is_described_as_zeros() {
 
 #[test]
 fn a_rare_moment_comes_first_and_few_snapshots_wait() {
-    let (mut snapshots, (tree, _)) = (Snapshots::default(), grown_file());
+    let mut snapshots = Snapshots::default();
+    let (tree, _) = grown_file();
     let moment = |number: u64| Moment::Between(None, format!("write {number}"));
     snapshots.execute(StateCommand::Start(1));
     for number in (0..600).map(|step| step % 200).chain([777]) {
@@ -67,7 +69,8 @@ fn a_rare_moment_comes_first_and_few_snapshots_wait() {
 
 #[test]
 fn a_tried_moment_after_a_rare_change_comes_before_a_new_pair_of_common_operations() {
-    let (mut snapshots, (tree, _)) = (Snapshots::default(), grown_file());
+    let mut snapshots = Snapshots::default();
+    let (tree, _) = grown_file();
     let moment = |after: &str, before: &str| Moment::Between(Some(after.into()), before.into());
     let usual = [moment("sync log", "write log"), moment("write log", "sync log")];
     snapshots.execute(StateCommand::Start(1));
@@ -83,18 +86,23 @@ fn a_tried_moment_after_a_rare_change_comes_before_a_new_pair_of_common_operatio
     }
     for expected in [&usual[1], &usual[0], &pair, &rename[1], &rename[0]] {
         let next = snapshots.execute(StateCommand::Next);
-        assert!(matches!(&next, StateReply::Current(one, _) if one == expected), "{next:?}");
+        assert!(
+            matches!(&next, StateReply::Current(current, _) if current == expected),
+            "{next:?}"
+        );
     }
 }
 
 #[test]
 fn a_folder_gets_the_bytes_modes_and_links_of_its_state() {
-    let ((mut tree, file), folder) = (grown_file(), tempfile::tempdir().unwrap());
+    let (mut tree, file) = grown_file();
+    let folder = tempfile::tempdir().unwrap();
     let inner = tree.make_directory(ROOT, "old", 0o700).unwrap();
     tree.link(file, (inner, "db")).unwrap();
     let about = |path: &str| folder.path().join(path).metadata().unwrap();
     for inode in tree.inodes.values_mut() {
-        (inode.metadata.user, inode.metadata.group) = (about("").uid(), about("").gid());
+        inode.metadata.user = about("").uid();
+        inode.metadata.group = about("").gid();
     }
     export::write(&tree, folder.path()).unwrap();
     assert_eq!(Image::of(folder.path()).unwrap(), tree.live());

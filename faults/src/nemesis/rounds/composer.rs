@@ -63,7 +63,9 @@ impl<'a> Composer<'a> {
         for &pattern in &self.patterns {
             let class = classes.iter().find(|(_, class)| *class == pattern.fault);
             let fits = beside.is_none_or(|other| other.kind() == pattern.kind());
-            choices.extend(class.filter(|_| fits).map(|(weight, _)| (*weight, pattern)));
+            if fits && let Some((weight, _)) = class {
+                choices.push((*weight, pattern));
+            }
         }
         choices.dedup_by(|(_, a), (_, b)| a.fault == b.fault && a.kind() == b.kind());
         let pattern = self.random.weighted(&choices)?;
@@ -85,7 +87,8 @@ impl<'a> Composer<'a> {
     /// Returns a brief fault like `pattern`, as the first of a round.
     pub(super) fn copy(&mut self, pattern: &Entry) -> Entry {
         // JSON readers that use doubles keep only 53 bits of an integer.
-        let (seed, trigger) = (self.random.draw() >> 11, at(LEAD_IN));
+        let seed = self.random.draw() >> 11;
+        let trigger = at(LEAD_IN);
         Entry { id: 1, trigger, duration: BRIEF, same_as: None, seed, ..pattern.clone() }
     }
 
@@ -108,15 +111,16 @@ impl<'a> Composer<'a> {
         (most, within): (usize, Duration),
     ) -> bool {
         let mut wanted = catalog.most_wanted(&crash.fault, false, fits, &mut self.random);
-        wanted.retain(|one| one.is_rare);
+        wanted.retain(|candidate| candidate.is_rare);
         // There are far more kinds of lines than of disk operations, and few of them matter.
-        let has_disk = wanted.iter().any(|one| one.moment.is_on_disk());
+        let has_disk = wanted.iter().any(|candidate| candidate.moment.is_on_disk());
         let is_on_disk = has_disk && self.random.chance(80);
-        wanted.retain(|one| one.moment.is_on_disk() == is_on_disk);
-        let Some(least) = wanted.first().map(|one| one.tries) else { return false };
-        wanted.retain(|one| one.tries == least);
+        wanted.retain(|candidate| candidate.moment.is_on_disk() == is_on_disk);
+        let Some(least) = wanted.first().map(|candidate| candidate.tries) else { return false };
+        wanted.retain(|candidate| candidate.tries == least);
         self.random.shuffle(&mut wanted);
-        let any_of = Vec::from_iter(wanted.into_iter().take(most).map(|one| one.moment));
+        let any_of =
+            Vec::from_iter(wanted.into_iter().take(most).map(|candidate| candidate.moment));
         let at_once = any_of.len();
         crash.set_aim(Some(&Aim { at_once, ..Aim::new(any_of, whole_milliseconds(within)) }));
         true
@@ -183,7 +187,8 @@ impl<'a> Composer<'a> {
     /// whether it does.
     pub(super) fn add(&self, round: &mut Vec<Entry>, entry: Entry) -> bool {
         let settings = self.settings_of(&entry);
-        let (nodes, budget) = (settings.nodes, &settings.budget);
+        let nodes = settings.nodes;
+        let budget = &settings.budget;
         let is_valid = |fault: &dyn Fault| fault.check(&entry, nodes, budget).is_ok();
         if budget.down == 0 || !registry::by_name(&entry.fault).is_some_and(is_valid) {
             return false;

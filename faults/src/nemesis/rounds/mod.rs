@@ -261,7 +261,8 @@ async fn outlast(
     let Ok(time) = timeout(fault.duration, awaited).await else { return pending().await };
     *takeover = Some(time);
     // Other shards go on without the node, so one partition outlasts the stated time in any case.
-    let owed = stated.take_if(|_| fault.fault == "partition").filter(|_| time.is_none());
+    let stated_time = if fault.fault == "partition" { stated.take() } else { None };
+    let owed = if time.is_none() { stated_time } else { None };
     let margin = time.unwrap_or_default().clamp(SHORTEST_MARGIN, LONGEST_MARGIN);
     sleep(owed.unwrap_or_default() + margin).await;
 }

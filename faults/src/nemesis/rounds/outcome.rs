@@ -24,20 +24,26 @@ impl RoundOutcome {
 
     /// Returns the nodes that were restarted. Many servers count as ready while their start goes on.
     pub(super) fn restarted(&self) -> Vec<NodeId> {
-        let restarts = |one: &&Receipt| registry::by_name(&one.fault).is_some_and(restarts_nodes);
-        self.receipts.iter().filter(restarts).flat_map(|one| one.nodes.clone()).collect()
+        let restarts =
+            |receipt: &&Receipt| registry::by_name(&receipt.fault).is_some_and(restarts_nodes);
+        self.receipts.iter().filter(restarts).flat_map(|receipt| receipt.nodes.clone()).collect()
     }
 
     /// Returns how long each kill has kept its nodes down.
     pub(super) fn downtimes(&self) -> impl Iterator<Item = Duration> {
-        let kills = self.receipts.iter().filter(|one| one.effective && one.fault == "kill");
-        kills.filter_map(|one| one.healed?.0.checked_sub(one.injected.0).map(Duration::from_nanos))
+        let kills =
+            self.receipts.iter().filter(|receipt| receipt.effective && receipt.fault == "kill");
+        kills.filter_map(|receipt| {
+            receipt.healed?.0.checked_sub(receipt.injected.0).map(Duration::from_nanos)
+        })
     }
 
     /// Returns the steps that only the nodes of the first fault have made.
     pub(super) fn own_steps(&self) -> BTreeSet<String> {
-        let is_hit = |node| self.receipts.first().is_some_and(|one| one.nodes.contains(node));
-        let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
+        let is_hit =
+            |node| self.receipts.first().is_some_and(|receipt| receipt.nodes.contains(node));
+        let mut own = BTreeSet::new();
+        let mut others = BTreeSet::new();
         for (node, steps) in &self.steps {
             let side = if is_hit(node) { &mut own } else { &mut others };
             side.extend(steps.iter().cloned());

@@ -124,21 +124,25 @@ impl<'a> Pacer<'a> {
     /// first, but classes that may be left out get only half of the run.
     pub(super) fn is_behind(&self, left: Duration) -> bool {
         let Playback { is_scaled, fits_classes, explores, .. } = self.playback;
-        let work = &self.settings.work;
+        let work = self.settings.work;
         if explores {
             let is_beginning =
                 ["partition", "kill"].iter().any(|class| self.unplayed.contains(class));
-            return is_beginning || !self.has_opened() && left < self.reserve() + *work / 16;
+            let margin = work / 16;
+            let is_short_of_time = !self.has_opened() && left < self.reserve() + margin;
+            return is_beginning || is_short_of_time;
         }
-        (fits_classes || is_scaled && left > *work / 2) && !self.unplayed.is_empty()
+        let is_first_half = left > work / 2;
+        let is_opening = fits_classes || (is_scaled && is_first_half);
+        is_opening && !self.unplayed.is_empty()
     }
 
     /// Like [`Self::next`], for a round that an earlier run has played. The seed of its fault shows whether it measured.
     pub(super) fn repeat(&mut self, round: Schedule, left: Duration) -> Option<(Schedule, bool)> {
         self.unplayed.retain(|class| round.entries.iter().all(|entry| entry.fault != *class));
-        let seeds = |round: &Schedule| Vec::from_iter(round.entries.iter().map(|one| one.seed));
-        let mut failovers = self.rounds.iter().filter(|one| one.name == Round::FAILOVER);
-        let is_measuring = failovers.any(|one| seeds(&one.schedule) == seeds(&round));
+        let seeds = |round: &Schedule| Vec::from_iter(round.entries.iter().map(|entry| entry.seed));
+        let mut failovers = self.rounds.iter().filter(|drawn| drawn.name == Round::FAILOVER);
+        let is_measuring = failovers.any(|drawn| seeds(&drawn.schedule) == seeds(&round));
         (!left.is_zero()).then_some((round, is_measuring && self.can_measure))
     }
 
@@ -161,10 +165,11 @@ impl<'a> Pacer<'a> {
         let turn =
             *self.further_turns.entry(class.to_owned()).and_modify(|turn| *turn += 1).or_insert(1);
         let mut rounds = Vec::from_iter(
-            self.rounds.iter().filter(|one| one.schedule.classes().contains(&class)),
+            self.rounds.iter().filter(|round| round.schedule.classes().contains(&class)),
         );
         rounds.sort_by_key(|round| round.schedule.entries.len());
-        let (count, skipped) = (rounds.len(), turn as usize - 1);
+        let count = rounds.len();
+        let skipped = turn as usize - 1;
         rounds.into_iter().cycle().skip(skipped).take(count).find_map(|round| {
             let is_picked = round.schedule.entries.len() > 1
                 && round.name != Round::WRITTEN
@@ -179,7 +184,9 @@ impl<'a> Pacer<'a> {
                 let trigger = Trigger::At { time: Duration::ZERO };
                 schedule.entries = vec![Entry { id: 1, trigger, same_as: None, ..entry }];
             }
-            if let ([entry], false) = (&mut schedule.entries[..], round.name == Round::WRITTEN) {
+            if round.name != Round::WRITTEN
+                && let [entry] = &mut schedule.entries[..]
+            {
                 entry.duration = (entry.duration * turn).min(left);
             }
             Some((schedule, is_measuring))
@@ -195,7 +202,7 @@ impl<'a> Pacer<'a> {
             // An attempt is not scaled, and would take the time of the classes that are still to come.
             false => is_late && !is_scaled && !fits_classes,
         };
-        if let Some(attempt) = is_due.then(|| self.untested.next_attempt(left)).flatten() {
+        if is_due && let Some(attempt) = self.untested.next_attempt(left) {
             return Some((attempt, false));
         }
         for _ in self.rounds {
@@ -232,21 +239,14 @@ impl<'a> Pacer<'a> {
         is_measuring: bool,
         left: Duration,
     ) -> Option<Schedule> {
-        let (work, known) = (self.settings.work.max(left), self.known_failover());
-        let (mut schedule, room) =
-            (round.schedule.clone(), self.room(&round.schedule.classes(), left));
-        if self.playback.is_scaled {
-            let factor = round.factor(known.unwrap_or(ASSUMED_FAILOVER));
-            // Longer delays would only make every operation time out.
-            scale(&mut schedule, factor, factor.min(1.0), self.settings);
-            // Heals and brief gaps are not scaled, so faults that were drawn apart can overlap.
-            let fits = |one: &Schedule| is_within_budget(&one.entries, self.settings);
-            let may_overlap = self.settings.budget.survives_outage(self.settings.nodes);
-            if !may_overlap && !fits(&schedule) && fits(&round.schedule) {
-                return None;
-            }
-        }
-        if let ([entry], true) = (&mut schedule.entries[..], self.playback.explores && is_new) {
+        let work = self.settings.work.max(left);
+        let room = self.room(&round.schedule.classes(), left);
+        let mut schedule =
+            if self.playback.is_scaled { self.scaled(round)? } else { round.schedule.clone() };
+        if self.playback.explores
+            && is_new
+            && let [entry] = &mut schedule.entries[..]
+        {
             // The opening of a fast system must not take the time of hundreds of its elections.
             let least = registry::by_name(&entry.fault)?.shortest_duration().max(BRIEF_OPENING);
             let enough = whole_milliseconds(self.assumed_failover() * 3 / 2);
@@ -255,7 +255,7 @@ impl<'a> Pacer<'a> {
         let length = schedule.entries.iter().map(Entry::latest_end).max()?;
         let is_owed = is_new && self.playback.fits_classes;
         if round.name != Round::FAILOVER || !self.playback.is_scaled {
-            if let ([entry], true) = (&mut schedule.entries[..], is_owed) {
+            if is_owed && let [entry] = &mut schedule.entries[..] {
                 entry.shorten(room);
                 return (!entry.duration.is_zero()).then_some(schedule);
             }
@@ -264,25 +264,47 @@ impl<'a> Pacer<'a> {
             return (is_short && length < room).then_some(schedule);
         }
         let entry = schedule.entries.first_mut()?;
-        let wanted = match known {
-            _ if !is_measuring => length,
-            Some(known) => known * 3 + LONGEST_MARGIN,
-            // The wait is in vain if no node ever takes over, so it must leave time for many other rounds.
-            None if self.playback.explores && self.playback.may_omit => {
-                (work / 5).min(LONGEST_FIRST_WAIT)
-            }
-            None => (work * 2 / 5).min(LONGEST_FIRST_WAIT),
-        };
+        let wanted = if is_measuring { self.wait_for_failover(work) } else { length };
         // The first failover may take nearly the whole run. Later ones leave time for the classes that are still to come.
         let others = self.unplayed.len() - usize::from(is_new);
         let must_share = others > 0 && !self.measured.is_empty();
-        entry.duration = wanted.min(room).min(if must_share { left / 2 } else { left });
-        let least = match is_new {
-            true if is_owed => Duration::from_millis(1),
-            true => SHORTEST_MARGIN,
-            false => length.min(wanted),
+        let share = if must_share { left / 2 } else { left };
+        entry.duration = wanted.min(room).min(share);
+        let least = if is_owed {
+            Duration::from_millis(1)
+        } else if is_new {
+            SHORTEST_MARGIN
+        } else {
+            length.min(wanted)
         };
         (entry.duration >= least).then_some(schedule)
+    }
+
+    /// Scales a round to the failover time. Returns `None` if the scaling takes the round beyond the budget.
+    fn scaled(&self, round: &Round) -> Option<Schedule> {
+        let mut schedule = round.schedule.clone();
+        let factor = round.factor(self.known_failover().unwrap_or(ASSUMED_FAILOVER));
+        // Longer delays would only make every operation time out.
+        let delay_factor = factor.min(1.0);
+        scale(&mut schedule, factor, delay_factor, self.settings);
+        // Heals and brief gaps are not scaled, so faults that were drawn apart can overlap.
+        let fits = |schedule: &Schedule| is_within_budget(&schedule.entries, self.settings);
+        let may_overlap = self.settings.budget.survives_outage(self.settings.nodes);
+        if !may_overlap && !fits(&schedule) && fits(&round.schedule) {
+            return None;
+        }
+        Some(schedule)
+    }
+
+    /// Returns how long a measuring round may wait for another node to take over.
+    fn wait_for_failover(&self, work: Duration) -> Duration {
+        if let Some(failover) = self.known_failover() {
+            return failover * 3 + LONGEST_MARGIN;
+        }
+        // The wait is in vain if no node ever takes over, so it must leave time for many other rounds.
+        let is_hurried = self.playback.explores && self.playback.may_omit;
+        let share = if is_hurried { work / 5 } else { work * 2 / 5 };
+        share.min(LONGEST_FIRST_WAIT)
     }
 
     /// Returns the node that a schedule hits first, if it begins with the leader. If the leader is unknown, aims the
@@ -320,11 +342,13 @@ impl<'a> Pacer<'a> {
             // A search with restarts would take too long. The next such round tries the next node.
             Some(None) if restarts => {}
             Some(None) if unmissed < self.settings.nodes => {
-                (self.unmissed, self.position) = (unmissed, self.position.saturating_sub(1));
+                self.unmissed = unmissed;
+                self.position = self.position.saturating_sub(1);
             }
             Some(None) if self.measured.is_empty() => {
                 // The round is played once more, for its full length.
-                (self.can_measure, self.position) = (false, self.position.saturating_sub(1));
+                self.can_measure = false;
+                self.position = self.position.saturating_sub(1);
             }
             Some(None) => {}
             None => self.can_measure = !self.measured.is_empty(),

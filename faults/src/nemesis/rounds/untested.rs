@@ -10,8 +10,15 @@ use std::time::Duration;
 /// The maximum number of extra attempts for a class that has had no effect. Each attempt plays a single fault.
 const MAX_ATTEMPTS: u32 = 4;
 
-/// The classes that have had no effect so far. Each class maps to its attempt count and to its entries from all rounds.
-pub(super) struct UntestedClasses<'a>(BTreeMap<&'a str, (u32, Vec<&'a Entry>)>);
+#[derive(Default)]
+struct UntestedClass<'a> {
+    attempts: u32,
+    /// The entries of the class from all rounds.
+    entries: Vec<&'a Entry>,
+}
+
+/// The classes that have had no effect so far, by name.
+pub(super) struct UntestedClasses<'a>(BTreeMap<&'a str, UntestedClass<'a>>);
 
 impl<'a> UntestedClasses<'a> {
     pub(super) fn new(rounds: &'a [Round]) -> Self {
@@ -21,7 +28,7 @@ impl<'a> UntestedClasses<'a> {
             .filter(|round| round.name != Round::WRITTEN)
             .flat_map(|round| &round.schedule.entries)
         {
-            classes.0.entry(&entry.fault).or_default().1.push(entry);
+            classes.0.entry(&entry.fault).or_default().entries.push(entry);
         }
         classes
     }
@@ -41,22 +48,22 @@ impl<'a> UntestedClasses<'a> {
     }
 
     pub(super) fn has_attempts(&self) -> bool {
-        self.0.values().any(|(attempts, _)| *attempts < MAX_ATTEMPTS)
+        self.0.values().any(|class| class.attempts < MAX_ATTEMPTS)
     }
 
     /// Returns a schedule with a single fault, from the class with the fewest attempts. The fault's duration is
     /// multiplied by the attempt number and capped at `left`. Each attempt chooses its nodes again.
     pub(super) fn next_attempt(&mut self, left: Duration) -> Option<Schedule> {
-        let open = self.0.values_mut().filter(|(attempts, _)| *attempts < MAX_ATTEMPTS);
-        let (attempts, entries) = open.min_by_key(|(attempts, _)| *attempts)?;
-        let entry = entries[*attempts as usize % entries.len()];
-        *attempts += 1;
+        let open = self.0.values_mut().filter(|class| class.attempts < MAX_ATTEMPTS);
+        let class = open.min_by_key(|class| class.attempts)?;
+        let entry = class.entries[class.attempts as usize % class.entries.len()];
+        class.attempts += 1;
         let attempt = Entry {
             id: 1,
             trigger: Trigger::At { time: Duration::ZERO },
-            duration: (entry.duration * *attempts).min(left),
+            duration: (entry.duration * class.attempts).min(left),
             same_as: None,
-            seed: entry.seed ^ u64::from(*attempts),
+            seed: entry.seed ^ u64::from(class.attempts),
             ..entry.clone()
         };
         (!left.is_zero()).then(|| Schedule { entries: vec![attempt] })

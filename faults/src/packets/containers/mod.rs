@@ -139,7 +139,8 @@ fn add_pairs(
 ) -> nix::Result<()> {
     for (number, name) in devices.iter().enumerate() {
         let port = Port::Uplink(number);
-        let (index, near) = (devices::index(port), devices::name(port));
+        let index = devices::index(port);
+        let near = devices::name(port);
         let near = Device { index, name: &near, mtu: MTU, namespace: switch };
         let parent = Device { index: 0, name, mtu: MTU, namespace: machine };
         netlink.add_pair(&near, &parent, MACHINE)?;
@@ -156,9 +157,9 @@ fn address_table(subnets: &[Subnet], containers: &[Container]) -> Result<Table, 
         for (address, _) in addresses {
             let number = subnets.iter().position(|subnet| subnet.contains(*address));
             let number = number.ok_or_else(|| format!("no network has the address {address}"))?;
-            let one =
+            let interface =
                 Interface { host: *host, subnet: subnets[number], port: Port::Uplink(number) };
-            if interfaces.insert(*address, one).is_some() {
+            if interfaces.insert(*address, interface).is_some() {
                 return Err(format!("two containers have the address {address}"));
             }
         }
@@ -180,7 +181,7 @@ fn address_table(subnets: &[Subnet], containers: &[Container]) -> Result<Table, 
 /// Returns the names that our own hosts resolve: those of the containers, and those of the nodes and of our hosts unless
 /// a container has them.
 fn host_names(table: &Table, containers: &[Container]) -> Vec<(Ipv4Addr, String)> {
-    let is_valid = |name: &&String| !name.contains(|one: char| one.is_whitespace() || one == '#');
+    let is_valid = |name: &&String| !name.contains(|c: char| c.is_whitespace() || c == '#');
     let mut all = Vec::new();
     for (address, names) in containers.iter().flat_map(|container| &container.addresses) {
         all.extend(names.iter().filter(is_valid).map(|name| (*address, name.clone())));

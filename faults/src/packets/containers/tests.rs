@@ -65,7 +65,8 @@ impl Ports for Arrivals {
 }
 
 fn switch(plan: NetworkPlan) -> Switch<Arrivals> {
-    let (table, now) = (Arc::new(table()), Instant::now());
+    let table = Arc::new(table());
+    let now = Instant::now();
     let mut switch = Switch::new(table, NetworkPlan::default(), Arrivals::default(), now);
     switch.apply(plan, now);
     switch
@@ -140,7 +141,8 @@ fn the_gateway_of_a_container_knows_no_name() {
     let datagram = |flags: [u8; 2], ports: [u8; 4]| {
         [&ports[..], &[0, 20, 0, 0, 7, 7], &flags, &[0; 8]].concat()
     };
-    let (gateway, question) = (Ipv4Addr::new(10, 1, 0, 1), datagram([1, 0], [0, 99, 0, 53]));
+    let gateway = Ipv4Addr::new(10, 1, 0, 1);
+    let question = datagram([1, 0], [0, 99, 0, 53]);
     let mut ask = |to, body: &[u8]| {
         let frame = frame::ip_frame(N1_FRONT, to, 17, body);
         switch.receive(N1_FRONT, &frame, Instant::now());
@@ -167,7 +169,10 @@ fn faults_of_clients_act_on_their_container_but_not_on_probes_and_services() {
         send(&mut switch, callee, caller, SYN | ACK);
         send(&mut switch, caller, callee, ACK);
     }
-    assert_eq!(Vec::from_iter(switch.client_connections().iter().map(|one| one.node)), [N2]);
+    assert_eq!(
+        Vec::from_iter(switch.client_connections().iter().map(|connection| connection.node)),
+        [N2]
+    );
     let applied = switch.apply(NetworkPlan::default(), Instant::now());
     assert_eq!(Vec::from_iter(applied.counters.into_keys()), [LINK, LINK.reversed()]);
 }
@@ -219,7 +224,8 @@ impl Lab {
 
     /// Gives a container its device, with a random hardware address.
     fn start(&self, node: NodeId, address: Ipv4Addr) {
-        let (handle, own) = (self.namespaces.handle(node).unwrap(), self.namespaces.netlink(node));
+        let handle = self.namespaces.handle(node).unwrap();
+        let own = self.namespaces.netlink(node);
         let device =
             Device { index: ETH0, name: "eth0", mtu: MTU, namespace: handle.descriptors().1 };
         self.namespaces.netlink(MACHINE_HOST).unwrap().add_macvlan(&device, self.parent).unwrap();
@@ -299,7 +305,8 @@ fn large_writes_pass_between_containers_and_from_the_clients() {
     let applied = lab.network.replace_plan(NetworkPlan::default()).unwrap();
     assert!(applied.counters[&LINK].forwarded_bytes >= sent.len() as u64);
     // TCP would resend a frame that is too large for the switch, but UDP does not.
-    let (one, other) = (lab.udp(IN_N1), lab.udp(IN_N2));
+    let one = lab.udp(IN_N1);
+    let other = lab.udp(IN_N2);
     setsockopt(&one, sockopt::UdpGsoSegment, &4000).unwrap();
     one.send_to(&[7; 20_000], (N2_FRONT, PORT)).unwrap();
     assert!((0..5).all(|_| other.recv(&mut [0; 5000]).unwrap() == 4000));
@@ -309,8 +316,9 @@ fn large_writes_pass_between_containers_and_from_the_clients() {
 fn nothing_crosses_a_cut_while_a_container_restarts() {
     let Some(lab) = Lab::new() else { return };
     lab.start(IN_N1, N1_FRONT);
-    let (one, other, _listeners) =
-        (lab.udp(IN_N1), lab.udp(IN_N2), [IN_N1, IN_N2].map(|node| lab.listen(node)));
+    let one = lab.udp(IN_N1);
+    let other = lab.udp(IN_N2);
+    let _listeners = [IN_N1, IN_N2].map(|node| lab.listen(node));
     lab.await_listener(N1_FRONT);
     lab.network.replace_plan(holding(&[LINK, LINK.reversed()])).unwrap();
     let refused = || call(&lab.namespaces, CLIENTS, N2_FRONT).unwrap_err().kind();
@@ -346,7 +354,8 @@ fn the_machine_is_out_of_reach_and_keeps_no_device() {
     assert_eq!(error(Ipv4Addr::new(10, 1, 0, 1)), ErrorKind::NetworkUnreachable);
     let host = lab.namespaces.handle(MACHINE_HOST).unwrap();
     let read = |file| {
-        let (mut cat, host) = (std::process::Command::new("cat"), host.clone());
+        let mut cat = std::process::Command::new("cat");
+        let host = host.clone();
         // SAFETY: `enter` makes only system calls.
         unsafe { cat.arg(file).pre_exec(move || Ok(host.enter()?)) };
         String::from_utf8(cat.output().unwrap().stdout).unwrap()

@@ -19,7 +19,7 @@ fn socket() -> UdpSocket {
 
 /// Returns a layout with n1 in part 1 and n2 in part 2.
 fn layout(sockets: &[UdpSocket; 2]) -> Layout {
-    let addresses = sockets.iter().map(|one| vec![one.local_addr().unwrap()]).collect();
+    let addresses = sockets.iter().map(|socket| vec![socket.local_addr().unwrap()]).collect();
     Layout::new([(N1, 1), (N2, 2)].into(), addresses, &NetworkPlan::default()).unwrap()
 }
 
@@ -27,7 +27,8 @@ fn layout(sockets: &[UdpSocket; 2]) -> Layout {
 fn a_datagram_counts_only_with_the_key_unchanged_and_once() {
     let sockets = [socket(), socket()];
     sockets[1].set_read_timeout(Some(PATIENCE)).unwrap();
-    let (own, other) = (layout(&sockets), layout(&sockets));
+    let own = layout(&sockets);
+    let other = layout(&sockets);
     let label = Label::Deliver { to: address(N2) };
     let sealed = |trunk: &mut Trunk| {
         assert!(trunk.send(2, label, b"a secret frame"));
@@ -36,11 +37,13 @@ fn a_datagram_counts_only_with_the_key_unchanged_and_once() {
         buffer[..bytes].to_vec()
     };
     let mut sender = Trunk::new(&own, 1, socket()).unwrap();
-    let (first, second) = (sealed(&mut sender), sealed(&mut sender));
+    let first = sealed(&mut sender);
+    let second = sealed(&mut sender);
     let foreign = sealed(&mut Trunk::new(&other, 1, socket()).unwrap());
     assert!(!first.windows(6).any(|bytes| bytes == b"secret"));
 
-    let (mut receiver, now) = (Trunk::new(&own, 2, socket()).unwrap(), Instant::now());
+    let mut receiver = Trunk::new(&own, 2, socket()).unwrap();
+    let now = Instant::now();
     let source = sockets[0].local_addr().unwrap();
     let mut open = |mut datagram: Vec<u8>| {
         receiver.open(&mut datagram, source, now).map(|(label, frame)| (label, frame.to_vec()))
@@ -75,13 +78,15 @@ fn network(change: fn(Layout) -> Layout) -> Option<(PacketNetwork, Arc<[PacketNe
         return None;
     }
     let sockets = [socket(), socket()];
-    let (layout, [one, two]) = (change(layout(&sockets)), sockets);
+    let layout = change(layout(&sockets));
+    let [one, two] = sockets;
     let start = |(part, socket)| PacketNetwork::start_part(&layout, part, socket).unwrap();
     let parts = Arc::new([(1, one), (2, two)].map(start));
     let others = Box::new(InProcess(Arc::clone(&parts)));
     let main =
         PacketNetwork::start_main(&layout, socket(), NetworkPlan::default(), others).unwrap();
-    let hears_all = |one: &Reception| one.silences.iter().all(|(_, silence)| silence.is_some());
+    let hears_all =
+        |reception: &Reception| reception.silences.iter().all(|(_, silence)| silence.is_some());
     wait(|| main.receptions().unwrap().iter().all(hears_all));
     Some((main, parts))
 }
@@ -99,7 +104,8 @@ fn wait(is_done: impl Fn() -> bool) {
 async fn a_cut_between_two_parts_holds_counts_and_resets_as_on_one_machine() {
     for change in [std::convert::identity, Layout::central] {
         let Some((main, parts)) = network(change) else { return };
-        let (listener, link) = (listen(&parts[1]), Link::new(N2, N1));
+        let listener = listen(&parts[1]);
+        let link = Link::new(N2, N1);
         let mut caller = call(&parts[0], N1, address(N2)).unwrap();
         let (mut callee, _) = listener.accept().unwrap();
         let sent = vec![7; 20_000];
@@ -123,7 +129,9 @@ async fn a_cut_between_two_parts_holds_counts_and_resets_as_on_one_machine() {
 #[test]
 fn a_broadcast_reaches_another_part_and_is_disturbed_there() {
     let Some((main, parts)) = network(std::convert::identity) else { return };
-    let (one, two, link) = (udp(&parts[0], N1), udp(&parts[1], N2), Link::new(N2, N1));
+    let one = udp(&parts[0], N1);
+    let two = udp(&parts[1], N2);
+    let link = Link::new(N2, N1);
     main.begin(1, &[link], Disturbance::Repeat, 100, 1);
     two.set_broadcast(true).unwrap();
     two.send_to(b"all", ("10.77.255.255", PORT)).unwrap();

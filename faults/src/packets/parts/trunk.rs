@@ -85,7 +85,8 @@ impl Peer {
     fn is_new(&mut self, number: u64) -> bool {
         let distance = u32::try_from(number.abs_diff(self.highest)).unwrap_or(u32::MAX);
         if number > self.highest {
-            (self.highest, self.seen) = (number, self.seen.checked_shl(distance).unwrap_or(0) | 1);
+            self.highest = number;
+            self.seen = self.seen.checked_shl(distance).unwrap_or(0) | 1;
             return true;
         }
         let bit = 1_u128.checked_shl(distance).filter(|bit| self.seen & bit == 0);
@@ -168,7 +169,10 @@ impl Trunk {
         let (text, &mut tag) = rest.split_last_chunk_mut::<TAG_BYTES>()?;
         let [a, b, c, d, number @ ..] = nonce;
         let is_for_us = u16::from_be_bytes([c, d]) == self.own;
-        let peer = self.peers.get_mut(&u16::from_be_bytes([a, b])).filter(|_| is_for_us)?;
+        if !is_for_us {
+            return None;
+        }
+        let peer = self.peers.get_mut(&u16::from_be_bytes([a, b]))?;
         self.cipher
             .decrypt_inout_detached(&nonce.into(), &[], (&mut *text).into(), &tag.into())
             .ok()?;

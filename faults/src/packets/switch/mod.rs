@@ -95,7 +95,9 @@ impl<P: Ports> Switch<P> {
         };
         self.monitor.now = now;
         let to = packet.receiver;
-        if let Some(host) = self.table.host_at(sender.subnet, to).filter(|_| to != from) {
+        if to != from
+            && let Some(host) = self.table.host_at(sender.subnet, to)
+        {
             self.route(from, Link::new(sender.host, host), &packet, frame);
         } else if let Some(group) = Arc::clone(&self.table).group(sender.subnet, to) {
             for (receiver, host) in group.filter(|(receiver, _)| *receiver != from) {
@@ -119,7 +121,7 @@ impl<P: Ports> Switch<P> {
     /// Takes a frame that another part of the network has sent.
     pub(super) fn receive_from_part(&mut self, label: Label, frame: &[u8], now: Instant) {
         let Some(packet) = Packet::parse(frame) else { return };
-        let host = |address| self.table.interfaces.get(&address).map(|one| one.host);
+        let host = |address| self.table.interfaces.get(&address).map(|interface| interface.host);
         match label {
             Label::Decide { from, to } => {
                 let Some(link) = host(from).zip(host(to)) else { return };
@@ -237,7 +239,8 @@ impl<P: Ports> Switch<P> {
         if packet.is_call() && !self.accepts_call(link, packet, frame) {
             return;
         }
-        let connection = self.connections.sent(link, packet).map(|one| (one.id, one.is_reset));
+        let connection =
+            self.connections.sent(link, packet).map(|tracked| (tracked.id, tracked.is_reset));
         if connection.is_some_and(|(_, is_reset)| is_reset) {
             self.monitor.leave(link, frame, Fate::Dropped("its connection was reset"));
             return self.answer_with_reset(packet);
@@ -327,7 +330,9 @@ impl<P: Ports> Switch<P> {
     /// obeys the rules of its link.
     fn refuse_for_receiver(&mut self, packet: &Packet, now: Instant) {
         self.totals.no_receiver += 1;
-        if let Some(reset) = packet.reset().filter(|_| packet.is_call()) {
+        if packet.is_call()
+            && let Some(reset) = packet.reset()
+        {
             self.receive(packet.receiver, &reset, now);
         }
     }
@@ -342,9 +347,11 @@ impl<P: Ports> Switch<P> {
             self.lanes.keys().map(|key| (*key, LinkRule::default())).collect();
         rules.extend(plan.rules.iter().map(|(link, rule)| ((*link, None), *rule)));
         rules.extend(plan.clients.iter().flat_map(|(node, rule)| both(*node, None, rule)));
-        for one in self.client_connections() {
-            let rule = plan.connections.get(&one.id);
-            rules.extend(rule.into_iter().flat_map(|rule| both(one.node, Some(one.id), rule)));
+        for connection in self.client_connections() {
+            let rule = plan.connections.get(&connection.id);
+            rules.extend(
+                rule.into_iter().flat_map(|rule| both(connection.node, Some(connection.id), rule)),
+            );
         }
         let links: BTreeSet<Link> = self.table.links().collect();
         rules.retain(|(link, _), _| links.contains(link));
@@ -355,7 +362,8 @@ impl<P: Ports> Switch<P> {
     /// Gives a lane its rule, and begins or ends its hold.
     fn follow(&mut self, key: LaneKey, rule: LinkRule, now: Instant) {
         let lane = self.lanes.entry(key).or_insert_with(|| Lane::new(now));
-        let (old, was_held) = (lane.rule, lane.is_held);
+        let old = lane.rule;
+        let was_held = lane.is_held;
         lane.follow(rule, now);
         lane.is_held = lane.phase(now).0;
         if lane.is_held && !was_held {
@@ -371,7 +379,8 @@ impl<P: Ports> Switch<P> {
     /// with the same chance.
     fn cut(&mut self, (link, only): LaneKey, rule: LinkRule) {
         let is_cut = |id| rule.heal == Heal::Cut || Random::new(rule.pace.seed, id).chance(50);
-        let (mut cut, mut resets) = (BTreeSet::new(), Vec::new());
+        let mut cut = BTreeSet::new();
+        let mut resets = Vec::new();
         for connection in self.connections.living() {
             let id = connection.id;
             if connection.uses(link) && only.is_none_or(|only| only == id) && is_cut(id) {

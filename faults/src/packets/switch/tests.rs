@@ -249,7 +249,8 @@ fn disturbances_do_what_they_count() {
     let (arrived, repeated) = disturbed(Disturbance::Repeat);
     assert!(arrived.len() == 1000 + repeated && arrived.is_sorted());
     let (arrived, passed) = disturbed(Disturbance::Reorder(Duration::from_millis(20)));
-    let late = (0..arrived.len()).filter(|&at| arrived[..at].iter().any(|one| *one > arrived[at]));
+    let late =
+        (0..arrived.len()).filter(|&at| arrived[..at].iter().any(|earlier| *earlier > arrived[at]));
     assert!(arrived.len() == 1000 && late.count() >= passed);
 }
 
@@ -257,7 +258,8 @@ fn disturbances_do_what_they_count() {
 fn a_cut_or_damaged_frame_is_never_a_panic() {
     let [from, to] = [N1, N2].map(|host| SocketAddrV4::new(address(host), 1));
     let whole = frame::tcp(from, to, Segment { sequence: 1, acknowledged: 1, flags: SYN }, b"data");
-    let (mut lab, mut random) = (Lab::new(), Random::new(1, 0));
+    let mut lab = Lab::new();
+    let mut random = Random::new(1, 0);
     for length in 0..whole.len() {
         lab.switch.receive(address(N1), &whole[..length], lab.now);
     }
@@ -273,7 +275,8 @@ fn a_cut_or_damaged_frame_is_never_a_panic() {
 #[test]
 fn a_capture_has_each_packet_once_with_its_fate() {
     use crate::packets::capture::{Capture, packets};
-    let (mut lab, file) = (Lab::new(), tempfile::NamedTempFile::new().unwrap());
+    let mut lab = Lab::new();
+    let file = tempfile::NamedTempFile::new().unwrap();
     let capture = Capture::start(file.reopen().unwrap(), &lab.switch.table, 1 << 20);
     lab.switch.monitor.capture = Some(capture.unwrap());
     lab.udp(N1, address(N2), 1, 10);

@@ -113,11 +113,13 @@ impl<'a> RoundBuilder<'a> {
     /// Adds a fault of this class, and often a change of leader during it or right after it.
     pub(super) fn add_class(&mut self, fault: &dyn Fault) {
         let mut draft = self.draft(fault);
-        draft.duration = (draft.duration / 2).min(ms(1500)).max(fault.shortest_duration() * 2);
+        let shortened = (draft.duration / 2).min(ms(1500));
+        draft.duration = shortened.max(fault.shortest_duration() * 2);
         let time = self.random.between(draft.duration / 2, draft.duration + ms(300));
         let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
         self.entries.push(entry);
-        if self.settings.nodes > 1 && self.random.chance(if fault.is_core() { 70 } else { 30 }) {
+        let unseat_percent = if fault.is_core() { 70 } else { 30 };
+        if self.settings.nodes > 1 && self.random.chance(unseat_percent) {
             self.unseat_leader(Trigger::At { time });
         }
     }
@@ -192,7 +194,8 @@ impl<'a> RoundBuilder<'a> {
             } else {
                 None
             };
-            let is_new = |entry: &Entry| self.entries.iter().all(|one| one.fault != entry.fault);
+            let is_new =
+                |entry: &Entry| self.entries.iter().all(|other| other.fault != entry.fault);
             self.entries.extend(entry.filter(is_new));
         }
     }
@@ -225,7 +228,10 @@ impl<'a> RoundBuilder<'a> {
     /// loopback and in-memory disks are so fast that a protocol step ends before a fault can interrupt it.
     fn add_background(&mut self, percent: u64) {
         let length = self.entries.iter().map(Entry::latest_end).max();
-        let Some(duration) = length.filter(|_| self.random.chance(percent)) else { return };
+        let Some(duration) = length else { return };
+        if !self.random.chance(percent) {
+            return;
+        }
         let delay = 20 + self.random.below(41);
         let mut choices = vec![(60, "slow"), (15, "disk-slow"), (25, "message")];
         choices.retain(|(_, class)| self.available(class).is_some());
@@ -281,7 +287,7 @@ impl<'a> RoundBuilder<'a> {
     }
 
     fn available(&self, class: &str) -> Option<&'static dyn Fault> {
-        registry::by_name(class).filter(|_| self.settings.has(class))
+        if self.settings.has(class) { registry::by_name(class) } else { None }
     }
 
     fn draft(&mut self, fault: &dyn Fault) -> Draft {
@@ -332,7 +338,8 @@ pub(crate) fn scale(schedule: &mut Schedule, factor: f64, option_factor: f64, se
                 Trigger::OnLeaderChange { armed, after, latest }
             }
         };
-        let (mut scaled, fault) = (entry.clone(), registry::by_name(&entry.fault));
+        let mut scaled = entry.clone();
+        let fault = registry::by_name(&entry.fault);
         for (name, option) in scaled.how.as_object_mut().into_iter().flatten() {
             if fault.is_some_and(|fault| fault.scales_option(name)) {
                 scale_option(option, option_factor);
@@ -362,7 +369,7 @@ fn is_accepted(entry: &Entry, settings: &Settings) -> bool {
 /// Scales a number of milliseconds, or a list of them.
 fn scale_option(option: &mut Value, factor: f64) {
     if let Some(list) = option.as_array_mut() {
-        list.iter_mut().for_each(|one| scale_option(one, factor));
+        list.iter_mut().for_each(|element| scale_option(element, factor));
     } else if let Some(milliseconds) = option.as_f64() {
         *option = json!((milliseconds * factor).round() as u64);
     }

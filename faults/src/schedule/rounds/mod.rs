@@ -121,10 +121,12 @@ impl Round {
             let others = rounds.split_off(opening);
             rounds.extend(shards::interleave(others, settings, options));
         }
-        for round in rounds.iter_mut().filter(|_| settings.nodes == 1) {
-            let rest = round.length() * SINGLE_NODE_REST;
-            for entry in &mut round.schedule.entries {
-                entry.trigger = Trigger::At { time: entry.trigger.latest() + rest };
+        if settings.nodes == 1 {
+            for round in &mut rounds {
+                let rest = round.length() * SINGLE_NODE_REST;
+                for entry in &mut round.schedule.entries {
+                    entry.trigger = Trigger::At { time: entry.trigger.latest() + rest };
+                }
             }
         }
         rounds.retain(|round| !round.length().is_zero() && round.length() <= settings.work);
@@ -211,7 +213,8 @@ fn add_batches(
     options: &RoundOptions,
     random: &mut Random,
 ) {
-    let (mut kinds, mut length) = (batch(classes, settings, options), Duration::ZERO);
+    let mut kinds = batch(classes, settings, options);
+    let mut length = Duration::ZERO;
     while length < settings.work && rounds.len() < MAX_ROUNDS {
         let before = rounds.len();
         random.shuffle(&mut kinds);

@@ -157,7 +157,8 @@ pub(super) fn interleave(
             && (settings.nodes > REPLICAS || !needs_other_nodes)
     };
     let mut random = Random::new(settings.seed, SHARD_STREAM);
-    let (mut all, mut batch) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut batch = Vec::new();
     for other in others {
         if batch.len() < AIMED_ROUNDS {
             let mut next = Vec::from_iter(RECIPES.iter().filter(is_possible));

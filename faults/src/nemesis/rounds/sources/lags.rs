@@ -111,18 +111,22 @@ impl Lags {
         if is_first {
             self.first = round.first().cloned();
         } else if composer.random.chance(85) {
-            let steps = Some(&self.short_steps).filter(|_| composer.random.chance(30));
+            let steps = composer.random.chance(30).then_some(&self.short_steps);
             strike_return(composer, catalog, &mut round, steps);
         }
         Some(round)
     }
 
     fn draw_long(&self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
-        let mut absence = composer.copy(self.first.as_ref().filter(|_| !self.length.is_zero())?);
-        (absence.trigger, absence.duration) = (at(WARM_UP), whole_milliseconds(self.length));
+        if self.length.is_zero() {
+            return None;
+        }
+        let mut absence = composer.copy(self.first.as_ref()?);
+        absence.trigger = at(WARM_UP);
+        absence.duration = whole_milliseconds(self.length);
         let mut round = leave_behind(composer, absence)?;
         if !self.long_steps.is_empty() && composer.random.chance(85) {
-            let steps = Some(&self.long_steps).filter(|_| composer.random.chance(80));
+            let steps = composer.random.chance(80).then_some(&self.long_steps);
             strike_return(composer, catalog, &mut round, steps);
         }
         Some(round)
@@ -137,19 +141,24 @@ impl Lags {
         record: &mut Exploration,
     ) {
         let is_effective = outcome.receipts.first().is_some_and(|absence| absence.effective);
-        let Some(first) = self.first.as_ref().filter(|_| is_effective) else { return };
+        if !is_effective {
+            return;
+        }
+        let Some(first) = &self.first else { return };
         record.lags += 1;
         record.most_missed_writes = record.most_missed_writes.max(outcome.writes);
         if outcome.receipts.len() > 1 {
             record.struck_returns += 1;
             return;
         }
-        let (steps, longest) = (outcome.own_steps(), LONGEST.min(work / LONGEST_PART));
+        let steps = outcome.own_steps();
+        let longest = LONGEST.min(work / LONGEST_PART);
         if is_long {
             let new = &steps - &self.usual_steps;
             if is_different(&new, outcome) {
                 record.different_returns += 1;
-                (self.long_steps, self.is_exhausted) = (new, false);
+                self.long_steps = new;
+                self.is_exhausted = false;
                 self.length = self.length * 9 / 10;
             } else {
                 self.is_exhausted = self.length >= longest && self.long_steps.is_empty();
@@ -160,7 +169,7 @@ impl Lags {
         if self.length.is_zero() {
             let factor = (FIRST_WRITES / outcome.writes.max(1) as f64).max(3.0);
             let needed = first.duration.mul_f64(factor);
-            // If so many writes are far out of reach, only a system with a much lower border can be brought there.
+            // If so many writes are far out of reach, spend little time: only a system with a much shorter log would send its state.
             self.length = if needed > longest * 5 { longest / 4 } else { longest.min(needed) };
         }
         self.usual_steps.extend(steps.iter().cloned());
@@ -181,7 +190,8 @@ fn leave_behind(composer: &Composer<'_>, mut absence: Entry) -> Option<Vec<Entry
     absence.heal = absence.shape.map(|_| Heal::Cut);
     composer.add_load(&mut absence, LoadMix::Growth);
     let has_followers = composer.settings_of(&absence).nodes > 1;
-    composer.round(&absence, &[Target::Followers, Target::Follower]).filter(|_| has_followers)
+    let round = composer.round(&absence, &[Target::Followers, Target::Follower]);
+    if has_followers { round } else { None }
 }
 
 /// Adds a crash in the catch-up: at one of these steps, or else a little after the return. It sometimes hits the sender instead.
@@ -191,19 +201,22 @@ fn strike_return(
     round: &mut Vec<Entry>,
     steps: Option<&BTreeSet<String>>,
 ) {
-    let (end, target, within) =
-        (round[0].latest_end(), round[0].target, round[0].duration.min(RETURN));
+    let end = round[0].latest_end();
+    let target = round[0].target;
+    let within = round[0].duration.min(RETURN);
     let Some(mut crash) = composer.crash(round, end) else { return };
     crash.same_as = Some(round[0].id);
     let fits = |moment: &Moment| steps.is_some_and(|steps| steps.contains(&moment.step()));
     if !composer.aim_at_rare(&mut crash, catalog, fits, (ARMED, within)) {
         let heal = registry::by_name(&round[0].fault).map_or(Duration::ZERO, Fault::heal_time);
         let delay = composer.random.between(Duration::ZERO, CATCH_UP.min(composer.failover));
-        (crash.trigger, crash.target) = (at(end + heal + delay), target);
+        crash.trigger = at(end + heal + delay);
+        crash.target = target;
         // The followers are still behind, so without the leader no majority is up to date.
         let settings = composer.settings_of(&crash);
         if settings.budget.survives_outage(settings.nodes) && composer.random.chance(15) {
-            (crash.same_as, crash.target) = (None, Target::Leader);
+            crash.same_as = None;
+            crash.target = Target::Leader;
         }
         // An absent node writes nothing, so its usual disk operations show that the catch-up has begun.
         composer.aim_at_usual(&mut crash, catalog, within);
@@ -216,7 +229,8 @@ fn strike_return(
 /// Without a transfer, the leader is deposed. Just before, other followers miss some writes, so that they lose the election.
 fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<Entry>> {
     let environment = composer.environment;
-    let mut scopes = composer.patterns.iter().map(|&one| (one, Scope::of(one, environment)));
+    let mut scopes =
+        composer.patterns.iter().map(|&pattern| (pattern, Scope::of(pattern, environment)));
     let (pattern, scope) = scopes.find(|(_, scope)| scope.nodes.contains(&node))?;
     let leader = scope.leader().filter(|leader| *leader != node)?;
     if let Some(transfer) = composer.entry(&[(1, "transfer")], Some(pattern)) {
@@ -224,13 +238,16 @@ fn promote(composer: &mut Composer<'_>, node: NodeId) -> Option<Vec<Entry>> {
     }
     let mut depose = composer.entry(&CLASSES, Some(pattern))?;
     let duration = whole_milliseconds(composer.failover * 3 / 2);
-    (depose.trigger, depose.duration) = (at(LEAD_IN), duration);
+    depose.trigger = at(LEAD_IN);
+    depose.duration = duration;
     let mut round = composer.round(&depose, &[Target::Leader])?;
     let rivals = scope.nodes.iter().filter(|other| ![node, leader].contains(*other));
     for (id, rival) in (2..).zip(rivals.take(composer.settings_of(pattern).budget.down)) {
         let Some(mut cut) = composer.entry(&[(1, "partition")], Some(pattern)) else { break };
-        (cut.trigger, cut.duration) = (at(Duration::ZERO), LEAD_IN + BRIEF);
-        let (target, heal) = (Target::Node(*rival), Some(Heal::Cut));
+        cut.trigger = at(Duration::ZERO);
+        cut.duration = LEAD_IN + BRIEF;
+        let target = Target::Node(*rival);
+        let heal = Some(Heal::Cut);
         composer.add(&mut round, Entry { id, target, heal, ..cut });
     }
     Some(round)

@@ -37,7 +37,10 @@ impl RoundSource for Maintenance {
         let mut patterns = composer.patterns.clone();
         patterns.retain(|entry| registry::by_name(&entry.fault).is_some_and(is_maintenance));
         let classes = Vec::from_iter(patterns.chunk_by(|a, b| a.fault == b.fault));
-        let class = classes[self.turn.checked_rem(classes.len())?];
+        if classes.is_empty() {
+            return None;
+        }
+        let class = classes[self.turn % classes.len()];
         self.turn += 1;
         let pattern = class[composer.random.below(class.len() as u64) as usize];
         let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
@@ -50,12 +53,13 @@ impl RoundSource for Maintenance {
         {
             let fits = |moment: &Moment| steps.contains(&moment.step());
             let wait = (ARMED, *took * 2 + duration + MARGIN);
-            if !(composer.random.chance(70)
-                && composer.aim_at_rare(&mut crash, &log.catalog, fits, wait))
-            {
+            let is_aimed = composer.random.chance(70)
+                && composer.aim_at_rare(&mut crash, &log.catalog, fits, wait);
+            if !is_aimed {
                 let soonest = *took / 2 + Duration::from_millis(2);
                 let delay = composer.random.between(soonest, *took + duration / 4);
-                (crash.trigger, crash.same_as) = (at(MARGIN + delay), Some(work.id));
+                crash.trigger = at(MARGIN + delay);
+                crash.same_as = Some(work.id);
             }
             composer.add(&mut round, crash);
         }
@@ -66,7 +70,10 @@ impl RoundSource for Maintenance {
         let record = log.exploration.get_or_insert_default();
         let [work, crashes @ ..] = &outcome.receipts[..] else { return };
         *record.maintenance.entry(work.fault.clone()).or_default() += crashes.len() as u64;
-        if let Some(done) = work.in_effect.filter(|_| work.effective && crashes.is_empty()) {
+        if work.effective
+            && crashes.is_empty()
+            && let Some(done) = work.in_effect
+        {
             let took = Duration::from_nanos(done.0.saturating_sub(work.injected.0));
             self.known.insert(work.fault.clone(), (outcome.own_steps(), took));
         }

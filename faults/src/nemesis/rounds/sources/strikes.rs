@@ -53,14 +53,18 @@ impl Strikes {
         let is_explored = composer.playback.explores && composer.environment.nodes().len() > 1;
         let mut strike = composer.entry(if is_explored { &IN_CLUSTER } else { &CLASSES }, None)?;
         let crashes = registry::by_name(&strike.fault)?.tests_crashes();
-        let (settings, random) = (composer.settings_of(&strike), &mut composer.random);
-        let (is_single, loses_power) = (settings.nodes == 1, strike.fault == POWER_LOSS);
+        let settings = composer.settings_of(&strike);
+        let random = &mut composer.random;
+        let is_single = settings.nodes == 1;
+        let loses_power = strike.fault == POWER_LOSS;
         let in_restart = crashes && random.chance(if is_single { 30 } else { 15 });
         // There are far more kinds of lines than of disk operations, and few of them matter.
         let is_on_disk = random.chance(if loses_power { 90 } else { 75 });
         let fits = |moment: &Moment| moment.is_on_disk() == is_on_disk;
         let wanted = catalog.most_wanted(&strike.fault, in_restart, fits, random);
-        wanted.first()?;
+        if wanted.is_empty() {
+            return None;
+        }
         self.awaited = Default::default();
         let mut aim = if in_restart {
             aim_at_restart(wanted, catalog)
@@ -76,16 +80,19 @@ impl Strikes {
             strike.how["torn"] = json!(Torn::Subset);
         }
         strike.set_aim(Some(&aim));
-        if !(crashes && (is_single || in_restart || is_explored || random.chance(80))) {
+        let keeps_duration =
+            crashes && (is_single || in_restart || is_explored || random.chance(80));
+        if !keeps_duration {
             strike.duration = whole_milliseconds(composer.failover * 2);
         }
         // Other nodes repair what a single one loses.
-        let several = u64::from(crashes && !in_restart && !is_single);
-        let all = u64::from(may_crash_all && settings.budget.survives_outage(settings.nodes));
+        let may_hit_several = crashes && !in_restart && !is_single;
+        let may_hit_all =
+            may_hit_several && may_crash_all && settings.budget.survives_outage(settings.nodes);
         let targets = [
             (30, Target::One),
-            (30 * several, Target::Minority),
-            (40 * several * all, Target::All),
+            (if may_hit_several { 30 } else { 0 }, Target::Minority),
+            (if may_hit_all { 40 } else { 0 }, Target::All),
         ];
         let target = random.weighted(&targets)?;
         let mix = if random.chance(75) { LoadMix::Growth } else { LoadMix::Contention };
@@ -95,16 +102,21 @@ impl Strikes {
 
     /// Returns an aim at a running node. Steps that were awaited in vain move back, so that they cost little time.
     fn aim(&mut self, mut wanted: Vec<WantedMoment>, patience: u32) -> Aim {
-        for one in &mut wanted {
-            one.tries += self.missed.get(&one.moment.step()).copied().unwrap_or(0);
+        for candidate in &mut wanted {
+            candidate.tries += self.missed.get(&candidate.moment.step()).copied().unwrap_or(0);
         }
-        wanted.sort_by_key(|one| one.tries);
+        wanted.sort_by_key(|candidate| candidate.tries);
         wanted.truncate(WANTED_LIMIT);
-        let rare = wanted.iter().take_while(|one| one.is_rare && one.tries == wanted[0].tries);
-        self.awaited = (rare.map(|one| one.moment.step()).collect(), patience.into());
+        let rare = wanted
+            .iter()
+            .take_while(|candidate| candidate.is_rare && candidate.tries == wanted[0].tries);
+        self.awaited = (rare.map(|candidate| candidate.moment.step()).collect(), patience.into());
         let at_once = self.awaited.0.len();
         let within = if at_once > 0 { WAIT * patience } else { WAIT };
-        Aim { at_once, ..Aim::new(wanted.into_iter().map(|one| one.moment).collect(), within) }
+        Aim {
+            at_once,
+            ..Aim::new(wanted.into_iter().map(|candidate| candidate.moment).collect(), within)
+        }
     }
 }
 
@@ -138,7 +150,9 @@ impl RoundSource for Strikes {
 }
 
 fn aim_at_restart(wanted: Vec<WantedMoment>, catalog: &mut Catalog) -> Aim {
-    let any_of = Vec::from_iter(wanted.into_iter().take(WANTED_IN_RESTART).map(|one| one.moment));
+    let any_of = Vec::from_iter(
+        wanted.into_iter().take(WANTED_IN_RESTART).map(|candidate| candidate.moment),
+    );
     for moment in &any_of {
         catalog.update(moment, |record| record.restarts += 1);
     }

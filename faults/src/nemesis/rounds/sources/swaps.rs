@@ -36,8 +36,10 @@ impl RoundSource for Swaps {
 /// Returns the round for nodes that `restart` in this time, or `None` if the system does not claim to survive it.
 fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
     let kill = composer.entry(&[(1, "kill")], None)?;
-    let (scope, settings) = (Scope::of(&kill, composer.environment), composer.settings_of(&kill));
-    let (mut nodes, minority) = (scope.nodes.clone(), Target::Minority.size(settings.nodes));
+    let scope = Scope::of(&kill, composer.environment);
+    let settings = composer.settings_of(&kill);
+    let mut nodes = scope.nodes.clone();
+    let minority = Target::Minority.size(settings.nodes);
     let turn = whole_milliseconds(composer.failover * 2 + restart + SERVICE);
     let is_claimed = nodes.len() >= 3 && settings.budget.survives_outage(nodes.len());
     if !is_claimed || turn > settings.work / LONGEST_PART {
@@ -57,7 +59,8 @@ fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
     if crash.fault == POWER_LOSS {
         crash.how["slow_ms"] = json!(SLOW_SYNC.as_millis());
     }
-    let (crashed, swapped) = (LEAD_IN + lag, LEAD_IN + lag + SLOW_SYNC * 3);
+    let crashed = LEAD_IN + lag;
+    let swapped = LEAD_IN + lag + SLOW_SYNC * 3;
     // The outdated nodes start first, so that they are likely to campaign first.
     let head_start = whole_milliseconds(composer.failover / 2).max(BRIEF);
     let mut round = Vec::new();
@@ -68,9 +71,12 @@ fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
         (witnesses, &crash, crashed, swapped - crashed + head_start),
     ] {
         for &node in nodes {
-            let (id, target) = (round.len() as u64 + 1, Target::Node(node));
+            let id = round.len() as u64 + 1;
+            let target = Target::Node(node);
             let entry = Entry { id, target, trigger: at(time), duration, ..composer.copy(pattern) };
-            composer.add(&mut round, entry).then_some(())?;
+            if !composer.add(&mut round, entry) {
+                return None;
+            }
         }
     }
     Some(round)

@@ -71,13 +71,15 @@ pub(super) fn choose(
     let actions = candidates.max_by_key(|actions| {
         let untested = actions.iter().filter(|action| run.pacer.untested.contains(action.name()));
         let new_pairs: usize = actions.iter().map(|first| count_new(played, *first, actions)).sum();
-        (!played.contains(&name(actions)), new_pairs + untested.count() * 4)
+        let is_new_theme = !played.contains(&name(actions));
+        let novelty = new_pairs + untested.count() * 4;
+        (is_new_theme, novelty)
     })?;
     remember(played, name(&actions));
-    let length = (composer.failover * FAILOVERS)
-        .min(composer.settings.work / FAILOVERS)
-        .max(composer.failover)
-        .max(run.restart.unwrap_or_default() * 2);
+    let wanted = composer.failover * FAILOVERS;
+    let affordable = composer.settings.work / FAILOVERS;
+    let shortest = composer.failover.max(run.restart.unwrap_or_default() * 2);
+    let length = wanted.min(affordable).max(shortest);
     let longest = composer.any_magnitude(composer.failover / 8, composer.failover * 4).min(length);
     // A class may need writes for its first effect, and a rebuilt node to show that it follows.
     let needs_writes = actions
