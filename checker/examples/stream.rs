@@ -7,7 +7,7 @@
 //! each tenth of the stream, a line shows what the checker holds and how much memory the process
 //! uses.
 //!
-//! The program fails if the ruling is not valid, or if the memory of the process grows by more than
+//! The program fails if the verdict is not valid, or if the memory of the process grows by more than
 //! 20 % over the last four fifths of the stream.
 
 use checker::online::{Checker, Notice, Refusal};
@@ -41,7 +41,8 @@ struct Key {
 
 impl Key {
     fn new(number: u64) -> Self {
-        let (state, name) = (Register(None), format!("k{number}").into());
+        let state = Register(None);
+        let name = format!("k{number}").into();
         Self { name, state, operations: 0, unknown: 0, open: 0, retired: false }
     }
 }
@@ -127,7 +128,8 @@ impl Stream {
         key.operations += 1;
         key.open += 1;
         self.started += 1;
-        let (process, time) = (self.clients[client].0, self.time);
+        let process = self.clients[client].0;
+        let time = self.time;
         let asked = (Arc::clone(&key.name), op.clone());
         self.clients[client].1 = ClientState::Waiting(place, op);
         checker.push(Notice::Invoke { index: self.started, process, time, op: asked })
@@ -183,7 +185,8 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         while stream.started < operations * tenth / 10 {
             stream.step(&mut checker)?;
         }
-        let (held, resident) = (checker.held(), resident()?);
+        let held = checker.held();
+        let resident = resident()?;
         if tenth == 2 {
             at_a_fifth = resident;
         }

@@ -186,7 +186,8 @@ fn next(text: &[u8]) -> Option<(ValueId, usize)> {
 
 fn generate(transactions: usize, system: System) -> History {
     let mut history = History::new(system.data_type());
-    let (mut store, lists) = (Store::new(), ListText::new());
+    let mut store = Store::new();
+    let lists = ListText::new();
     let mut clients: Vec<_> = (0..CLIENTS as u64).map(|process| (process, Client::Idle)).collect();
     while history.len() < transactions {
         let client = store.random.below(CLIENTS);
@@ -272,14 +273,16 @@ fn measure(transactions: usize, system: System) -> Result<(), Box<dyn Error>> {
             expect(system, &report)?;
         }
     }
-    let [collect, all, one] = times.map(|time| time.as_secs_f64() * 1_000.0 / f64::from(runs));
-    let (each, memory) = (all * 1e6 / transactions as f64, peak_megabytes()?);
+    let [collect, all, one_level] =
+        times.map(|time| time.as_secs_f64() * 1_000.0 / f64::from(runs));
+    let each = all * 1e6 / transactions as f64;
+    let memory = peak_megabytes()?;
     print_row([
         transactions.to_string(),
         format!("{collect:.2} ms"),
         format!("{all:.2} ms"),
         format!("{each:.0} ns"),
-        format!("{one:.2} ms"),
+        format!("{one_level:.2} ms"),
         format!("{memory} MB"),
     ])
 }
@@ -290,7 +293,8 @@ fn print_row(cells: [String; 6]) -> Result<(), Box<dyn Error>> {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let (mut system, mut sizes) = (System::Lists, Vec::new());
+    let mut system = System::Lists;
+    let mut sizes = Vec::new();
     for argument in std::env::args().skip(1) {
         match argument.as_str() {
             "registers" => system = System::Registers,

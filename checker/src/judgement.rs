@@ -18,7 +18,7 @@ pub enum Verdict {
 /// The result of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckResult {
-    /// The ruling on the whole history: invalid if any key is invalid, else unknown if any key is
+    /// The verdict on the whole history: invalid if any key is invalid, else unknown if any key is
     /// unknown.
     pub ruling: Verdict,
     /// How many keys each algorithm decided.
@@ -138,19 +138,20 @@ pub struct Blocked {
 }
 
 impl CheckResult {
-    /// Adds violations that the caller found, and updates the ruling and the message. A key may
+    /// Adds violations that the caller found, and updates the verdict and the message. A key may
     /// have several violations.
     pub fn include(&mut self, violations: Vec<Violation>) {
         self.violations.extend(violations);
         let wrong: BTreeSet<Option<String>> =
             self.violations.iter().map(|found| found.key.clone()).collect();
         self.orders.retain(|order| !wrong.contains(&order.key));
-        let unknown = self.unknown.iter().filter(|one| !wrong.contains(&one.key)).count();
+        let unknown =
+            self.unknown.iter().filter(|undecided| !wrong.contains(&undecided.key)).count();
         self.valid = self.partitions.saturating_sub(wrong.len() + unknown);
         self.conclude();
     }
 
-    /// Sorts the results, and derives the ruling and the message from them.
+    /// Sorts the results, and derives the verdict and the message from them.
     pub(crate) fn conclude(&mut self) {
         self.unknown.sort_by(|a, b| a.key.cmp(&b.key));
         self.orders.sort_by(|a, b| a.key.cmp(&b.key));

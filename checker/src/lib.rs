@@ -80,7 +80,7 @@
 //! # A specification of your own
 //!
 //! Any [`SequentialSpec`] can be used, once its operations and states have descriptions. The other
-//! methods of [`Spec`] speed up the check without affecting the ruling: [`Spec::key`] splits the
+//! methods of [`Spec`] speed up the check without affecting the verdict: [`Spec::key`] splits the
 //! history, and [`Spec::shape`] gives the precondition and postcondition of an operation.
 //!
 //! ```
@@ -127,7 +127,7 @@
 //!
 //! # Guarantees
 //!
-//! - The rulings valid and invalid are certain. If a check ends early (step limit, memory limit,
+//! - The verdicts valid and invalid are certain. If a check ends early (step limit, memory limit,
 //!   the caller's `stop`, a panic in a spec), each undecided key is listed as unknown, never as
 //!   valid.
 //! - A violation in one key makes the history invalid, even if other keys are valid or undecided.

@@ -4,7 +4,7 @@
 //! The keys that look hardest are started first. Each key first gets a small step budget; the keys
 //! that remain undecided are searched with the full budget after all others have had their first
 //! attempt. A key that uses up its budget, or whose check panics, is reported as unknown, and the
-//! other keys keep their rulings. A violation in any key is a violation of the history. Once a
+//! other keys keep their verdicts. A violation in any key is a violation of the history. Once a
 //! violation is proven, the undecided keys get only a little more time, so that the report need not
 //! wait for them.
 
@@ -111,7 +111,7 @@ pub struct KeyCalls<S: Spec> {
     /// The state before the first call.
     pub initial: S,
     /// The number of omitted earlier operations that led to `initial`, as in a counterexample file.
-    /// The number is reported with a violation and does not affect the ruling.
+    /// The number is reported with a violation and does not affect the verdict.
     pub earlier: u64,
     /// The calls on the key.
     pub calls: Vec<Call<S>>,
@@ -246,7 +246,8 @@ impl Grouping {
     /// Groups `count` calls. Returns `None` if a call has no key.
     fn new(count: usize, key_of: &dyn Fn(usize) -> Option<String>) -> Option<Self> {
         let mut known: Table<String, usize> = Table::default();
-        let (mut keys, mut numbers) = (Vec::new(), Vec::with_capacity(count));
+        let mut keys = Vec::new();
+        let mut numbers = Vec::with_capacity(count);
         for place in 0..count {
             let number = *known.entry(key_of(place)?).or_insert(keys.len());
             numbers.push(number as u32);

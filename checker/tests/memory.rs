@@ -82,7 +82,8 @@ fn crowded<S: Spec>(
     clients: u64,
     op: impl Fn(u64, &mut Random) -> S::Op,
 ) -> Vec<Call<S>> {
-    let (mut state, mut random) = (initial.clone(), Random(1));
+    let mut state = initial.clone();
+    let mut random = Random(1);
     let mut calls = Vec::new();
     for round in 0..100 {
         let mut waiting: Vec<u64> = (0..clients).collect();

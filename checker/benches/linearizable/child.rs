@@ -17,7 +17,7 @@ use std::{env, fs, thread};
 
 /// The result of one check.
 struct ChildOutput {
-    ruling: Verdict,
+    verdict: Verdict,
     by: String,
     took: Duration,
     peak_bytes: u64,
@@ -40,9 +40,9 @@ pub(crate) enum MeasureError {
     TooLong(Duration),
     /// The check exceeded this memory limit and was killed.
     TooMuch(u64),
-    /// The ruling was unknown.
+    /// The verdict was unknown.
     Undecided,
-    /// The check returned this ruling, which is wrong.
+    /// The check returned this verdict, which is wrong.
     Wrong(Verdict),
     /// The check ended without a result.
     Failed(String),
@@ -61,7 +61,7 @@ impl Display for MeasureError {
             Self::TooLong(limit) => write!(f, "> {}", duration(*limit)),
             Self::TooMuch(limit) => write!(f, "> {}", bytes(*limit)),
             Self::Undecided => write!(f, "undecided"),
-            Self::Wrong(ruling) => write!(f, "WRONG: it says {ruling:?}"),
+            Self::Wrong(verdict) => write!(f, "WRONG: it says {verdict:?}"),
             Self::Failed(why) => write!(f, "FAILED: {why}"),
         }
     }
@@ -96,10 +96,10 @@ pub(crate) fn median(
     let mut median = Median::default();
     for _ in 0..times {
         let said = measure(recipe, tool, limits)?;
-        match said.ruling {
+        match said.verdict {
             Verdict::Unknown => return Err(MeasureError::Undecided),
-            ruling if ruling != recipe.family.expected() => {
-                return Err(MeasureError::Wrong(ruling));
+            verdict if verdict != recipe.family.expected() => {
+                return Err(MeasureError::Wrong(verdict));
             }
             _ => {}
         }
@@ -190,12 +190,12 @@ fn wait_for_result(
 /// Parses the result that `sample` prints.
 fn parse(line: &str) -> Option<ChildOutput> {
     let words: Vec<&str> = line.split('\t').collect();
-    let [ruling, by, nanos, peak_bytes] = words[..] else { return None };
-    let rulings = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown];
-    let ruling = rulings.into_iter().find(|known| format!("{known:?}") == ruling)?;
+    let [verdict, by, nanos, peak_bytes] = words[..] else { return None };
+    let verdicts = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown];
+    let verdict = verdicts.into_iter().find(|known| format!("{known:?}") == verdict)?;
     let took = Duration::from_nanos(nanos.parse().ok()?);
     let peak_bytes = peak_bytes.parse().ok()?;
-    Some(ChildOutput { ruling, by: by.to_owned(), took, peak_bytes })
+    Some(ChildOutput { verdict, by: by.to_owned(), took, peak_bytes })
 }
 
 fn arguments(recipe: &Recipe, tool: Tool) -> [String; 8] {

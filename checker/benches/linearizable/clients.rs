@@ -53,8 +53,9 @@ impl RegisterClients {
         let mut small = || random.below(SMALL_VALUES);
         match self.family {
             Family::Cas | Family::Stale => {
-                let (one, other) = (small(), small());
-                let ops = [Op::Read, Op::Write(one), Op::Cas(Some(one), other)];
+                let value = small();
+                let other = small();
+                let ops = [Op::Read, Op::Write(value), Op::Cas(Some(value), other)];
                 (key, ops[random.below(3) as usize].clone())
             }
             Family::Mix => match (random.below(100), self.seen[client]) {

@@ -101,7 +101,7 @@ impl Recipe {
     }
 
     /// Generates a history on one object.
-    fn one<S: InitialState>(&self, clients: &mut impl Clients<S>) -> Vec<Call<S>> {
+    fn single_key<S: InitialState>(&self, clients: &mut impl Clients<S>) -> Vec<Call<S>> {
         history(self.load(), vec![S::initial()], clients)
     }
 
@@ -111,7 +111,7 @@ impl Recipe {
     }
 
     pub(crate) fn register(&self) -> Vec<Call<Register<u64>>> {
-        let mut calls = self.one(&mut RegisterClients::new(self));
+        let mut calls = self.single_key(&mut RegisterClients::new(self));
         if self.family == Family::Stale {
             answer_wrongly(&mut calls, &mut Random::new(self.seed ^ u64::MAX));
         }
@@ -127,23 +127,23 @@ impl Recipe {
     }
 
     pub(crate) fn queue(&self) -> Vec<Call<Queue<u64>>> {
-        self.one(&mut NumberingClients(0))
+        self.single_key(&mut NumberingClients(0))
     }
 
     pub(crate) fn counter(&self) -> Vec<Call<Counter>> {
-        self.one(&mut NumberingClients(0))
+        self.single_key(&mut NumberingClients(0))
     }
 
     pub(crate) fn set(&self) -> Vec<Call<Set<u64>>> {
-        self.one(&mut CollectingClients::new(self.operations))
+        self.single_key(&mut CollectingClients::new(self.operations))
     }
 
     pub(crate) fn list(&self) -> Vec<Call<List<u64>>> {
-        self.one(&mut CollectingClients::new(self.operations))
+        self.single_key(&mut CollectingClients::new(self.operations))
     }
 
     pub(crate) fn string(&self) -> Vec<Call<Text>> {
-        self.one(&mut CollectingClients::new(self.operations))
+        self.single_key(&mut CollectingClients::new(self.operations))
     }
 
     pub(crate) fn lock(&self) -> Vec<Call<Lock>> {

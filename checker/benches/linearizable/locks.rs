@@ -15,7 +15,8 @@ use checker::{Answer, Call};
 pub(crate) fn locks(load: Load) -> Vec<Call<Lock>> {
     let mut random = Random::new(load.seed);
     let mut starts: Vec<u64> = (0..load.clients).map(|_| random.call_duration()).collect();
-    let (mut free, mut token) = (0, 0);
+    let mut free = 0;
+    let mut token = 0;
     let mut calls = Vec::with_capacity(load.operations);
     while calls.len() < load.operations {
         let client = next(&starts, free, &mut random);

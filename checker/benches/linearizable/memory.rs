@@ -114,7 +114,8 @@ where
     if judgement.ruling != Verdict::Valid {
         return Err(format!("a legal history is {:?}", judgement.ruling));
     }
-    let (mut few, mut enough) = (0, MOST_BYTES);
+    let mut few = 0;
+    let mut enough = MOST_BYTES;
     while enough - few > 1 + enough / PRECISION {
         let bytes = few.midpoint(enough);
         match check(calls.to_vec(), bytes).ruling {

@@ -29,7 +29,7 @@ fn events<S: InitialState>(calls: &[Call<S>]) -> Vec<Event> {
     events
 }
 
-fn ruling(legal: bool) -> Verdict {
+fn verdict(legal: bool) -> Verdict {
     if legal { Verdict::Valid } else { Verdict::Invalid }
 }
 
@@ -38,12 +38,12 @@ pub(crate) fn stateright<S: InitialState>(calls: &[Call<S>]) -> Result<Verdict, 
     let mut tester = LinearizabilityTester::new(S::initial());
     for (_, ends, place) in events(calls) {
         let call = &calls[place];
-        match call.answer.as_ref().filter(|_| ends) {
-            Some(answer) => tester.on_return(call.process, answer.ret.clone())?,
-            None => tester.on_invoke(call.process, call.op.clone())?,
+        match &call.answer {
+            Some(answer) if ends => tester.on_return(call.process, answer.ret.clone())?,
+            _ => tester.on_invoke(call.process, call.op.clone())?,
         };
     }
-    Ok(ruling(tester.is_consistent()))
+    Ok(verdict(tester.is_consistent()))
 }
 
 /// Adapts a spec to `todc-utils`, where an operation includes its answer.
@@ -87,5 +87,5 @@ pub(crate) fn todc<S: InitialState>(calls: &[Call<S>]) -> Verdict {
     for (place, call) in calls.iter().enumerate().filter(|(_, call)| call.answer.is_none()) {
         actions.push((call.process as usize, Action::Response(operation(place))));
     }
-    ruling(WGLChecker::<Adapted<S>>::is_linearizable(History::from_actions(actions)))
+    verdict(WGLChecker::<Adapted<S>>::is_linearizable(History::from_actions(actions)))
 }

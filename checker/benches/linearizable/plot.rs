@@ -79,7 +79,8 @@ pub(crate) fn svg(lines: &[Line]) -> String {
 }
 
 fn axes(svg: &mut String) {
-    let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
+    let right = WIDTH - RIGHT;
+    let bottom = HEIGHT - BOTTOM;
     for (log, name) in TIMES {
         let y = y(log);
         let _ = writeln!(

@@ -73,7 +73,7 @@ impl Family {
         }
     }
 
-    /// Returns the correct ruling on histories of this kind.
+    /// Returns the correct verdict on histories of this kind.
     pub(crate) fn expected(self) -> Verdict {
         match self {
             Self::Stale => Verdict::Invalid,

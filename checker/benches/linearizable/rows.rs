@@ -183,7 +183,8 @@ impl Row {
             let median = median(&recipe, Tool::Ours, effort.repetitions, OWN_LIMITS)?;
             slowest.peak_bytes = slowest.peak_bytes.max(median.peak_bytes);
             if median.took > slowest.took {
-                (slowest.took, slowest.by) = (median.took, median.by);
+                slowest.took = median.took;
+                slowest.by = median.by;
             }
         }
         Ok(slowest)

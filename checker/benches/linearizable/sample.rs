@@ -40,7 +40,7 @@ impl Tool {
 
 /// The result of one check.
 struct ChildOutput {
-    ruling: Verdict,
+    verdict: Verdict,
     /// The names of the algorithms that decided the history.
     by: String,
     took: Duration,
@@ -70,11 +70,11 @@ fn measure<S: InitialState>(make: impl Fn() -> Vec<Call<S>>, tool: Tool) -> Resu
     let calls = make();
     tell("made")?;
     forget_peak();
-    let ChildOutput { ruling, by, took, peak_bytes } = match tool {
+    let ChildOutput { verdict, by, took, peak_bytes } = match tool {
         Tool::Ours => ours(calls, make)?,
         _ => theirs(calls, tool)?,
     };
-    tell(&format!("{ruling:?}\t{by}\t{}\t{peak_bytes}", took.as_nanos()))
+    tell(&format!("{verdict:?}\t{by}\t{}\t{peak_bytes}", took.as_nanos()))
 }
 
 fn check<S: InitialState>(calls: Vec<Call<S>>) -> CheckResult {
@@ -100,7 +100,8 @@ fn ours<S: InitialState>(
 ) -> Result<ChildOutput, String> {
     let begun = Instant::now();
     let judgement = check(calls);
-    let (took, peak_bytes) = (begun.elapsed(), peak_bytes());
+    let took = begun.elapsed();
+    let peak_bytes = peak_bytes();
     for violation in &judgement.violations {
         let chosen: BTreeSet<u64> = violation.operations.iter().copied().collect();
         let mut calls = make();
@@ -111,7 +112,7 @@ fn ours<S: InitialState>(
     }
     let by: Vec<&str> = judgement.algorithms.keys().copied().collect();
     let by = if by.is_empty() { "-".to_owned() } else { by.join("+") };
-    Ok(ChildOutput { ruling: judgement.ruling, by, took, peak_bytes })
+    Ok(ChildOutput { verdict: judgement.ruling, by, took, peak_bytes })
 }
 
 fn theirs<S: InitialState>(calls: Vec<Call<S>>, tool: Tool) -> Result<ChildOutput, String> {
@@ -122,23 +123,23 @@ fn theirs<S: InitialState>(calls: Vec<Call<S>>, tool: Tool) -> Result<ChildOutpu
     let asked = thread::scope(|scope| {
         let ask = || -> Result<(Verdict, Duration), String> {
             let begun = Instant::now();
-            let mut ruling = Verdict::Valid;
+            let mut verdict = Verdict::Valid;
             for calls in keys.values() {
                 let said = match tool {
                     Tool::Todc => other_checkers::todc(calls),
                     _ => other_checkers::stateright(calls)?,
                 };
                 if said == Verdict::Invalid {
-                    ruling = said;
+                    verdict = said;
                 }
             }
-            Ok((ruling, begun.elapsed()))
+            Ok((verdict, begun.elapsed()))
         };
         let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, ask);
         thread.map_err(|error| error.to_string())?.join().map_err(|_| "it panicked".to_owned())?
     });
     let peak_bytes = peak_bytes();
-    asked.map(|(ruling, took)| ChildOutput { ruling, by: "-".to_owned(), took, peak_bytes })
+    asked.map(|(verdict, took)| ChildOutput { verdict, by: "-".to_owned(), took, peak_bytes })
 }
 
 /// Prints a line for the parent process.

@@ -66,7 +66,8 @@ pub(crate) fn run(effort: Effort) -> io::Result<(Vec<Line>, bool)> {
     let sizes = || SIZES.into_iter().filter(|size| *size <= effort.most_operations);
     let head: String = sizes().map(|size| format!("{:>12}", count(size))).collect();
     print_line(&format!("row 8   {:<22}{head}    slope", "operations"))?;
-    let (mut lines, mut right) = (Vec::new(), true);
+    let mut lines = Vec::new();
+    let mut right = true;
     for kind in KINDS {
         let mut line = Line { name: kind.name, points: Vec::new() };
         let mut text = format!("        {:<22}", kind.name);

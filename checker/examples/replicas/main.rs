@@ -14,10 +14,10 @@ use store::{DESIGNS, Record};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let usage =
-        || format!("expected {} OPERATIONS CLIENTS KEYS", DESIGNS.map(|one| one.1).join("|"));
+        || format!("expected {} OPERATIONS CLIENTS KEYS", DESIGNS.map(|design| design.1).join("|"));
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [model, count, clients, keys] = &arguments[..] else { return Err(usage().into()) };
-    let (design, _) = DESIGNS.into_iter().find(|one| one.1 == model).ok_or_else(usage)?;
+    let (design, _) = DESIGNS.into_iter().find(|design| design.1 == model).ok_or_else(usage)?;
     let records = store::simulate(design, count.parse()?, clients.parse()?, keys.parse()?, 1);
     let mut events = Vec::new();
     for record in &records {

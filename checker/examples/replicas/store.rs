@@ -72,25 +72,31 @@ pub(crate) fn simulate(
 ) -> Vec<Record> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut below = |bound: usize| random.next_u32() as usize % bound;
-    let (values, has_applied) = (vec![0; keys], vec![false; count + 1]);
+    let values = vec![0; keys];
+    let has_applied = vec![false; count + 1];
     let replicas = vec![Replica { values, has_applied, ..Replica::default() }; REPLICAS];
     let mut store = Store { design, replicas, isolated: None };
     // For each client: its process, and its open operation with whether that has taken effect.
     let mut sessions = Vec::from_iter((0..clients as u32).map(|process| (process, None)));
-    let (mut records, mut ended, mut time) = (Vec::<Record>::new(), 0, 0);
+    let mut records = Vec::<Record>::new();
+    let mut ended = 0;
+    let mut time = 0;
     while ended < count {
         time += 1;
         store.isolated = [None, Some(1), None, Some(2)][(time / PHASE % 4) as usize];
         store.fetch(below(REPLICAS), below(4 * REPLICAS));
         let client = below(clients);
-        let (replica, (process, open)) = (client % REPLICAS, &mut sessions[client]);
+        let replica = client % REPLICAS;
+        let (process, open) = &mut sessions[client];
         match *open {
             None if records.len() < count => {
                 *open = Some((records.len(), false));
                 let is_refused = design == Design::Log && store.isolated == Some(replica);
                 let is_write = below(2) == 0 && !is_refused;
-                let (key, value) = (below(keys) as u32, records.len() as u32 + 1);
-                let (process, is_unknown) = (*process, is_write && below(100) == 0);
+                let key = below(keys) as u32;
+                let value = records.len() as u32 + 1;
+                let process = *process;
+                let is_unknown = is_write && below(100) == 0;
                 records.push(Record {
                     process,
                     key,
@@ -104,7 +110,9 @@ pub(crate) fn simulate(
             None => {}
             Some((at, false)) => *open = Some((at, store.perform(replica, &mut records[at]))),
             Some((at, true)) => {
-                (records[at].end, *open, ended) = (time, None, ended + 1);
+                records[at].end = time;
+                *open = None;
+                ended += 1;
                 *process += if records[at].is_unknown { clients as u32 } else { 0 };
             }
         }
@@ -123,7 +131,7 @@ impl Store {
     }
 
     fn fetch(&mut self, to: usize, from: usize) {
-        let is_cut = self.isolated.is_some_and(|one| one == to || one == from);
+        let is_cut = self.isolated.is_some_and(|node| node == to || node == from);
         let has_leader = matches!(self.design, Design::Log | Design::Buffer);
         if is_cut || from >= REPLICAS || has_leader && from != 0 {
             return;
@@ -141,9 +149,10 @@ impl Store {
 
     /// Lets an operation take effect. Returns false if it must be continued later.
     fn perform(&mut self, replica: usize, record: &mut Record) -> bool {
-        let (key, next) =
-            (record.key as usize, (replica + 1 + record.value as usize % 2) % REPLICAS);
-        let (entry, own) = ((key, record.value, replica), &mut self.replicas[replica]);
+        let key = record.key as usize;
+        let next = (replica + 1 + record.value as usize % 2) % REPLICAS;
+        let entry = (key, record.value, replica);
+        let own = &mut self.replicas[replica];
         match (self.design, record.is_write) {
             (Design::Log, true) if self.isolated == Some(replica) => return false,
             (Design::Log, true) => {

@@ -22,7 +22,7 @@
 //! session, as in the files of AWDIT and IsoVista.
 //!
 //! Each column names one level, except `table`, which asks for all levels as `harness check` does
-//! without `--consistency`. A cell shows the ruling, for `table` that on snapshot isolation.
+//! without `--consistency`. A cell shows the verdict, for `table` that on snapshot isolation.
 
 mod store;
 
@@ -48,7 +48,8 @@ const NAMED: [(&str, Level); 5] = [
 
 /// Writes the history with times as EDN, and without times in IsoVista's format.
 fn write_files(transactions: &[Transaction], path: &Path) -> Result<(), Box<dyn Error>> {
-    let (mut edn, mut text) = (String::new(), String::new());
+    let mut edn = String::new();
+    let mut text = String::new();
     let function = |op: &Op| if op.is_write { 'w' } else { 'r' };
     for (is_end, txn) in events(transactions) {
         let Transaction { session, ops, .. } = &transactions[txn];
@@ -71,7 +72,7 @@ fn write_files(transactions: &[Transaction], path: &Path) -> Result<(), Box<dyn 
     Ok(std::fs::write(path.with_extension("txt"), text)?)
 }
 
-/// Returns the time for checking `levels`, with the ruling on `shown`.
+/// Returns the time for checking `levels`, with the verdict on `shown`.
 fn measure(history: &History, levels: &[Level], shown: Level) -> Result<String, Box<dyn Error>> {
     let start = Instant::now();
     let report = check(history, levels, Limits::default(), &|| start.elapsed() > PATIENCE);

@@ -43,11 +43,14 @@ pub(crate) struct Transaction {
 
 /// Runs the store, and returns the committed transactions in the order in which they began.
 pub(crate) fn simulate(settings: &Settings, is_hot: bool) -> Vec<Transaction> {
-    let (keys, mut random) = (settings.keys, Random(settings.seed as u64));
+    let keys = settings.keys;
+    let mut random = Random(settings.seed as u64);
     // For each key: the time and value of each commit, and the last value handed out.
-    let (mut versions, mut used) = (vec![vec![(0, 0)]; keys], vec![0; keys]);
+    let mut versions = vec![vec![(0, 0)]; keys];
+    let mut used = vec![0; keys];
     let mut open: Vec<Option<Transaction>> = (0..settings.sessions).map(|_| None).collect();
-    let (mut committed, mut now) = (Vec::new(), 0_usize);
+    let mut committed = Vec::new();
+    let mut now = 0_usize;
     while committed.len() < settings.transactions {
         now += 1;
         let session = (random.fraction() * open.len() as f64) as usize;
@@ -65,7 +68,8 @@ pub(crate) fn simulate(settings: &Settings, is_hot: bool) -> Vec<Transaction> {
         let snapshot = now.saturating_sub((random.fraction() * settings.lag as f64) as usize);
         let mut ops: Vec<Op> = Vec::new();
         while ops.len() < settings.operations.min(keys) {
-            let (share, is_write) = (random.fraction(), random.fraction() < 0.5);
+            let share = random.fraction();
+            let is_write = random.fraction() < 0.5;
             let key =
                 if is_hot { (keys as f64 + 1.0).powf(share) - 1.0 } else { share * keys as f64 };
             let key = key as usize;
@@ -124,7 +128,8 @@ pub(crate) fn by_session(transactions: &[Transaction]) -> Vec<&Transaction> {
 }
 
 pub(crate) fn without_times(transactions: &[Transaction]) -> History {
-    let (mut history, sorted) = (History::new(DataType::Register), by_session(transactions));
+    let mut history = History::new(DataType::Register);
+    let sorted = by_session(transactions);
     // The first completion keeps the order of the session. The second one, after all invocations,
     // makes the sessions concurrent.
     for transaction in &sorted {

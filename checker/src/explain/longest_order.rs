@@ -108,7 +108,8 @@ impl<'a> OrderSearch<'a> {
         let score = (answered, std::cmp::Reverse(order.len()));
         if score > self.score {
             self.score = score;
-            let (order, states) = (order.clone(), states.clone());
+            let order = order.clone();
+            let states = states.clone();
             self.best = LongestOrder { order, states, complete: false, others: Vec::new() };
         } else if score == self.score && !order.is_empty() && self.best.others.len() < MOST_OTHERS {
             self.best.others.push((order.clone(), state));

@@ -48,7 +48,8 @@ pub(crate) fn explain(
         violation.sentences = sentences::summary(history, counterexample);
         return violation;
     }
-    let (calls, mut space) = (&counterexample.calls, history.calls.state_space(1));
+    let calls = &counterexample.calls;
+    let mut space = history.calls.state_space(1);
     let found = longest_order(history, &mut *space, calls, options);
     violation.steps = steps(history, &*space, &found);
     let LongestOrder { order, states, complete, others } = found;
@@ -97,7 +98,8 @@ fn blocked(
         .filter(is_next)
         .filter_map(|&place| {
             let why = why(history, space, place, state)?;
-            let (operation, text) = (history.calls.index(place), history.calls.describe(place));
+            let operation = history.calls.index(place);
+            let text = history.calls.describe(place);
             Some((place, Blocked { operation, text, why }))
         })
         .collect()

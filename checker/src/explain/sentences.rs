@@ -73,19 +73,22 @@ fn names(
         (history.calls.describe(*place), label)
     };
     let described: Vec<(String, Option<String>)> = counterexample.calls.iter().map(facts).collect();
-    let name = |(nth, one): (usize, &(String, Option<String>))| {
-        let alike = |others: &[(String, Option<String>)]| {
-            others.iter().filter(|other| *other == one).count()
-        };
-        let (number, all) = (alike(&described[..=nth]), alike(&described));
-        let which = (all > 1).then(|| format!("{number} of {all}"));
-        let facts: Vec<String> = one.1.iter().cloned().chain(which).collect();
-        match facts.is_empty() {
-            true => one.0.clone(),
-            false => format!("{} ({})", one.0, facts.join(", ")),
+    let mut names = Vec::with_capacity(described.len());
+    for (nth, description) in described.iter().enumerate() {
+        let (text, label) = description;
+        let mut details: Vec<String> = label.iter().cloned().collect();
+        let alike = described.iter().filter(|other| *other == description).count();
+        if alike > 1 {
+            let number = described[..=nth].iter().filter(|other| *other == description).count();
+            details.push(format!("{number} of {alike}"));
         }
-    };
-    described.iter().enumerate().map(name).collect()
+        if details.is_empty() {
+            names.push(text.clone());
+        } else {
+            names.push(format!("{text} ({})", details.join(", ")));
+        }
+    }
+    names
 }
 
 /// Summarises a counterexample that is too large to be explained step by step.
@@ -187,7 +190,8 @@ impl SentenceWriter<'_> {
 
     /// Describes the longest legal order that was found.
     fn order(&self, is_longest: bool) -> Option<String> {
-        let (order, leaves) = (self.listed(&self.found.order), &self.found.state);
+        let order = self.listed(&self.found.order);
+        let leaves = &self.found.state;
         Some(match (self.found.order.is_empty(), is_longest) {
             (true, true) => format!("Nothing can come first: the state is {leaves}."),
             (true, false) => return None,
@@ -238,20 +242,17 @@ impl SentenceWriter<'_> {
             [] if needed == 0 => {
                 format!("The state was {state} at the start, and nothing restores it.")
             }
-            [] => match self
-                .last_change_before(place)
-                .filter(|_| self.may_have_occurred(place, needed))
-            {
-                Some(shield) => {
+            [] => match self.last_change_before(place) {
+                Some(shield) if self.may_have_occurred(place, needed) => {
                     format!(
                         "Every operation that left {state} had finished before {} began.",
                         self.name(shield)
                     )
                 }
-                None => format!("No operation ever produced {state}."),
+                _ => format!("No operation ever produced {state}."),
             },
-            [one] => {
-                format!("Only {} leaves {state}, and it is already in the order.", self.name(*one))
+            [only] => {
+                format!("Only {} leaves {state}, and it is already in the order.", self.name(*only))
             }
             many => format!(
                 "All {} operations that leave {state} are already in the order.",

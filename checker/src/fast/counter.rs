@@ -108,7 +108,8 @@ pub(crate) fn counter(
     };
     // An illegal history stays illegal with more reads, so binary search finds the shortest illegal
     // prefix of the reads.
-    let (mut legal, mut illegal) = (0, reads.len());
+    let mut legal = 0;
+    let mut illegal = reads.len();
     while legal + 1 < illegal {
         let half = legal.midpoint(illegal);
         match steps::assign(&adds, &reads[..half], budget)? {
@@ -126,25 +127,27 @@ pub(crate) fn counter(
 
 /// Returns the reads of a conflict and the adds that prove it.
 fn proof(adds: &[Add], reads: &[Read], conflict: Conflict) -> Vec<u32> {
-    let [mut early, mut late] =
-        [Some(conflict.first), conflict.second].map(|read| read.map(|read| reads[read as usize]));
-    if early.zip(late).is_none_or(|(early, late)| late.end < early.start) {
-        std::mem::swap(&mut early, &mut late);
-    }
+    let first = reads[conflict.first as usize];
+    let (early, late) = match conflict.second.map(|second| reads[second as usize]) {
+        None => (None, first),
+        Some(second) if second.end < first.start => (Some(second), first),
+        Some(second) => (Some(first), second),
+    };
     let seen = |add: &Add| early.is_some_and(|read| add.start <= read.end);
-    let between = |add: &Add| late.is_some_and(|read| add.end < read.start) && !seen(add);
-    let value = |read: Option<Read>| read.map_or(0, |read| read.value);
+    let between = |add: &Add| add.end < late.start && !seen(add);
+    let early_value = early.map_or(0, |read| read.value);
     // If the two reads differ by d, then d + 1 adds are enough for a contradiction.
-    let many = value(late).saturating_add(1).saturating_sub(value(early)) as usize;
+    let enough = late.value.saturating_add(1).saturating_sub(early_value) as usize;
     let mut calls: Vec<u32> =
-        adds.iter().filter(|add| between(add)).map(|add| add.place).take(many).collect();
-    if early.is_none() && calls.len() < many {
+        adds.iter().filter(|add| between(add)).map(|add| add.place).take(enough).collect();
+    if early.is_none() && calls.len() < enough {
         // A single read counts more adds than had started.
-        let could = adds.iter().filter(|add| late.is_some_and(|read| add.start <= read.end));
-        calls = could.map(|add| add.place).collect();
+        let started = adds.iter().filter(|add| add.start <= late.end);
+        calls = started.map(|add| add.place).collect();
     }
     calls.extend(adds.iter().filter(|add| seen(add)).map(|add| add.place));
-    calls.extend([early, late].into_iter().flatten().map(|read| read.place));
+    calls.extend(early.map(|read| read.place));
+    calls.push(late.place);
     calls.sort_unstable();
     calls
 }

@@ -193,7 +193,8 @@ impl AppendOnlyHistory {
             if let Err(conflict) = self.sweep(|read| chosen.contains(&read), budget)? {
                 return Ok(self.calls(&chosen, conflict));
             }
-            let (mut legal, mut illegal) = (0, others);
+            let mut legal = 0;
+            let mut illegal = others;
             while legal + 1 < illegal {
                 let half = legal.midpoint(illegal);
                 let is_kept = |read| read < half || chosen.contains(&read);

@@ -114,7 +114,8 @@ mod tests {
                 kinds.push((layer, start, u64::MAX));
             }
         }
-        let (mut orders, mut conflicts) = (0, 0);
+        let mut orders = 0;
+        let mut conflicts = 0;
         let precedes = |a: &LayeredCall, b: &LayeredCall| a.span.end < b.span.start;
         for a in &kinds {
             for b in &kinds {

@@ -187,12 +187,12 @@ impl<'a, T: Ord> ListHistory<'a, T> {
     fn conflict(&self, early: LayeredCall, late: LayeredCall) -> Finding {
         let pair = [early.span, late.span];
         let mut shown: Vec<Read<'a, T>> =
-            self.reads.iter().filter(|read| pair.contains(&read.0)).copied().collect();
+            self.reads.iter().filter(|(span, _)| pair.contains(span)).copied().collect();
         if shown.is_empty() {
             // If both calls are appends, a read proves their order: the shortest one that shows
             // `early`.
-            let shows = |read: &&Read<'a, T>| 2 * read.1.len() as u64 > early.layer;
-            shown.extend(self.reads.iter().filter(shows).min_by_key(|read| read.1.len()));
+            let shows = |(_, list): &&Read<'a, T>| 2 * list.len() as u64 > early.layer;
+            shown.extend(self.reads.iter().filter(shows).min_by_key(|(_, list)| list.len()));
         }
         self.proof(&shown, &pair)
     }

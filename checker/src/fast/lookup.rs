@@ -17,9 +17,9 @@ impl<'a, T: Ord> AddLookup<'a, T> {
         is_initial: impl Fn(&T) -> bool,
     ) -> Result<Self, Vec<(Span, &'a T)>> {
         calls.sort_by(|a, b| a.1.cmp(b.1));
-        let twice = calls.windows(2).any(|pair| pair[0].1 == pair[1].1);
-        let again = calls.iter().any(|(_, element)| is_initial(element));
-        if twice || again { Err(calls) } else { Ok(Self { sorted: calls }) }
+        let has_duplicate = calls.windows(2).any(|pair| pair[0].1 == pair[1].1);
+        let repeats_initial = calls.iter().any(|(_, element)| is_initial(element));
+        if has_duplicate || repeats_initial { Err(calls) } else { Ok(Self { sorted: calls }) }
     }
 
     /// Returns the number of calls.

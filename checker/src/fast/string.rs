@@ -144,7 +144,8 @@ fn only_appended(
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
     budget.hold((appended::BYTES_PER_CALL + list::BYTES_PER_CALL) * calls.len() as u64)?;
-    let (mut appends, mut reads) = (Vec::new(), Vec::new());
+    let mut appends = Vec::new();
+    let mut reads = Vec::new();
     for (place, call) in calls.iter().enumerate() {
         budget.spend(1)?;
         let span = Span::new(place, call);
@@ -172,7 +173,9 @@ fn only_appended(
 /// Returns whether this order contains all completed calls, respects real time, and produces every
 /// answer.
 fn is_legal(calls: &[Call<Text>], order: &[u32], budget: &mut Budget<'_>) -> Result<bool, Halt> {
-    let (mut string, mut answered, mut latest_start) = (Text::default(), 0, 0);
+    let mut string = Text::default();
+    let mut answered = 0;
+    let mut latest_start = 0;
     for place in order {
         let call = &calls[*place as usize];
         let is_right = match &call.answer {
@@ -244,7 +247,8 @@ fn proof(
     let mut shown: BTreeSet<u32> = BTreeSet::new();
     // `new` holds the calls that still have to be added to the proof. `appends` holds appends that
     // are in the proof but may still need a read that shows them.
-    let (mut new, mut appends) = (conflict, Vec::new());
+    let mut new = conflict;
+    let mut appends = Vec::new();
     loop {
         while let Some(place) = new.pop() {
             if !chosen.insert(place) {

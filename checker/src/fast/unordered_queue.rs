@@ -189,7 +189,8 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
             Matching { of_take: Vec::with_capacity(self.takes.len()), unused: Vec::new() };
         let mut excess: Option<Excess> = None;
         let mut puts = self.puts.iter().enumerate().peekable();
-        let (mut answered, mut unknown) = (Vec::new(), Vec::new());
+        let mut answered = Vec::new();
+        let mut unknown = Vec::new();
         for (number, take) in self.takes.iter().enumerate() {
             budget.spend(1)?;
             if number == 0 || self.takes[number - 1].item != take.item {
@@ -301,7 +302,8 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
             self.unknown_dequeues.iter().chain(&self.unknown_drains).copied().collect();
         let mut known: BTreeSet<&T> = items.iter().copied().collect();
         while let Some(item) = items.pop() {
-            let (puts, takes) = (self.puts_of(item), self.takes_of(item));
+            let puts = self.puts_of(item);
+            let takes = self.takes_of(item);
             budget.spend(1 + (puts.len() + takes.len()) as u64)?;
             proof.extend(puts.iter().filter_map(|put| put.place));
             for take in takes.iter().filter(|take| proof.insert(take.place)) {

@@ -119,7 +119,8 @@ mod tests {
         const MOMENTS: u64 = 5;
         let zone = |number: u64| Zone { first_end: number / MOMENTS, last_start: number % MOMENTS };
         let kinds = MOMENTS * MOMENTS;
-        let (mut orders, mut conflicts) = (0_u64, 0_u64);
+        let mut orders = 0_u64;
+        let mut conflicts = 0_u64;
         for number in 0..kinds.pow(4) {
             let zones: Vec<Zone> = (0..4).map(|place| zone(number / kinds.pow(place))).collect();
             let zones: Vec<Zone> = zones

@@ -205,7 +205,10 @@ impl<S: Spec> DynCalls for TypedCalls<S> {
         }
         let mut effects = Vec::with_capacity(self.calls.len());
         for call in &self.calls {
-            let ret = call.answer.as_ref().filter(|_| use_answers).map(|answer| &answer.ret);
+            let ret = match &call.answer {
+                Some(answer) if use_answers => Some(&answer.ret),
+                _ => None,
+            };
             effects.push(known.effect(S::shape(&call.op, ret)));
         }
         self.states = known.states;

@@ -75,9 +75,11 @@ pub fn refine_times(
     }
     ends.sort_unstable();
     let mut places = vec![(0, 0); successors.len()];
-    let (mut ends, mut next) = (ends.into_iter().peekable(), 0);
+    let mut ends = ends.into_iter().peekable();
+    let mut next = 0;
     for (place, span) in (0_u32..).zip(spans) {
-        let has_ended = |end: &(u64, u32, u32)| (end.0, end.1) <= (span.start, place);
+        let has_ended =
+            |&(end, successor, _): &(u64, u32, u32)| (end, successor) <= (span.start, place);
         while let Some((.., ended)) = ends.next_if(has_ended) {
             places[ended as usize].1 = next;
             next += 1;

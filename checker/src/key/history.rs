@@ -120,7 +120,9 @@ impl<'a> KeyHistory<'a> {
                 let is_equal = |&(other, first): &(u64, u32)| {
                     other == hash && self.calls.have_equal_operations(first, place)
                 };
-                firsts.entry(hash, is_equal, |first| first.0).or_insert((hash, place)).get().1
+                let entry = firsts.entry(hash, is_equal, |(hash, _)| *hash);
+                let (_, first_place) = *entry.or_insert((hash, place)).get();
+                first_place
             };
             (0..self.calls.len() as u32).map(number).collect()
         })

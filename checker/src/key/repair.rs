@@ -121,7 +121,8 @@ fn rearrange<S: Spec>(
             || call(a).answer.as_ref().is_some_and(|answer| answer.end < call(b).start)
     };
     let count = window.len();
-    let waits: Vec<u128> = (0..count)
+    // For each call, the set of calls that must come before it.
+    let predecessors: Vec<u128> = (0..count)
         .map(|item| (0..count).filter(|a| precedes(*a, item)).fold(0, |mask, a| mask | 1 << a))
         .collect();
     budget.spend((count * count) as u64 / 16)?;
@@ -144,10 +145,12 @@ fn rearrange<S: Spec>(
             continue;
         }
         *next += 1;
-        if *done >> item & 1 == 1 || waits[item] & !*done != 0 {
+        let is_done = *done >> item & 1 == 1;
+        if is_done || predecessors[item] & !*done != 0 {
             continue;
         }
-        let (now, mut state) = (*done | 1 << item, state.clone());
+        let now = *done | 1 << item;
+        let mut state = state.clone();
         let cost = 1 + state.heap_bytes() / BYTES_A_STEP;
         steps += cost;
         budget.spend(cost)?;

@@ -68,7 +68,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
 
     /// Grows the bit sets of every configuration to make room for more calls.
     pub(super) fn widen(&mut self, (words, used): (usize, usize)) {
-        let (words, used) = (words.max(self.words), used.max(self.used));
+        let words = words.max(self.words);
+        let used = used.max(self.used);
         if (words, used) == (self.words, self.used) {
             return;
         }
@@ -81,14 +82,17 @@ impl<S: Clone + PartialEq> Frontier<S> {
                 masks.resize(masks.len() + new - old.len(), 0);
             }
         }
-        (self.words, self.used, self.masks) = (words, used, masks);
+        self.words = words;
+        self.used = used;
+        self.masks = masks;
     }
 
     /// Removes all configurations, and adopts the bit set sizes of `like`.
     pub(super) fn restart(&mut self, like: &Self) {
         self.states.clear();
         self.masks.clear();
-        (self.words, self.used) = (like.words, like.used);
+        self.words = like.words;
+        self.used = like.used;
     }
 
     /// Replaces the configurations with those of `by`, leaving `by` empty.
@@ -97,7 +101,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
         self.masks.clear();
         self.states.append(&mut by.states);
         self.masks.append(&mut by.masks);
-        let (most, width) = (KEPT_CAPACITY + 2 * self.states.len(), self.width());
+        let most = KEPT_CAPACITY + 2 * self.states.len();
+        let width = self.width();
         if self.states.capacity() > 2 * most {
             self.states.shrink_to(most);
             self.masks.shrink_to(most * width);
@@ -128,7 +133,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
 
     fn remove(&mut self, place: usize) {
         self.states.swap_remove(place);
-        let (width, last) = (self.width(), self.states.len());
+        let width = self.width();
+        let last = self.states.len();
         self.masks.copy_within(last * width.., place * width);
         self.masks.truncate(last * width);
     }
@@ -137,8 +143,10 @@ impl<S: Clone + PartialEq> Frontier<S> {
     /// equal states.
     fn covers(&self, a: &[u64], b: &[u64], pure: &[u64]) -> bool {
         (0..self.words).all(|word| {
-            let (done, hidden) = (a[word], a[self.words + word]);
-            let (others_done, others_hidden) = (b[word], b[self.words + word]);
+            let done = a[word];
+            let hidden = a[self.words + word];
+            let others_done = b[word];
+            let others_hidden = b[self.words + word];
             (others_done | others_hidden) & !(done | hidden) == 0
                 && others_hidden & !hidden == 0
                 && done & !others_done & !pure[word] == 0
@@ -169,7 +177,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
     /// Frees the bits of the calls of unknown outcome that are used in every configuration, and
     /// returns these bits. `unknown` is the number of open calls of unknown outcome.
     pub(super) fn forget_used(&mut self, unknown: usize) -> Vec<u64> {
-        let (start, width) = (2 * self.words, self.width());
+        let start = 2 * self.words;
+        let width = self.width();
         let mut everywhere = vec![u64::MAX; self.used];
         for masks in self.masks.chunks_exact(width) {
             for (all, used) in everywhere.iter_mut().zip(&masks[start..]) {
@@ -192,7 +201,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
                 }
             }
         }
-        (self.used, self.masks) = (words(kept), masks);
+        self.used = words(kept);
+        self.masks = masks;
         everywhere
     }
 

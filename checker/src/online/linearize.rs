@@ -137,9 +137,10 @@ impl<S: Spec> Linearizer<'_, S> {
     /// Linearizes an answered call.
     fn linearize(&mut self, state: &S, before: &[u64], bit: u32) -> Result<(), Halt> {
         let (done, hidden, used) = self.split_masks(before);
-        let Some(call) = self.open_calls.answered_at(bit).filter(|_| !has(done, bit)) else {
+        let Some(call) = self.open_calls.answered_at(bit) else { return Ok(()) };
+        if has(done, bit) {
             return Ok(());
-        };
+        }
         let Some(revealed) = resolve_previous(call.previous, done, hidden) else { return Ok(()) };
         if call.kind == CallKind::Pure && revealed.is_none() {
             return Ok(()); // `settle` linearized all pure calls that are possible

@@ -3,7 +3,7 @@
 //! [`linearizable`](crate::linearizable) takes a whole history and can look at every part of it
 //! repeatedly. A [`Checker`] receives the start and the end of each call as they happen, keeps only
 //! what may still matter, and reports a violation as soon as a key has one. Its memory does not
-//! grow with the history, so it can monitor an endless run. Its ruling is always the same as that
+//! grow with the history, so it can monitor an endless run. Its verdict is always the same as that
 //! of `linearizable`.
 //!
 //! ```
@@ -358,7 +358,8 @@ impl<S: Spec> Checker<S> {
         let sum = self.bytes - entry.bytes + key_bytes;
         let reason = match result {
             Ok(Ok(None)) if sum <= bytes => {
-                (self.bytes, entry.bytes) = (sum, key_bytes);
+                self.bytes = sum;
+                entry.bytes = key_bytes;
                 return;
             }
             Ok(Ok(Some(operation))) => {
@@ -376,7 +377,8 @@ impl<S: Spec> Checker<S> {
             self.summary.undecided.push(Undecided { key: entry.name.clone(), reason });
         }
         self.bytes -= entry.bytes;
-        (entry.bytes, entry.key) = (0, None);
+        entry.bytes = 0;
+        entry.key = None;
     }
 
     /// Decides a key up to its last event and drops it.

@@ -117,7 +117,8 @@ pub(super) struct OpenCalls<S: Spec> {
 
 impl<S: Spec> OpenCalls<S> {
     pub(super) fn new() -> Self {
-        let (pure, blind) = (Vec::new(), Vec::new());
+        let pure = Vec::new();
+        let blind = Vec::new();
         Self { answered: Vec::new(), unknown: Vec::new(), pure, blind, classes: 0 }
     }
 

@@ -320,14 +320,18 @@ impl Problem {
         ends.clear();
         let mut deadlines = deadlines.iter();
         for (place, row) in (0_u32..).zip(&self.rows) {
-            let end = match row.inferred || row.optional {
-                true => deadlines.next().copied(),
-                false => history.span(row.call).end.filter(|_| row.answered),
+            let end = if row.inferred || row.optional {
+                deadlines.next().copied()
+            } else if row.answered {
+                history.span(row.call).end
+            } else {
+                None
             };
             ends.extend(end.map(|end| (end, place)));
         }
         ends.sort_unstable();
-        let (rows, events) = (&mut self.rows, &mut self.events);
+        let rows = &mut self.rows;
+        let events = &mut self.events;
         let mut ends = ends.iter().peekable();
         // The rows are already sorted by start.
         for place in 0..rows.len() {
@@ -404,12 +408,14 @@ impl Problem {
     }
 
     fn assign_fields(&mut self) {
-        let (mut word, mut shift) = (0, 0);
+        let mut word = 0;
+        let mut shift = 0;
         self.fields.clear();
         for class in &self.unknown {
             let bits = usize::BITS - class.len().leading_zeros();
             if shift + bits > 64 {
-                (word, shift) = (word + 1, 0);
+                word += 1;
+                shift = 0;
             }
             let mask = u64::MAX >> (64 - bits);
             self.fields.push(BitField { word, shift, mask });
@@ -424,7 +430,8 @@ impl Problem {
         self.unknown = self.unknown.iter().flatten().map(|place| vec![*place]).collect();
         for (class, places) in (0_u32..).zip(&self.unknown) {
             let row = &mut self.rows[places[0] as usize];
-            (row.class, row.bit) = (class, 0);
+            row.class = class;
+            row.bit = 0;
         }
         self.assign_fields();
     }

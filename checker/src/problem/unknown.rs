@@ -61,13 +61,18 @@ impl Problem {
         for (place, row) in (0_u32..).zip(&self.rows) {
             if let Postcondition::Always(state) = row.leaves {
                 let state = &mut uses[state as usize];
-                (state.writers, state.last_writer) = (state.writers + 1, place);
+                state.writers += 1;
+                state.last_writer = place;
             }
-            let Some(end) = history.span(row.call).end.filter(|_| row.answered) else { continue };
+            if !row.answered {
+                continue;
+            }
+            let Some(end) = history.span(row.call).end else { continue };
             match row.needs {
                 Precondition::Exactly(state) => {
                     let state = &mut uses[state as usize];
-                    (state.needed, state.helps) = (state.needed.min(end), true);
+                    state.needed = state.needed.min(end);
+                    state.helps = true;
                 }
                 Precondition::AnythingBut(state) => {
                     let state = &mut uses[state as usize];
@@ -97,7 +102,8 @@ impl Problem {
             };
             // The deadline is after the return of the last call that this call may help.
             deadlines.push(last.saturating_add(1));
-            (row.answered, row.optional) = (true, true);
+            row.answered = true;
+            row.optional = true;
             true
         });
         self.scratch.uses = uses;
@@ -122,7 +128,8 @@ impl Problem {
             if is_known || !started || row.needs == Precondition::Exactly(state) {
                 continue;
             }
-            (row.answered, row.inferred) = (true, true);
+            row.answered = true;
+            row.inferred = true;
             if let Precondition::Exactly(before) = row.needs {
                 let before_it = &mut uses[before as usize];
                 before_it.helps = true;

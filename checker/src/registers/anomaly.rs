@@ -89,8 +89,8 @@ impl Anomaly {
 
     pub(super) fn renumbered(mut self, number: impl Fn(u32) -> u32) -> Self {
         let ends = self.cases.iter_mut().flatten().flat_map(|step| [&mut step.from, &mut step.to]);
-        for one in ends.chain(&mut self.operations).chain(&mut self.read).chain(&mut self.other) {
-            *one = number(*one);
+        for index in ends.chain(&mut self.operations).chain(&mut self.read).chain(&mut self.other) {
+            *index = number(*index);
         }
         self
     }

@@ -26,7 +26,7 @@ struct Exclusion {
 impl Exclusion {
     fn covers(&self, write: u32, operations: &[Operation], model: Model) -> bool {
         let is_older = || {
-            let [first, second] = [write, self.source].map(|one| &operations[one as usize]);
+            let [first, second] = [write, self.source].map(|index| &operations[index as usize]);
             let has_real_time = matches!(model, Model::ReadAfterWrite | Model::OrderedSequential);
             match first.session == second.session {
                 true => write < self.source && model != Model::WritesFollowReads,
@@ -48,7 +48,9 @@ fn is_too_old(anomaly: &Anomaly, read: u32) -> bool {
         }
     };
     let is_plain = |link| matches!(link, Link::Session | Link::RealTime);
-    is_blamed && !anomaly.has_other_sources && steps.all(|one| one.to != read || is_plain(one.link))
+    is_blamed
+        && !anomaly.has_other_sources
+        && steps.all(|step| step.to != read || is_plain(step.link))
 }
 
 /// Returns an anomaly if every choice of the sources has one. The search begins with `sources`, and
@@ -59,28 +61,34 @@ pub(super) fn search(
     model: Model,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Anomaly>, Halt> {
-    let (operations, mut exclusions) = (candidates.operations, Vec::<Exclusion>::new());
+    let operations = candidates.operations;
+    let mut exclusions = Vec::<Exclusion>::new();
     'guess: while let Some(mut anomaly) = judge(operations, &sources, model, budget)? {
-        let is_guess = |one: &u32| sources[*one as usize] != NONE && candidates.is_ambiguous(*one);
+        let is_guess =
+            |index: &u32| sources[*index as usize] != NONE && candidates.is_ambiguous(*index);
         let mut others: BTreeSet<u32> =
             anomaly.operations.iter().copied().filter(is_guess).collect();
         // If the last guess has no candidate left, its exclusions together rule out an earlier one.
         while let Some(read) = others.pop_last() {
-            let (source, is_too_old) = (sources[read as usize], is_too_old(&anomaly, read));
+            let source = sources[read as usize];
+            let is_too_old = is_too_old(&anomaly, read);
             budget.spend((exclusions.len() + anomaly.operations.len()) as u64)?;
-            exclusions.retain(|one| !one.others.contains(&read));
+            exclusions.retain(|exclusion| !exclusion.others.contains(&read));
             exclusions.push(Exclusion { read, source, is_too_old, others, anomaly });
-            let own: Vec<&Exclusion> = exclusions.iter().filter(|one| one.read == read).collect();
+            let own: Vec<&Exclusion> =
+                exclusions.iter().filter(|exclusion| exclusion.read == read).collect();
             for write in candidates.of(read) {
-                let Some(at) = own.iter().position(|one| one.covers(write, operations, model))
+                let Some(at) =
+                    own.iter().position(|exclusion| exclusion.covers(write, operations, model))
                 else {
                     sources[read as usize] = write;
                     continue 'guess;
                 };
                 budget.spend(1 + at as u64)?;
             }
-            others = own.iter().flat_map(|one| &one.others).copied().collect();
-            let operations = own.iter().flat_map(|one| &one.anomaly.operations).copied().collect();
+            others = own.iter().flat_map(|exclusion| &exclusion.others).copied().collect();
+            let operations =
+                own.iter().flat_map(|exclusion| &exclusion.anomaly.operations).copied().collect();
             let all = Anomaly { operations, has_other_sources: true, ..own[0].anomaly.clone() };
             anomaly = with_causes(all, &[]);
         }

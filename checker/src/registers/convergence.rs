@@ -12,7 +12,9 @@ use std::collections::BTreeMap;
 /// Returns the final reads of each key.
 fn final_reads(execution: &Execution<'_>) -> Vec<Vec<u32>> {
     let mut reads = vec![Vec::new(); execution.keys];
-    for (place, access) in execution.places().filter(|one| execution.operation(one.1).is_final) {
+    for (place, access) in
+        execution.places().filter(|(_, access)| execution.operation(access).is_final)
+    {
         reads[access.key as usize].push(place);
     }
     reads
@@ -73,8 +75,10 @@ pub(super) fn lost_write(
 ) -> Result<Option<Anomaly>, Halt> {
     let finals = final_reads(execution);
     let mut accesses = vec![Vec::new(); execution.keys];
-    for (place, access) in execution.places().filter(|one| !finals[one.1.key as usize].is_empty()) {
-        accesses[access.key as usize].push(place);
+    for (place, access) in execution.places() {
+        if !finals[access.key as usize].is_empty() {
+            accesses[access.key as usize].push(place);
+        }
     }
     for (mut reads, accesses) in finals.into_iter().zip(accesses) {
         // The first read of each value stands for the others.
@@ -87,12 +91,14 @@ pub(super) fn lost_write(
         let all: Vec<Successors> = reads.iter().map(newer).collect::<Result<_, _>>()?;
         let is_lost = |write: &&u32| {
             execution.at(**write).end < execution.at(first).start
-                && all.iter().all(|one| one.writes.contains_key(write))
+                && all.iter().all(|successors| successors.writes.contains_key(write))
         };
         if let Some(&write) = all[0].writes.keys().find(is_lost) {
-            let mut paths = Anomaly::of_cycles(all.iter().map(|one| one.path(write)).collect());
+            let mut paths =
+                Anomaly::of_cycles(all.iter().map(|successors| successors.path(write)).collect());
             paths.operations.extend(reads.into_iter().chain([write]));
-            let (read, other) = (Some(first), Some(write));
+            let read = Some(first);
+            let other = Some(write);
             return Ok(Some(Anomaly { kind: AnomalyKind::Lost, read, other, ..paths }));
         }
     }
@@ -117,26 +123,31 @@ impl Successors {
         order: WriteOrder,
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
-        let (source, mut found) = (execution.at(read).source, Self::default());
-        let versions = accesses.iter().flat_map(|&place| {
+        let source = execution.at(read).source;
+        let mut found = Self::default();
+        // The other writes to the key, each with an access that stored or found its value.
+        let mut versions: Vec<(u32, u32)> = Vec::new();
+        for &place in accesses {
             let access = execution.at(place);
-            let seen = Some(access.source).filter(|seen| order.is_shared && *seen < INITIAL);
-            access
-                .is_write
-                .then_some(place)
-                .into_iter()
-                .chain(seen)
-                .map(move |write| (write, place))
-        });
-        let versions = Vec::from_iter(versions.filter(|(write, _)| *write != source));
-        let later = source.saturating_add(1)..versions.last().map_or(0, |last| last.1 + 1);
+            if access.is_write && place != source {
+                versions.push((place, place));
+            }
+            if order.is_shared && access.source < INITIAL && access.source != source {
+                versions.push((access.source, place));
+            }
+        }
+        let end = versions.last().map_or(0, |(_, place)| place + 1);
+        let later = source.saturating_add(1)..end;
         budget.spend((accesses.len() + later.len()) as u64)?;
         for to in later {
             let access = execution.at(to);
             let causes = [(access.previous, Link::Session), (access.source, Link::ReadFrom)];
-            let cause =
-                causes.into_iter().find(|one| one.0 == source || found.steps.contains_key(&one.0));
-            found.steps.extend(cause.map(|(from, link)| (to, Step { from, to, link })));
+            let cause = causes
+                .into_iter()
+                .find(|(from, _)| *from == source || found.steps.contains_key(from));
+            if let Some((from, link)) = cause {
+                found.steps.insert(to, Step { from, to, link });
+            }
         }
         for (write, place) in versions {
             if order.has_real_time && write == place && source < INITIAL {

@@ -58,7 +58,8 @@ impl Dependencies {
             if access.is_write {
                 let chain = (access.session, if spans_keys { 0 } else { access.key });
                 let write = writes.insert(chain, write_vertex(place));
-                let write = write.filter(|_| model != Model::WritesFollowReads).unwrap_or(NONE);
+                let write =
+                    if model == Model::WritesFollowReads { NONE } else { write.unwrap_or(NONE) };
                 edges[write_vertex(place) as usize] =
                     [write, if follows_reads { *read } else { NONE }];
             }
@@ -68,7 +69,9 @@ impl Dependencies {
 
     /// Returns the vertices from `floor` on that `vertex` directly depends on.
     pub(super) fn of(&self, vertex: u32, floor: u32) -> impl Iterator<Item = u32> + use<> {
-        self.edges[vertex as usize].into_iter().filter(move |one| (floor..NONE).contains(one))
+        self.edges[vertex as usize]
+            .into_iter()
+            .filter(move |neighbour| (floor..NONE).contains(neighbour))
     }
 
     /// Returns a path with few sessions from the write `first` to one of the writes `last`, if one
@@ -82,7 +85,7 @@ impl Dependencies {
         self.search += 1;
         let target = write_vertex(first);
         let mut queue: VecDeque<_> =
-            last.into_iter().map(|one| (write_vertex(one), NONE)).collect();
+            last.into_iter().map(|write| (write_vertex(write), NONE)).collect();
         while let Some((vertex, next)) = queue.pop_front() {
             budget.spend(1)?;
             if self.reached[vertex as usize].0 == self.search {

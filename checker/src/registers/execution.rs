@@ -52,19 +52,20 @@ impl<'a> Execution<'a> {
         decide: impl FnOnce(&Self) -> Result<Option<Anomaly>, E>,
     ) -> Result<Option<Anomaly>, E> {
         let count = |number: fn(&Operation) -> u32| {
-            operations.iter().map(|one| number(one) as usize + 1).max().unwrap_or(0)
+            operations.iter().map(|operation| number(operation) as usize + 1).max().unwrap_or(0)
         };
         let mut execution = Self {
             operations,
             sources,
             accesses: Vec::with_capacity(operations.len()),
-            keys: count(|one| one.key),
-            sessions: count(|one| one.session),
+            keys: count(|operation| operation.key),
+            sessions: count(|operation| operation.session),
             witnesses: vec![NONE; operations.len()],
         };
         let anomaly = match execution.sort() {
             Some(anomaly) => Some(anomaly),
-            None => decide(&execution)?.map(|one| one.renumbered(|at| execution.at(at).operation)),
+            None => decide(&execution)?
+                .map(|anomaly| anomaly.renumbered(|at| execution.at(at).operation)),
         };
         Ok(anomaly.map(|anomaly| with_causes(anomaly, &[sources, &execution.witnesses])))
     }
@@ -93,26 +94,30 @@ impl<'a> Execution<'a> {
 
     /// Fills `accesses`, as nearly in the order of the invocations as the sources allow.
     fn sort(&mut self) -> Option<Anomaly> {
-        let (operations, mut last) = (self.operations, vec![NONE; self.sessions]);
-        let follow =
-            |(at, one): (u32, &Operation)| std::mem::replace(&mut last[one.session as usize], at);
-        let previous: Vec<u32> = (0..).zip(operations).map(follow).collect();
+        let operations = self.operations;
+        let mut last = vec![NONE; self.sessions];
+        let mut previous: Vec<u32> = Vec::with_capacity(operations.len());
+        for (index, operation) in (0..).zip(operations) {
+            previous.push(last[operation.session as usize]);
+            last[operation.session as usize] = index;
+        }
         let mut places = vec![NONE; operations.len()];
         let mut stack: Vec<Step> = Vec::new();
         // The first read of an unknown write is the best guess of when the write took effect.
-        for (root, _) in (0..).zip(operations).filter(|(_, one)| !one.is_unknown) {
+        for (root, _) in (0..).zip(operations).filter(|(_, operation)| !operation.is_unknown) {
             while places[root as usize] >= OPEN {
                 let to = stack.last().map_or(root, |step| step.from);
                 places[to as usize] = OPEN;
-                let (previous, source) = (previous[to as usize], self.sources[to as usize]);
+                let previous = previous[to as usize];
+                let source = self.sources[to as usize];
                 if source == UNWRITTEN {
                     return Some(Anomaly::of_read(AnomalyKind::Unwritten, to, None, Vec::new()));
                 }
-                let is_missing = |one: u32| one < UNWRITTEN && places[one as usize] >= OPEN;
+                let is_missing = |index: u32| index < UNWRITTEN && places[index as usize] >= OPEN;
                 let causes = [(previous, Link::Session), (source, Link::ReadFrom)];
-                let Some((from, link)) = causes.into_iter().find(|cause| is_missing(cause.0))
+                let Some((from, link)) = causes.into_iter().find(|(from, _)| is_missing(*from))
                 else {
-                    let place = |one: u32| places.get(one as usize).copied().unwrap_or(one);
+                    let place = |index: u32| places.get(index as usize).copied().unwrap_or(index);
                     places[to as usize] = self.push(to, place(source), place(previous));
                     stack.pop();
                     continue;
@@ -159,9 +164,9 @@ pub(super) fn cycle(stack: &[Step]) -> Vec<Step> {
 /// Adds to a counterexample all operations to which the tables `causes` lead from it.
 pub(super) fn with_causes(mut anomaly: Anomaly, causes: &[&[u32]]) -> Anomaly {
     let mut all = BTreeSet::new();
-    while let Some(one) = anomaly.operations.pop() {
-        if one < UNWRITTEN && all.insert(one) {
-            anomaly.operations.extend(causes.iter().map(|table| table[one as usize]));
+    while let Some(index) = anomaly.operations.pop() {
+        if index < UNWRITTEN && all.insert(index) {
+            anomaly.operations.extend(causes.iter().map(|table| table[index as usize]));
         }
     }
     Anomaly { operations: all.into_iter().collect(), ..anomaly }

@@ -88,51 +88,63 @@ pub(super) fn search(
     backtracking::search(candidates, guess, model, budget)
 }
 
-/// Guesses for each read the oldest candidate that a log in real-time order allows, unless the
-/// session certainly reads an even older one afterwards.
-fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
-    let at = |one: u32| &candidates.operations[one as usize];
-    let (mut next, mut versions) = (certain.to_vec(), Table::<(u32, u32), u32>::default());
-    for (source, one) in next.iter_mut().zip(candidates.operations).rev() {
-        let version = versions.entry((one.session, one.key)).or_insert(NONE);
-        if *source != NONE || one.write.is_some() {
+/// Returns for each operation the next certain source that its session reads on the same key,
+/// or `NONE` if the session writes the key first or has no such read.
+fn next_certain_sources(operations: &[Operation], certain: &[u32]) -> Vec<u32> {
+    let mut next = certain.to_vec();
+    let mut versions = Table::<(u32, u32), u32>::default();
+    for (source, operation) in next.iter_mut().zip(operations).rev() {
+        let version = versions.entry((operation.session, operation.key)).or_insert(NONE);
+        if *source != NONE || operation.write.is_some() {
             *version = *source;
         }
         *source = *version;
     }
-    versions.clear();
+    next
+}
+
+/// Guesses for each read the oldest candidate that a log in real-time order allows, unless the
+/// session certainly reads an even older one afterwards.
+fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
+    let at = |index: u32| &candidates.operations[index as usize];
+    let next = next_certain_sources(candidates.operations, certain);
+    // The write that each session last saw or made on each key.
+    let mut versions = Table::<(u32, u32), u32>::default();
     let mut sources = candidates.latest();
     // The acknowledged writes of each key, and the last write that each session has seen.
-    let (mut logs, mut floors) = (Table::<u32, Vec<u32>>::default(), Table::<u32, u32>::default());
-    for (((read, one), source), next) in
+    let mut logs = Table::<u32, Vec<u32>>::default();
+    let mut floors = Table::<u32, u32>::default();
+    for (((read, operation), source), next) in
         (0..).zip(candidates.operations).zip(&mut sources).zip(next)
     {
-        let (log, floor) =
-            (logs.entry(one.key).or_default(), floors.entry(one.session).or_default());
-        let version = versions.entry((one.session, one.key)).or_insert(INITIAL);
-        if one.write.is_some() || one.is_final {
+        let log = logs.entry(operation.key).or_default();
+        let floor = floors.entry(operation.session).or_default();
+        let version = versions.entry((operation.session, operation.key)).or_insert(INITIAL);
+        if operation.write.is_some() || operation.is_final {
             *floor = read;
         }
         if candidates.is_ambiguous(read) {
             let mut seen = log[..log.partition_point(|write| write <= floor)].iter().copied();
             let last = seen.rfind(|write| write == floor || at(*write).end < at(*floor).start);
             // A write of unknown outcome probably took effect within the next two writes.
-            let end = |write: u32| match at(write).is_unknown {
-                true => log
-                    .get(log.partition_point(|one| *one < write) + 1)
-                    .map_or(u64::MAX, |one| at(*one).end),
-                false => at(write).end,
+            let end = |write: u32| {
+                if !at(write).is_unknown {
+                    return at(write).end;
+                }
+                let following = log.partition_point(|logged| *logged < write);
+                log.get(following + 1).map_or(u64::MAX, |later| at(*later).end)
             };
             let is_current = |source: &u32| {
                 last.is_none_or(|last| *source != INITIAL && end(*source) >= at(last).start)
             };
-            let same = Some(*version).filter(|one| fits(candidates, read, *one) && is_current(one));
+            let may_be_unchanged = fits(candidates, read, *version) && is_current(version);
+            let same = may_be_unchanged.then_some(*version);
             let likely = || {
                 let (early, late) = candidates.around(read, *floor + 1);
                 same.into_iter().chain(early.take(CONCURRENT_WRITES).filter(is_current)).chain(late)
             };
             // A write that a fault delays usually takes effect just before it ends.
-            let has_ended = |source: &u32| *source == INITIAL || end(*source) <= one.end;
+            let has_ended = |source: &u32| *source == INITIAL || end(*source) <= operation.end;
             let found = likely().find(has_ended).or_else(|| likely().max());
             *source = found.unwrap_or(*source);
             if after(next) < after(*source) && fits(candidates, read, next) {
@@ -142,8 +154,11 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
         if *source < UNWRITTEN {
             *floor = (*floor).max(*source);
         }
-        *version = one.write.map_or(*source, |_| read);
-        log.extend(one.write.filter(|_| !one.is_unknown).map(|_| read));
+        let is_write = operation.write.is_some();
+        *version = if is_write { read } else { *source };
+        if is_write && !operation.is_unknown {
+            log.push(read);
+        }
     }
     sources
 }
@@ -170,7 +185,8 @@ struct Walk<'a> {
 impl Walk<'_> {
     /// Returns whether the walk found sources for which the model holds.
     fn repair_all(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
-        let (count, mut radius) = (self.sources.len() as u32, SMALLEST_RADIUS);
+        let count = self.sources.len() as u32;
+        let mut radius = SMALLEST_RADIUS;
         self.moves = vec![0; self.sources.len()];
         while judge(self.candidates.operations, &self.sources, self.model, budget)?.is_some() {
             for middle in (0..count).step_by(radius as usize) {
@@ -207,9 +223,11 @@ impl Walk<'_> {
         let window = middle.saturating_sub(radius)
             ..middle.saturating_add(radius).min(self.sources.len() as u32);
         let source =
-            |one: u32| if window.contains(&one) { self.sources[one as usize] } else { NONE };
-        let outside =
-            window.clone().map(source).filter(|one| *one < UNWRITTEN && !window.contains(one));
+            |index: u32| if window.contains(&index) { self.sources[index as usize] } else { NONE };
+        let outside = window
+            .clone()
+            .map(source)
+            .filter(|write| *write < UNWRITTEN && !window.contains(write));
         let mut kept = Vec::from_iter(outside.chain(window.clone()));
         kept.sort();
         kept.dedup();
@@ -217,14 +235,16 @@ impl Walk<'_> {
             let next = numbers.len() as u32;
             *numbers.entry(old).or_insert(next)
         };
-        let (mut sessions, mut keys) = (Table::default(), Table::default());
-        let part = Vec::from_iter(kept.iter().map(|one| {
-            let one = self.candidates.operations[*one as usize];
-            let (session, key) = (number(&mut sessions, one.session), number(&mut keys, one.key));
-            Operation { session, key, is_final: false, ..one }
+        let mut sessions = Table::default();
+        let mut keys = Table::default();
+        let part = Vec::from_iter(kept.iter().map(|index| {
+            let operation = self.candidates.operations[*index as usize];
+            let session = number(&mut sessions, operation.session);
+            let key = number(&mut keys, operation.key);
+            Operation { session, key, is_final: false, ..operation }
         }));
-        let place = |one: u32| kept.binary_search(&one).map_or(one, |place| place as u32);
-        let sources = Vec::from_iter(kept.iter().map(|one| place(source(*one))));
+        let place = |index: u32| kept.binary_search(&index).map_or(index, |place| place as u32);
+        let sources = Vec::from_iter(kept.iter().map(|index| place(source(*index))));
         let found = judge(&part, &sources, self.model, budget)?;
         Ok(found.map(|anomaly| anomaly.renumbered(|place| kept[place as usize])))
     }
@@ -237,37 +257,46 @@ impl Walk<'_> {
             seed = hash(seed, &[1, 2]);
             seed as u32 % bound
         };
-        let (candidates, named) = (self.candidates, anomaly.operations.iter().copied());
-        let reads = named.clone().filter(|one| candidates.is_ambiguous(*one));
-        let read = reads.min_by_key(|one| self.moves[*one as usize] + below(16))?;
-        let (source, moves) = (&mut self.sources[read as usize], &mut self.moves[read as usize]);
+        let candidates = self.candidates;
+        let named = anomaly.operations.iter().copied();
+        let reads = named.clone().filter(|index| candidates.is_ambiguous(*index));
+        let read = reads.min_by_key(|read| self.moves[*read as usize] + below(16))?;
+        let source = &mut self.sources[read as usize];
+        let moves = &mut self.moves[read as usize];
         let steps = || anomaly.cases.iter().flatten();
         let is_replaced = |link| matches!(link, Link::Overwrite | Link::AssumedOverwrite);
         let is_stale = anomaly.read == Some(read)
-            || steps().any(|one| one.from == read && is_replaced(one.link));
-        let is_relay = !is_stale && steps().any(|one| (one.to, one.link) == (read, Link::ReadFrom));
+            || steps().any(|step| step.from == read && is_replaced(step.link));
+        let is_relay =
+            !is_stale && steps().any(|step| (step.to, step.link) == (read, Link::ReadFrom));
         let (early, late) = candidates.around(read, after(*source));
         let distance = 1 + below(1 + *moves / 16) as usize;
-        let (older, newer) = (early.skip(1).take(distance).last(), late.take(distance).last());
-        let nearby = match is_relay == (below(32) > 0) {
-            true => older.or(newer),
-            false => newer.or(older.filter(|_| !is_stale || below(4) == 0)),
+        let older = early.skip(1).take(distance).last();
+        let newer = late.take(distance).last();
+        let follows_rule = below(32) > 0;
+        let prefers_older = if follows_rule { is_relay } else { !is_relay };
+        let nearby = if prefers_older {
+            older.or(newer)
+        } else {
+            // An older source rarely helps a stale read.
+            let allows_older = older.is_some() && (!is_stale || below(4) == 0);
+            if allows_older { newer.or(older) } else { newer }
         };
         let far = match below(4) {
             0 => Some(self.first[read as usize]),
             1 => named
-                .filter(|one| one != source && fits(candidates, read, *one))
+                .filter(|write| write != source && fits(candidates, read, *write))
                 .min_by_key(|_| below(16)),
             2 if is_stale && *moves > 16 => {
-                let at = |one: u32| candidates.operations.get(one as usize);
-                let overlaps =
-                    |one: &u32| at(*one).map(|one| one.end) >= at(*source).map(|one| one.start);
-                let earlier = candidates.around(read, *source).0.take(SLOW_WRITES);
-                earlier.filter(overlaps).min_by_key(|_| below(16))
+                let at = |index: u32| candidates.operations.get(index as usize);
+                let source_start = at(*source).map(|write| write.start);
+                let overlaps = |index: &u32| at(*index).map(|write| write.end) >= source_start;
+                let (earlier, _) = candidates.around(read, *source);
+                earlier.take(SLOW_WRITES).filter(overlaps).min_by_key(|_| below(16))
             }
             _ => None,
         };
-        *source = far.filter(|one| one != source).or(nearby).unwrap_or(*source);
+        *source = far.filter(|write| write != source).or(nearby).unwrap_or(*source);
         *moves += 1;
         (*moves < MAX_MOVES).then_some(read)
     }

@@ -91,8 +91,8 @@ pub fn missing_write(
     budget.reserve(BYTES_PER_OPERATION * operations.len() as u64)?;
     let candidates = Candidates::new(operations);
     let mut sources = candidates.freshest();
-    for ((read, source), one) in (0..).zip(&mut sources).zip(operations) {
-        if *source == UNWRITTEN || !one.is_final && candidates.is_ambiguous(read) {
+    for ((read, source), operation) in (0..).zip(&mut sources).zip(operations) {
+        if *source == UNWRITTEN || !operation.is_final && candidates.is_ambiguous(read) {
             *source = NONE;
         }
     }

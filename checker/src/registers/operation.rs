@@ -33,8 +33,11 @@ impl Operation {
     /// Creates an operation that neither reads nor writes yet. It has no `end` if its outcome is
     /// unknown.
     pub fn new(session: u32, key: u32, start: u64, end: Option<u64>) -> Self {
-        let (is_unknown, end) = (end.is_none(), end.unwrap_or(u64::MAX));
-        let (read, refused, write) = (None, None, None);
+        let is_unknown = end.is_none();
+        let end = end.unwrap_or(u64::MAX);
+        let read = None;
+        let refused = None;
+        let write = None;
         Self { session, key, read, refused, write, start, end, is_final: false, is_unknown }
     }
 

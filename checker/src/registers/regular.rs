@@ -36,7 +36,9 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         if access.is_write {
             ended[access.key as usize].push((access.end, place));
             last.insert((access.session, access.key), place);
-            own.into_iter().for_each(|own| after[own as usize] = place);
+            if let Some(own) = own {
+                after[own as usize] = place;
+            }
         }
     }
     for writes in &mut ended {
@@ -46,8 +48,12 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
             writes[at].1 = std::cmp::max_by_key(writes[at - 1].1, writes[at].1, start);
         }
     }
-    execution.places().filter(|(_, access)| access.source != NONE).find_map(|(read, access)| {
-        let source = Some(access.source).filter(|source| *source != INITIAL);
+    for (read, access) in execution.places() {
+        let source = match access.source {
+            NONE => continue,
+            INITIAL => None,
+            write => Some(write),
+        };
         if let Some(step) = source.and_then(|source| execution.precedence(read, source)) {
             return Some(Anomaly::of_read(AnomalyKind::Premature, read, source, vec![step]));
         }
@@ -55,13 +61,20 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         let latest = writes[..writes.partition_point(|write| write.0 < access.start)].last();
         let next = source.map_or(NONE, |source| after[source as usize]);
         let between = [latest.map_or(NONE, |write| write.1), before[read as usize], next];
-        between.into_iter().filter(|write| *write != NONE).find_map(|write| {
-            let replaced = source.map(|source| execution.precedence(source, write));
-            let path = replaced.into_iter().chain([execution.precedence(write, read)]);
-            let path = path.collect::<Option<_>>()?;
-            Some(Anomaly::of_read(AnomalyKind::Stale, read, Some(write), path))
-        })
-    })
+        for write in between.into_iter().filter(|write| *write != NONE) {
+            // The read is stale if the write came after the source and before the read.
+            let Some(to_read) = execution.precedence(write, read) else { continue };
+            let path = match source {
+                Some(source) => {
+                    let Some(to_write) = execution.precedence(source, write) else { continue };
+                    vec![to_write, to_read]
+                }
+                None => vec![to_read],
+            };
+            return Some(Anomaly::of_read(AnomalyKind::Stale, read, Some(write), path));
+        }
+    }
+    None
 }
 
 /// The acknowledged writes of a key that have begun.
@@ -76,18 +89,19 @@ struct Writes {
 }
 
 pub(super) fn stale_reads(operations: &[Operation], sources: &[u32]) -> Vec<StaleRead> {
-    let at = |one: &u32| &operations[*one as usize];
-    let (mut keys, mut stale) = (Table::<u32, Writes>::default(), Vec::new());
-    for (place, one) in (0..).zip(operations).filter(|(_, one)| !one.is_unknown) {
-        let Writes { all, open, earliest } = keys.entry(one.key).or_default();
-        open.retain(|write| at(write).end >= one.start);
+    let at = |index: &u32| &operations[*index as usize];
+    let mut keys = Table::<u32, Writes>::default();
+    let mut stale = Vec::new();
+    for (place, operation) in (0..).zip(operations).filter(|(_, operation)| !operation.is_unknown) {
+        let Writes { all, open, earliest } = keys.entry(operation.key).or_default();
+        open.retain(|write| at(write).end >= operation.start);
         let source = sources[place as usize];
-        if one.write.is_some() {
+        if operation.write.is_some() {
             all.push(place);
             open.push(place);
-            earliest.truncate(earliest.partition_point(|write| at(write).end <= one.end));
+            earliest.truncate(earliest.partition_point(|write| at(write).end <= operation.end));
             earliest.push(place);
-        } else if one.read.is_some() && (source == INITIAL || source < UNWRITTEN) {
+        } else if operation.read.is_some() && (source == INITIAL || source < UNWRITTEN) {
             let is_old = |write: &u32| source != INITIAL && at(write).start <= at(&source).end;
             let newer = |writes: &[u32]| writes.len() - writes.partition_point(is_old);
             let versions = (newer(all) - newer(open)) as u32;

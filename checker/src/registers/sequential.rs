@@ -62,7 +62,8 @@ pub(super) fn check(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Anomaly>, Halt> {
     let mut search = Search::new(execution, is_ordered);
-    let (mut furthest, mut stalls) = (0, 0);
+    let mut furthest = 0;
+    let mut stalls = 0;
     while let Some(root) = search.next_read().or_else(|| search.next_access()) {
         let Some(cycle) = search.append(root, budget)? else { continue };
         stalls = if search.reads_done > furthest { 1 } else { stalls + 1 };
@@ -133,14 +134,14 @@ impl<'a> Search<'a> {
     /// Returns the missing access that ended first.
     fn next_access(&mut self) -> Option<u32> {
         self.done +=
-            self.by_end[self.done..].iter().take_while(|one| !self.is_missing(**one)).count();
+            self.by_end[self.done..].iter().take_while(|place| !self.is_missing(**place)).count();
         self.by_end.get(self.done).copied()
     }
 
     /// Returns the missing read that ended first.
     fn next_read(&mut self) -> Option<u32> {
         let is_done =
-            |one: &&u32| !self.is_missing(**one) || self.execution.at(**one).source == NONE;
+            |place: &&u32| !self.is_missing(**place) || self.execution.at(**place).source == NONE;
         self.reads_done += self.by_end[self.reads_done..].iter().take_while(is_done).count();
         self.by_end.get(self.reads_done).copied()
     }
@@ -193,7 +194,8 @@ impl<'a> Search<'a> {
 
     /// Returns a missing access that must come before the one at `place`, and why.
     fn awaited(&mut self, place: u32) -> Option<(u32, Link)> {
-        let (execution, access) = (self.execution, self.execution.at(place));
+        let execution = self.execution;
+        let access = self.execution.at(place);
         let causes = [(access.previous, Link::Session), (access.source, Link::ReadFrom)];
         let cause = causes.into_iter().find(|(cause, _)| self.is_missing(*cause));
         if cause.is_some() || !access.is_write {
@@ -201,7 +203,7 @@ impl<'a> Search<'a> {
         }
         if self.is_ordered
             && let Some(ended) =
-                self.next_access().filter(|one| execution.at(*one).end < access.start)
+                self.next_access().filter(|next| execution.at(*next).end < access.start)
         {
             return Some((ended, Link::RealTime));
         }
@@ -225,8 +227,8 @@ impl<'a> Search<'a> {
         while !self.is_missing(write)
             && let Some((place, register)) = self.order.pop()
         {
-            let (access, rank) =
-                (self.execution.at(place), self.end_ranks[place as usize] as usize);
+            let access = self.execution.at(place);
+            let rank = self.end_ranks[place as usize] as usize;
             self.positions[place as usize] = NONE;
             self.registers[access.key as usize] = register;
             self.done = self.done.min(rank);

@@ -64,7 +64,8 @@ pub(super) fn check(
 ) -> Result<Option<Anomaly>, Halt> {
     let count = execution.accesses.len();
     let mut sessions = vec![(NONE, Vec::new()); execution.sessions];
-    let (mut earlier, mut writes) = (vec![INITIAL; count], vec![(NONE, INITIAL); execution.keys]);
+    let mut earlier = vec![INITIAL; count];
+    let mut writes = vec![(NONE, INITIAL); execution.keys];
     for (place, access) in execution.places() {
         let (floor, accesses) = &mut sessions[access.session as usize];
         let (first, last) = &mut writes[access.key as usize];
@@ -91,7 +92,8 @@ pub(super) fn check(
         stack: Vec::new(),
     };
     for (floor, accesses) in sessions.into_iter().filter(|(floor, _)| *floor != NONE) {
-        (checker.began, checker.floor) = (checker.events.len() as u32, write_vertex(floor));
+        checker.began = checker.events.len() as u32;
+        checker.floor = write_vertex(floor);
         for place in accesses {
             if let Some(anomaly) = checker.perform(place, budget)? {
                 return Ok(Some(anomaly));
@@ -157,13 +159,15 @@ impl Checker<'_> {
         self.stack.extend((root != INITIAL).then(|| write_vertex(root)));
         let mut steps = 1;
         while let Some(vertex) = self.stack.pop() {
-            let (place, is_new) = (access_of(vertex), self.seen[vertex as usize] < self.began);
+            let place = access_of(vertex);
+            let is_new = self.seen[vertex as usize] < self.began;
             if is_write(vertex) {
                 let view = self.view(place);
                 view.dependency =
                     if place == root { view.dependency } else { Some((place, event)) };
                 if is_new {
-                    (view.newest, view.confirmed) = (view.newest.max(place), None);
+                    view.newest = view.newest.max(place);
+                    view.confirmed = None;
                 }
             }
             if is_new {
@@ -224,14 +228,16 @@ impl Checker<'_> {
         event: u32,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Anomaly>, Halt> {
-        let (source, view) = (self.execution.at(read).source, *self.view(read));
+        let source = self.execution.at(read).source;
+        let view = *self.view(read);
         self.view(read).confirmed = Some(source);
         let (mut path, newer) = if source == INITIAL {
             (Vec::new(), view.dependency)
         } else if view.confirmed == Some(source) || self.first_seen(source) == Some(event) {
             return Ok(None);
         } else {
-            let (mut later, mut write) = (Vec::new(), view.newest);
+            let mut later = Vec::new();
+            let mut write = view.newest;
             while write > source {
                 budget.spend(1)?;
                 later.extend(self.first_seen(write).map(|_| write));

@@ -22,7 +22,9 @@ pub(super) fn simplest(
     model: Model,
     budget: &mut Budget<'_>,
 ) -> Anomaly {
-    let size = |one: &Anomaly| (one.has_other_sources, one.cases.len(), one.operations.len());
+    let size = |anomaly: &Anomaly| {
+        (anomaly.has_other_sources, anomaly.cases.len(), anomaly.operations.len())
+    };
     let mut best = shrink(first, candidates, model, budget);
     if best.kind != AnomalyKind::NoOrder {
         return best;
@@ -31,15 +33,16 @@ pub(super) fn simplest(
     let mut last = best.operations.clone();
     budget.at_most(COMPARING_STEPS, |budget| {
         while size(&best) > (false, 2, 4)
-            && let Some(read) = last.iter().rfind(|one| rest[**one as usize].write.is_none())
+            && let Some(read) = last.iter().rfind(|index| rest[**index as usize].write.is_none())
             && rest[*read as usize].read.take().is_some()
             && let Ok(Some(next)) = search(&Candidates::new(&rest), model, budget)
         {
             let next = shrink(next, candidates, model, budget);
             last.clone_from(&next.operations);
             // An ignored read can still order other operations, but the proof would lack its source.
-            let is_judged =
-                |one: &u32| rest[*one as usize].read == candidates.operations[*one as usize].read;
+            let is_judged = |index: &u32| {
+                rest[*index as usize].read == candidates.operations[*index as usize].read
+            };
             if size(&next) < size(&best) && last.iter().all(is_judged) {
                 best = next;
             }
@@ -61,7 +64,7 @@ fn shrink(
     budget: &mut Budget<'_>,
 ) -> Anomaly {
     // A part of the history could lack some of the possible sources of an ambiguous read.
-    let is_certain = || anomaly.operations.iter().all(|one| !candidates.is_ambiguous(*one));
+    let is_certain = || anomaly.operations.iter().all(|index| !candidates.is_ambiguous(*index));
     if anomaly.kind != AnomalyKind::NoOrder
         || anomaly.operations.len() > MAX_SHRUNK
         || !is_certain()
@@ -71,12 +74,13 @@ fn shrink(
     let sources = candidates.latest();
     for removed in anomaly.operations.clone().into_iter().rev() {
         let mut kept = anomaly.operations.clone();
-        kept.retain(|one| *one != removed);
-        if kept.iter().any(|one| sources[*one as usize] == removed) {
+        kept.retain(|index| *index != removed);
+        if kept.iter().any(|index| sources[*index as usize] == removed) {
             continue;
         }
-        let part =
-            Vec::from_iter(kept.iter().map(|one| unmarked(&candidates.operations[*one as usize])));
+        let part = Vec::from_iter(
+            kept.iter().map(|index| unmarked(&candidates.operations[*index as usize])),
+        );
         let judge = |budget: &mut Budget<'_>| search(&Candidates::new(&part), model, budget);
         if let Ok(Some(smaller)) = budget.at_most(SHRINKING_STEPS, judge) {
             anomaly = smaller.renumbered(|place| kept[place as usize]);

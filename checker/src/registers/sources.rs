@@ -17,49 +17,74 @@ pub(super) struct Candidates<'a> {
     ranges: Vec<Range<u32>>,
 }
 
+/// A value that an operation read or wrote.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ValueUse {
+    key: u32,
+    value: u32,
+    operation: u32,
+}
+
+/// Lists the operations for which `value_of` returns a value, sorted by key, value and index.
+fn sorted_uses(operations: &[Operation], value_of: fn(&Operation) -> Option<u32>) -> Vec<ValueUse> {
+    let mut uses = Vec::new();
+    for (index, operation) in (0..).zip(operations) {
+        if let Some(value) = value_of(operation) {
+            uses.push(ValueUse { key: operation.key, value, operation: index });
+        }
+    }
+    uses.sort_unstable();
+    uses
+}
+
 impl<'a> Candidates<'a> {
     pub(super) fn new(operations: &'a [Operation]) -> Self {
-        let sorted = |value: fn(&Operation) -> Option<u32>| {
-            let entry = |(at, one): (u32, &Operation)| Some(((one.key, value(one)?), at));
-            let mut all: Vec<_> = (0..).zip(operations).filter_map(entry).collect();
-            all.sort_unstable();
-            all
-        };
-        let (writes, reads) = (sorted(|one| one.write), sorted(|one| one.read));
-        let (mut ranges, mut first) = (vec![0..0; operations.len()], 0);
-        for reads in reads.chunk_by(|one, other| one.0 == other.0) {
-            let wanted = reads[0].0;
-            first += writes[first..].iter().take_while(|write| write.0 < wanted).count();
-            let count = writes[first..].iter().take_while(|write| write.0 == wanted).count();
-            for &((_, value), read) in reads {
+        let writes = sorted_uses(operations, |operation| operation.write);
+        let reads = sorted_uses(operations, |operation| operation.read);
+        let key_and_value = |used: &ValueUse| (used.key, used.value);
+        let mut ranges = vec![0..0; operations.len()];
+        let mut first = 0;
+        for reads in reads.chunk_by(|a, b| key_and_value(a) == key_and_value(b)) {
+            let wanted = key_and_value(&reads[0]);
+            first +=
+                writes[first..].iter().take_while(|write| key_and_value(write) < wanted).count();
+            let count =
+                writes[first..].iter().take_while(|write| key_and_value(write) == wanted).count();
+            for &ValueUse { value, operation: read, .. } in reads {
                 let reader = &operations[read as usize];
-                let timely = writes[first..first + count]
-                    .partition_point(|write| operations[write.1 as usize].start <= reader.end);
+                let timely = writes[first..first + count].partition_point(|write| {
+                    operations[write.operation as usize].start <= reader.end
+                });
+                // A compare-and-set that writes the value it read is not its own source.
                 let own = usize::from(reader.write == reader.read);
-                let count =
-                    if timely > own || value == Operation::INITIAL { timely } else { count };
+                let has_timely_source = timely > own || value == Operation::INITIAL;
+                let count = if has_timely_source { timely } else { count };
                 ranges[read as usize] = first as u32..(first + count) as u32;
             }
         }
-        let writes = writes.into_iter().map(|write| write.1).collect();
+        let writes = writes.into_iter().map(|write| write.operation).collect();
         let mut candidates = Self { operations, writes, ranges };
-        if operations.iter().any(|one| one.refused.is_some()) {
+        if operations.iter().any(|operation| operation.refused.is_some()) {
             candidates.add_refusals();
         }
         candidates
     }
 
     fn add_refusals(&mut self) {
-        let (operations, offset) = (self.operations, self.writes.len());
+        let operations = self.operations;
+        let offset = self.writes.len();
         let rank =
             |write: &u32| (operations[*write as usize].key, operations[*write as usize].start);
         self.writes.extend_from_within(..);
         self.writes[offset..].sort_unstable_by_key(|write| (rank(write), *write));
-        for (read, one) in operations.iter().enumerate().filter(|(_, one)| one.refused.is_some()) {
+        for (read, refusal) in
+            operations.iter().enumerate().filter(|(_, operation)| operation.refused.is_some())
+        {
             let writes = &self.writes[offset..];
-            let first = offset + writes.partition_point(|write| rank(write).0 < one.key);
-            for until in [one.end, u64::MAX] {
-                let end = offset + writes.partition_point(|write| rank(write) <= (one.key, until));
+            let first = offset + writes.partition_point(|write| rank(write).0 < refusal.key);
+            for until in [refusal.end, u64::MAX] {
+                let end =
+                    offset + writes.partition_point(|write| rank(write) <= (refusal.key, until));
                 self.ranges[read] = first as u32..end as u32;
                 if self.of(read as u32).next().is_some() {
                     break;
@@ -74,12 +99,13 @@ impl<'a> Candidates<'a> {
         read: u32,
         position: u32,
     ) -> (impl Iterator<Item = u32>, impl Iterator<Item = u32>) {
-        let (reader, range) = (&self.operations[read as usize], &self.ranges[read as usize]);
+        let reader = &self.operations[read as usize];
+        let range = &self.ranges[read as usize];
         let writes = &self.writes[range.start as usize..range.end as usize];
         let (early, late) = writes.split_at(writes.partition_point(|write| *write < position));
         let fits = move |source: &u32| {
             let write = self.operations.get(*source as usize);
-            let value = write.map_or(Some(Operation::INITIAL), |one| one.write);
+            let value = write.map_or(Some(Operation::INITIAL), |operation| operation.write);
             *source != read && reader.refused.map_or(value == reader.read, |not| value != Some(not))
         };
         (
@@ -101,11 +127,11 @@ impl<'a> Candidates<'a> {
 
     /// Guesses for each read the candidate that began last.
     pub(super) fn latest(&self) -> Vec<u32> {
-        let guess = |read| self.of(read).next().unwrap_or(UNWRITTEN);
-        (0..)
-            .zip(self.operations)
-            .map(|(at, one)| one.read.or(one.refused).map_or(NONE, |_| guess(at)))
-            .collect()
+        let guess = |(index, operation): (u32, &Operation)| {
+            let needs_source = operation.read.is_some() || operation.refused.is_some();
+            if needs_source { self.of(index).next().unwrap_or(UNWRITTEN) } else { NONE }
+        };
+        (0..).zip(self.operations).map(guess).collect()
     }
 
     /// Guesses for each read the candidate that ended last. No other candidate is replaced later.
@@ -113,18 +139,26 @@ impl<'a> Candidates<'a> {
         let at = |write: u32| &self.operations[write as usize];
         // A compare-and-set of unknown outcome would need a source itself.
         let end = |write: &u32| match at(*write) {
-            one if one.is_unknown && one.read.is_some() => one.start,
-            one => one.end,
+            writer if writer.is_unknown && writer.read.is_some() => writer.start,
+            writer => writer.end,
         };
         let mut is_first = vec![false; self.writes.len() + 1];
-        self.ranges.iter().for_each(|range| is_first[range.start as usize] = true);
+        for range in &self.ranges {
+            is_first[range.start as usize] = true;
+        }
         // For each end of a range: its freshest write, and the freshest one with another value.
         let mut best: Vec<(u32, Option<u32>)> = Vec::with_capacity(self.writes.len());
         for (&write, is_first) in self.writes.iter().zip(is_first) {
-            let (old, other) = best.last().copied().filter(|_| !is_first).unwrap_or((write, None));
+            let (old, other) = match best.last() {
+                Some(&previous) if !is_first => previous,
+                _ => (write, None),
+            };
             let first = std::cmp::max_by_key(old, write, end);
             let all = other.into_iter().chain([old, write]);
-            best.push((first, all.filter(|one| at(*one).write != at(first).write).max_by_key(end)));
+            best.push((
+                first,
+                all.filter(|candidate| at(*candidate).write != at(first).write).max_by_key(end),
+            ));
         }
         let mut sources = self.latest();
         for ((source, range), reader) in sources.iter_mut().zip(&self.ranges).zip(self.operations) {

@@ -80,7 +80,7 @@ impl WriteOrders {
         let deduced = std::mem::take(&mut self.pairs[wrong as usize].related);
         for number in deduced.into_iter().chain([wrong]) {
             let second = self.pairs[number as usize].second;
-            self.holding.entry(second).or_default().retain(|one| *one != number);
+            self.holding.entry(second).or_default().retain(|pair| *pair != number);
         }
         let reversed = self.pairs.len() as u32;
         guesses.iter().for_each(|guess| self.pairs[*guess as usize].related.push(reversed));
@@ -91,7 +91,8 @@ impl WriteOrders {
 
     /// Returns the last cycle, after the cycles from which its orders were deduced.
     pub(super) fn proof(&self) -> Vec<Vec<Step>> {
-        let (mut open, mut used) = (vec![self.cycles.len() as u32 - 1], BTreeSet::new());
+        let mut open = vec![self.cycles.len() as u32 - 1];
+        let mut used = BTreeSet::new();
         while let Some(cycle) = open.pop() {
             if used.insert(cycle) {
                 let pairs = self.cycles[cycle as usize].pairs.iter();

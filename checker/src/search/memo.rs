@@ -72,7 +72,8 @@ impl Memo<'_> {
             self.grow();
         }
         let slot = self.find(place, &configuration[..self.slot_words]);
-        let (mut row, mut compared) = (self.heads[slot], 1);
+        let mut row = self.heads[slot];
+        let mut compared = 1;
         self.chains += usize::from(row == NONE);
         while row != NONE {
             compared += 1;
@@ -93,7 +94,8 @@ impl Memo<'_> {
         let Some(fields) = self.fields else { return earlier == later };
         let absorbable = self.slot_words..2 * self.slot_words;
         let used = 2 * self.slot_words..self.width;
-        let (fewer, more) = (&earlier[used.clone()], &later[used]);
+        let fewer = &earlier[used.clone()];
+        let more = &later[used];
         earlier[absorbable.clone()].iter().zip(&later[absorbable]).all(|(a, b)| b & !a == 0)
             && (fewer == more || fields.iter().all(|field| field.get(fewer) <= field.get(more)))
     }

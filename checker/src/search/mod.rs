@@ -322,7 +322,8 @@ impl<'a> Search<'a> {
                     }
                 }
                 Event::Return(place) => {
-                    let (bit, optional) = (self.row(place).bit, self.row(place).optional);
+                    let bit = self.row(place).bit;
+                    let optional = self.row(place).optional;
                     if !optional && !self.is_done(place) {
                         break;
                     }
@@ -454,7 +455,8 @@ impl<'a> Search<'a> {
     fn rewind(&mut self) {
         let Some(frame) = self.frames.last() else { return };
         self.last.parent = frame.node;
-        let (moment, path) = (frame.moment, frame.path);
+        let moment = frame.moment;
+        let path = frame.path;
         let saved = (self.frames.len() - 1) * self.width;
         self.masks.copy_from_slice(&self.saved[saved..saved + self.width]);
         self.state = frame.state;
@@ -514,7 +516,8 @@ impl<'a> Search<'a> {
     fn mark_done(&mut self, place: u32) {
         let row = self.row(place);
         if row.answered {
-            let (word, mask) = (row.bit as usize / 64, 1 << (row.bit % 64));
+            let word = row.bit as usize / 64;
+            let mask = 1 << (row.bit % 64);
             self.masks[word] |= mask;
             self.masks[self.slot_words + word] &= !mask;
         } else {
@@ -524,7 +527,8 @@ impl<'a> Search<'a> {
     }
 
     fn clear(&mut self, bit: u32) {
-        let (word, mask) = (bit as usize / 64, !(1_u64 << (bit % 64)));
+        let word = bit as usize / 64;
+        let mask = !(1_u64 << (bit % 64));
         self.masks[word] &= mask;
         self.masks[self.slot_words + word] &= mask;
     }

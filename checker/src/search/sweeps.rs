@@ -120,7 +120,9 @@ impl Sweeps {
     }
 
     fn reset_size(&mut self) {
-        (self.length, self.width, self.is_exhausted) = (FIRST_LENGTH, FIRST_WIDTH, false);
+        self.length = FIRST_LENGTH;
+        self.width = FIRST_WIDTH;
+        self.is_exhausted = false;
     }
 
     fn add(&mut self, deferred: Deferred, tried: u32) {
@@ -304,7 +306,8 @@ impl Search<'_> {
         tried: u32,
         budget: &mut Budget<'_>,
     ) -> Result<(), Halt> {
-        let (node, moment) = (deferred.node, deferred.moment as usize);
+        let node = deferred.node;
+        let moment = deferred.moment as usize;
         budget.spend(self.moment.abs_diff(moment) as u64 + self.copy_steps())?;
         self.count_done(u32::wrapping_add);
         self.go_to(moment);

@@ -25,8 +25,12 @@ impl CallSummary {
     /// answered by then and cannot have had an effect.
     pub(super) fn new(history: &KeyHistory<'_>, place: usize, horizon: u64) -> Option<Self> {
         let (call, effect) = history.call_at(place, horizon);
-        let (end, needs, leaves) = (call.end, effect.needs(), effect.leaves());
-        let (place, start, before) = (place as u32, call.start, None);
+        let end = call.end;
+        let needs = effect.needs();
+        let leaves = effect.leaves();
+        let place = place as u32;
+        let start = call.start;
+        let before = None;
         let item = Self { place, start, end, needs, leaves, before };
         (end.is_some() || leaves != Postcondition::Unchanged).then_some(item)
     }
@@ -119,8 +123,8 @@ impl CallDependencies {
         for group in 1..group_starts.len() {
             group_starts[group] += group_starts[group - 1];
         }
-        let (mut ends, mut state_changers) =
-            (group_starts.clone(), vec![0; group_starts[states + 1]]);
+        let mut ends = group_starts.clone();
+        let mut state_changers = vec![0; group_starts[states + 1]];
         for (place, item) in items.iter().enumerate() {
             if let Some(group) = group(item) {
                 state_changers[ends[group]] = place;
@@ -233,7 +237,9 @@ impl CallDependencies {
         while changed {
             budget.spend(1 + self.items.len() as u64 / 2)?;
             changed = false;
-            let (mut latest_shield, mut ended, mut next) = (0, 0, 0);
+            let mut latest_shield = 0;
+            let mut ended = 0;
+            let mut next = 0;
             while let Some(place) = kept.first_from(next) {
                 next = place + 1;
                 let item = &self.items[place];

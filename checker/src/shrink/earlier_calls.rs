@@ -23,7 +23,8 @@ impl EarlierCalls {
     /// end at `horizon` or later.
     pub(crate) fn before(history: &KeyHistory<'_>, horizon: u64, most: usize) -> Self {
         let len = history.calls.started_by(horizon).saturating_sub(most);
-        let (mut settled, mut others) = (LeftOutCalls::default(), Vec::new());
+        let mut settled = LeftOutCalls::default();
+        let mut others = Vec::new();
         for (place, call) in history.spans().take(len).enumerate() {
             if call.end.is_some_and(|end| end > horizon) {
                 others.push(place);

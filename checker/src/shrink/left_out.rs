@@ -60,14 +60,16 @@ impl LeftOutCalls<Vec<Option<u64>>> {
     pub(super) fn reset(&mut self, states: usize) {
         self.by_state.clear();
         self.by_state.resize(states, None);
-        (self.latest, self.unclear) = ([None; 2], None);
+        self.latest = [None; 2];
+        self.unclear = None;
     }
 
     /// Copies another summary, and reuses the allocation.
     pub(super) fn copy_from(&mut self, other: &Self) {
         self.by_state.clear();
         self.by_state.extend_from_slice(&other.by_state);
-        (self.latest, self.unclear) = (other.latest, other.unclear);
+        self.latest = other.latest;
+        self.unclear = other.unclear;
     }
 }
 

@@ -287,8 +287,11 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         dependencies: CallDependencies,
         budget: &'a mut Budget<'b>,
     ) -> Self {
-        let (best, cache, last) = (dependencies.all(), ResultCache::default(), Vec::new());
-        let (draft, places) = (Draft::default(), Vec::new());
+        let best = dependencies.all();
+        let cache = ResultCache::default();
+        let last = Vec::new();
+        let draft = Draft::default();
+        let places = Vec::new();
         Self { history, dependencies, budget, best, cache, last, draft, places }
     }
 
@@ -452,9 +455,9 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     fn grow_by_pairs(&mut self) -> Result<(), Halt> {
         let members = self.best.members();
         for stuck in self.dependencies.at_horizon() {
-            for (place, &one) in members.iter().enumerate().rev() {
-                for &other in members[..place].iter().rev() {
-                    self.attempt(&[stuck, one, other])?;
+            for (place, &later) in members.iter().enumerate().rev() {
+                for &earlier in members[..place].iter().rev() {
+                    self.attempt(&[stuck, later, earlier])?;
                 }
                 if self.best.len() <= SMALL_CALLS + 1 {
                     return Ok(());

@@ -90,7 +90,8 @@ impl<T: Value + Ord> Spec for List<T> {
         budget: &mut Budget<'_>,
     ) -> Result<Finding, Halt> {
         budget.hold(list::BYTES_PER_CALL * calls.len() as u64)?;
-        let (mut appends, mut reads) = (Vec::new(), Vec::new());
+        let mut appends = Vec::new();
+        let mut reads = Vec::new();
         for (place, call) in calls.iter().enumerate() {
             budget.spend(1)?;
             let span = Span::new(place, call);
@@ -197,7 +198,8 @@ impl<T: Value + Ord> Spec for Transactions<T> {
             return Ok(Finding::Declined("a transaction is empty"));
         };
         budget.hold(list::BYTES_PER_CALL * calls.len() as u64)?;
-        let (mut appends, mut reads) = (Vec::new(), Vec::new());
+        let mut appends = Vec::new();
+        let mut reads = Vec::new();
         for (place, call) in calls.iter().enumerate() {
             budget.spend(1)?;
             let [micro] = call.op.as_slice() else {

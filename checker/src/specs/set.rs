@@ -103,7 +103,8 @@ impl<T: Value + Ord> Spec for Set<T> {
         budget: &mut Budget<'_>,
     ) -> Result<Finding, Halt> {
         budget.hold(set::BYTES_PER_CALL * calls.len() as u64)?;
-        let (mut adds, mut reads) = (Vec::new(), Vec::new());
+        let mut adds = Vec::new();
+        let mut reads = Vec::new();
         for (place, call) in calls.iter().enumerate() {
             budget.spend(1)?;
             let span = Span::new(place, call);

@@ -113,7 +113,8 @@ pub(super) fn build(
 fn all_histories_of_three_operations_of_two_processes() {
     let menu = menu();
     let timings = timings();
-    let (mut count, mut illegal) = (0_u64, 0_u64);
+    let mut count = 0_u64;
+    let mut illegal = 0_u64;
     for a in &menu {
         for b in &menu {
             for c in &menu {
@@ -230,7 +231,7 @@ pub(super) fn small(seed: u64, draw: &mut Draw) -> Family {
 }
 
 #[test]
-fn shapes_change_no_ruling_on_larger_histories() {
+fn shapes_change_no_verdict_on_larger_histories() {
     let mut illegal = 0;
     let rounds = 3_000;
     for seed in 0..rounds {

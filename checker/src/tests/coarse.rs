@@ -41,9 +41,11 @@ fn share_processes<S: Spec>(calls: &mut [Call<S>]) {
 /// Compares the checker with brute-force search on every history of `size` operations that has
 /// touching calls.
 fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
-    let (mut legal, mut illegal) = (0, 0);
+    let mut legal = 0;
+    let mut illegal = 0;
     // Rounding makes many timings equal. For the same operations, each is checked only once.
-    let (mut items, mut checked) = (Vec::new(), HashMap::new());
+    let mut items = Vec::new();
+    let mut checked = HashMap::new();
     every::<S>(menu, size, |calls| {
         let item = |call: &Call<S>| (call.op.clone(), call.answer.clone().map(|answer| answer.ret));
         let present: Vec<Item<S>> = calls.iter().map(item).collect();
@@ -64,8 +66,8 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
             let expected = *checked.entry(timing).or_insert_with(|| {
                 let expected = is_legal(initial, &calls);
                 let judgement = linearizable(initial, calls.clone(), &options());
-                let ruling = if expected { Verdict::Valid } else { Verdict::Invalid };
-                assert_eq!(judgement.ruling, ruling, "{calls:#?}");
+                let verdict = if expected { Verdict::Valid } else { Verdict::Invalid };
+                assert_eq!(judgement.ruling, verdict, "{calls:#?}");
                 expected
             });
             *if expected { &mut legal } else { &mut illegal } += 1;
@@ -137,10 +139,11 @@ fn legal_until_answers_are_exchanged<S: Spec>(
     let with_value: Vec<usize> = (0..calls.len())
         .filter(|place| calls[*place].answer.as_ref().is_some_and(|answer| has_value(&answer.ret)))
         .collect();
-    let (one, other) = (with_value[with_value.len() / 3], with_value[2 * with_value.len() / 3]);
+    let chosen = with_value[with_value.len() / 3];
+    let other = with_value[2 * with_value.len() / 3];
     let mut wrong = calls.to_vec();
     let ret = |place: usize| calls[place].answer.as_ref().map(|answer| answer.ret.clone());
-    for (place, from) in [(one, other), (other, one)] {
+    for (place, from) in [(chosen, other), (other, chosen)] {
         if let (Some(answer), Some(ret)) = (&mut wrong[place].answer, ret(from)) {
             answer.ret = ret;
         }

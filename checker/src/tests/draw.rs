@@ -44,7 +44,9 @@ pub(crate) fn history(family: Family, draw: &mut Draw) -> Vec<Call<Plain>> {
     // For each client: its process, its open call, and the answer once the call has taken effect.
     let mut clients: Vec<(u64, Option<usize>, Option<Ret<u8>>)> =
         (0..family.clients).map(|client| (client, None, None)).collect();
-    let (mut time, mut index, mut fresh) = (0, 0, family.clients);
+    let mut time = 0;
+    let mut index = 0;
+    let mut fresh = family.clients;
     loop {
         time += u64::from(!draw.percent(family.tie_percent));
         let client = draw.below(family.clients) as usize;

@@ -136,10 +136,11 @@ pub(crate) fn history<S: Spec>(
 
 /// Moves a call to another time, unless it would then overlap another call of its process.
 fn shift<S: Spec>(calls: &mut [Call<S>], place: usize, draw: &mut Draw) {
-    let (back, by) = (draw.percent(50), 1 + draw.below(6));
+    let back = draw.percent(50);
+    let by = 1 + draw.below(6);
     let moved = |time: u64| if back { time.saturating_sub(by) } else { time + by };
-    let (start, end) =
-        (moved(calls[place].start), calls[place].answer.as_ref().map(|a| moved(a.end)));
+    let start = moved(calls[place].start);
+    let end = calls[place].answer.as_ref().map(|a| moved(a.end));
     let touches = |other: &Call<S>| {
         let other_end = other.answer.as_ref().map_or(u64::MAX, |answer| answer.end);
         start <= other_end && other.start <= end.unwrap_or(u64::MAX)

@@ -1,6 +1,6 @@
 //! Tests histories like those from a cluster with network partitions. Many clients use one key, and
 //! many of them block at the same time and then time out. For a correct run of this kind, the
-//! ruling must not be unknown.
+//! verdict must not be unknown.
 
 use super::draw::Draw;
 use super::options;

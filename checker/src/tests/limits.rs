@@ -254,7 +254,8 @@ fn copies_of_calls_are_counted() {
         answer: call.answer.clone(),
     };
     let under_key: Vec<Call<Keyed<Queue<u64>>>> = calls.iter().map(keyed).collect();
-    let (empty, copies) = (Queue(VecDeque::new()), size_of_val(&calls[..]) as u64);
+    let empty = Queue(VecDeque::new());
+    let copies = size_of_val(&calls[..]) as u64;
     // The smallest sufficient limit without keys. With keys, the copies need additional memory.
     let enough = (0..500_000).step_by(1_000).find(|bytes| {
         let limits = Limits { bytes: *bytes, ..Limits::default() };
@@ -301,9 +302,9 @@ fn a_check_takes_the_same_steps_every_time() {
 fn the_largest_coordinates_are_coordinates() {
     let last = |ret| super::call(2, u64::MAX, Op::Read, ret);
     let write = super::call(0, 1, Op::Write(1), Ret::Done);
-    for (value, ruling) in [(Some(1), Verdict::Valid), (None, Verdict::Invalid)] {
+    for (value, verdict) in [(Some(1), Verdict::Valid), (None, Verdict::Invalid)] {
         let calls = [write.clone(), last(Ret::Value(value))];
-        assert_eq!(super::judge(&EMPTY, &calls).ruling, ruling, "{value:?}");
+        assert_eq!(super::judge(&EMPTY, &calls).ruling, verdict, "{value:?}");
     }
     let write = super::call(0, u64::MAX - 1, Op::Write(1), Ret::Done);
     let read = super::call(u64::MAX, u64::MAX, Op::Read, Ret::Value(None));

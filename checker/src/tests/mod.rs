@@ -150,7 +150,7 @@ pub(crate) fn sort_calls<S: Spec>(calls: &mut [Call<S>]) {
     crate::sort::by_keys(calls, |call| (call.start, call.index));
 }
 
-/// Returns whether the check finds the history valid. Panics if the ruling is unknown.
+/// Returns whether the check finds the history valid. Panics if the verdict is unknown.
 pub(crate) fn is_valid<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
     let judgement = judge(initial, calls);
     assert_ne!(judgement.ruling, Verdict::Unknown, "{calls:?}");

@@ -1,4 +1,4 @@
-//! Tests the pruning rules of the search. Disabling them must not change any ruling.
+//! Tests the pruning rules of the search. Disabling them must not change any verdict.
 
 use super::agree::{search_undecided, search_with, small};
 use super::draw::{Draw, Family, history};
@@ -35,8 +35,8 @@ fn settings() -> [(&'static str, Rules); 12] {
     ]
 }
 
-/// Checks a history with each setting. Panics if the rulings differ.
-fn ruling(calls: &[Call<Plain>], seed: u64) -> bool {
+/// Checks a history with each setting. Panics if the verdicts differ.
+fn verdict(calls: &[Call<Plain>], seed: u64) -> bool {
     let [(_, first), others @ ..] = settings();
     let legal = search_with(calls, first);
     for (name, rules) in others {
@@ -52,20 +52,20 @@ fn ruling(calls: &[Call<Plain>], seed: u64) -> bool {
 }
 
 #[test]
-fn rules_change_no_ruling_on_small_histories() {
+fn rules_change_no_verdict_on_small_histories() {
     let rounds = 20_000;
     let mut illegal = 0;
     for seed in 0..rounds {
         let draw = &mut Draw::new(2_000_000 + seed);
         let family = small(seed, draw);
-        illegal += u64::from(!ruling(&history(family, draw), seed));
+        illegal += u64::from(!verdict(&history(family, draw), seed));
     }
-    println!("{rounds} small histories, {illegal} illegal: no rule changes a ruling");
+    println!("{rounds} small histories, {illegal} illegal: no rule changes a verdict");
     assert!(illegal > rounds / 10 && illegal < rounds * 9 / 10);
 }
 
 #[test]
-fn rules_change_no_ruling_on_larger_histories() {
+fn rules_change_no_verdict_on_larger_histories() {
     let rounds = 1_000;
     let mut illegal = 0;
     for seed in 0..rounds {
@@ -78,9 +78,9 @@ fn rules_change_no_ruling_on_larger_histories() {
             wrong_percent: [0, 4][(seed / 3 % 2) as usize],
             tie_percent: [0, 30][(seed / 6 % 2) as usize],
         };
-        illegal += u64::from(!ruling(&history(family, draw), seed));
+        illegal += u64::from(!verdict(&history(family, draw), seed));
     }
-    println!("{rounds} larger histories, {illegal} illegal: no rule changes a ruling");
+    println!("{rounds} larger histories, {illegal} illegal: no rule changes a verdict");
     assert!(illegal > rounds / 50);
 }
 
@@ -88,7 +88,8 @@ fn rules_change_no_ruling_on_larger_histories() {
 /// order. The replay is not charged to the budget, so no limit can interrupt it.
 #[test]
 fn an_order_once_found_is_not_lost_to_a_limit() {
-    let (mut tried, mut found_early) = (0, 0);
+    let mut tried = 0;
+    let mut found_early = 0;
     for seed in 0..60 {
         let family = Family {
             clients: 5,

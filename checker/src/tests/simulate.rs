@@ -31,7 +31,8 @@ pub(crate) fn simulate<S: Spec>(
     let mut clients: Vec<Client<S::Ret>> = (0..family.clients)
         .map(|process| Client { process, open: None, answer: None, idle_since: None })
         .collect();
-    let (mut time, mut fresh) = (0, family.clients);
+    let mut time = 0;
+    let mut fresh = family.clients;
     while (calls.len() as u64) < family.operations || clients.iter().any(|who| who.open.is_some()) {
         time += u64::from(!draw.percent(family.tie_percent));
         let client = &mut clients[draw.below(family.clients) as usize];
@@ -61,7 +62,8 @@ pub(crate) fn simulate<S: Spec>(
                 let wrong = draw.percent(family.wrong_percent);
                 let ret = if wrong { (of.wrong)(op, draw) } else { right };
                 calls[open].answer = Some(Answer { end: time, ret });
-                (client.open, client.idle_since) = (None, Some(time));
+                client.open = None;
+                client.idle_since = Some(time);
                 continue;
             }
         }

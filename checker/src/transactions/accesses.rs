@@ -26,7 +26,7 @@ impl Accesses {
     pub(super) fn push(&mut self, accesses: impl Iterator<Item = (KeyId, bool, u32)>) {
         let mut accesses: Vec<_> = accesses.collect();
         accesses.sort_by_key(|access| access.0);
-        for of_key in accesses.chunk_by(|one, other| one.0 == other.0) {
+        for of_key in accesses.chunk_by(|a, b| a.0 == b.0) {
             let (key, is_write, writer) = of_key[0];
             if !is_write {
                 self.reads.push(ExternalRead { key, writer });
@@ -71,40 +71,42 @@ impl Accesses {
 
     /// Returns all accesses, grouped and sorted by key.
     pub(super) fn by_key(&self) -> Vec<KeyAccesses> {
-        let places = 0..self.ends.len() as u32;
-        let mut accesses: Vec<(KeyId, u32, Option<u32>)> = places
-            .flat_map(|place| {
-                let reads = self.reads(place).iter().map(|read| (read.key, Some(read.writer)));
-                let writes = self.writes(place).iter().map(|key| (*key, None));
-                reads.chain(writes).map(move |(key, writer)| (key, place, writer))
-            })
-            .collect();
-        accesses.sort_unstable_by_key(|access| access.0);
+        let mut accesses: Vec<(KeyId, u32, Option<u32>)> = Vec::new();
+        for place in 0..self.ends.len() as u32 {
+            accesses
+                .extend(self.reads(place).iter().map(|read| (read.key, place, Some(read.writer))));
+            accesses.extend(self.writes(place).iter().map(|key| (*key, place, None)));
+        }
+        accesses.sort_unstable_by_key(|(key, ..)| *key);
         accesses
-            .chunk_by(|one, other| one.0 == other.0)
+            .chunk_by(|(a, ..), (b, ..)| a == b)
             .map(|of_key| KeyAccesses {
                 key: of_key[0].0,
-                accesses: of_key.iter().map(|access| (access.1, access.2)).collect(),
+                accesses: of_key.iter().map(|&(_, place, writer)| (place, writer)).collect(),
             })
             .collect()
     }
 
     /// Returns two transactions that read the same version of a key and both wrote the key.
     pub(super) fn lost_update(&self) -> Option<(u32, u32, KeyId)> {
-        let mut updates: Vec<(KeyId, u32, u32)> = (0..self.ends.len() as u32)
-            .flat_map(|place| {
-                let writes = self.writes(place);
-                self.reads(place)
-                    .iter()
-                    .filter(|read| writes.binary_search(&read.key).is_ok())
-                    .map(move |read| (read.key, read.writer, place))
-            })
-            .collect();
+        let mut updates: Vec<(KeyId, u32, u32)> = Vec::new();
+        for place in 0..self.ends.len() as u32 {
+            let writes = self.writes(place);
+            for read in self.reads(place) {
+                if writes.binary_search(&read.key).is_ok() {
+                    updates.push((read.key, read.writer, place));
+                }
+            }
+        }
         updates.sort_unstable();
-        updates
-            .windows(2)
-            .find(|pair| (pair[0].0, pair[0].1) == (pair[1].0, pair[1].1))
-            .map(|pair| (pair[0].2, pair[1].2, pair[0].0))
+        for pair in updates.windows(2) {
+            let (key, writer, updater) = pair[0];
+            let (next_key, next_writer, next_updater) = pair[1];
+            if key == next_key && writer == next_writer {
+                return Some((updater, next_updater, key));
+            }
+        }
+        None
     }
 }
 

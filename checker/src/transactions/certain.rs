@@ -60,7 +60,7 @@ pub(super) fn with_ordered_commits(
     let mut graph = Graph::new(transactions.to_vec(), transactions.len(), true);
     // Both graphs begin with the edges from each start to its commit.
     for edge in &strong.edges[graph.edges.len()..] {
-        let commit = strong.place(edge.to).filter(|_| edge.kind != Kind::Read);
+        let commit = if edge.kind == Kind::Read { None } else { strong.place(edge.to) };
         graph.add(edge.from, commit.unwrap_or(edge.to), edge.kind, edge.key);
     }
     graph

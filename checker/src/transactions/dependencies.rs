@@ -89,6 +89,7 @@ impl Dependencies<'_> {
     pub(super) fn leads_only_to(&self, vertex: u32, is_met: impl Fn(u32) -> bool) -> bool {
         let count = self.transactions();
         if vertex >= count {
+            // A moment leads to its transaction and to the next moment.
             let next = vertex + 1;
             return next <= 2 * count
                 && is_met(vertex - count)
@@ -97,22 +98,31 @@ impl Dependencies<'_> {
         if !self.versions.committed[vertex as usize] {
             return true;
         }
-        let (after, next) = (
-            self.history.next_after[vertex as usize],
-            self.history.next_in_process[vertex as usize],
-        );
-        (after >= count || self.moment(after).is_none_or(&is_met))
-            && (next == NONE || self.order == Order::Any || is_met(next))
-            && self.history.ops_of(vertex).all(|(place, op)| {
-                let version = self.versions.of_op[place];
-                let tail = self.versions.tail_version(op.key());
-                let is_met = |txn: &TxnId| *txn == vertex || is_met(*txn);
-                version == tail
-                    || (match self.versions.next_writer(version, tail) {
-                        Some(next) => is_met(&next),
-                        None => !self.versions.tails.contains_key(&op.key()),
-                    } && (!op.is_write() || self.versions.readers(version).iter().all(is_met)))
-            })
+        let after = self.history.next_after[vertex as usize];
+        let next = self.history.next_in_process[vertex as usize];
+        if after < count
+            && let Some(moment) = self.moment(after)
+            && !is_met(moment)
+        {
+            return false;
+        }
+        if next != NONE && self.order != Order::Any && !is_met(next) {
+            return false;
+        }
+        self.history.ops_of(vertex).all(|(place, op)| {
+            let version = self.versions.of_op[place];
+            let tail = self.versions.tail_version(op.key());
+            let is_met = |txn: &TxnId| *txn == vertex || is_met(*txn);
+            if version == tail {
+                return true;
+            }
+            let is_next_writer_met = match self.versions.next_writer(version, tail) {
+                Some(next) => is_met(&next),
+                None => !self.versions.tails.contains_key(&op.key()),
+            };
+            is_next_writer_met
+                && (!op.is_write() || self.versions.readers(version).iter().all(is_met))
+        })
     }
 
     /// Returns a cursor at the first successor of a vertex.

@@ -31,7 +31,8 @@ impl Cases {
                 return vec![names.conflict(anomaly.kind, *key, first, second)];
             }
         };
-        let (cases, first) = (self.of(anomaly), self.first(anomaly, steps, names.data_type));
+        let cases = self.of(anomaly);
+        let first = self.first(anomaly, steps, names.data_type);
         let mut sentences = names.case(&first, true);
         if supposes(&first) {
             let others = cases.iter().take(CASES_SHOWN).skip(1);
@@ -55,7 +56,10 @@ impl Cases {
     fn first(&self, anomaly: &Anomaly, steps: &[Step], data_type: DataType) -> Case {
         let known = self.of(anomaly).first().map_or(&[][..], |case| case);
         let is_register = data_type == DataType::Register;
-        let basis = |step: &Step| match (known.iter().find(|(one, _)| one == step), &step.reason) {
+        let basis = |step: &Step| match (
+            known.iter().find(|(known_step, _)| known_step == step),
+            &step.reason,
+        ) {
             (Some((_, basis)), _) => basis.clone(),
             (_, Reason::Write { .. }) if is_register => Basis::Supposed,
             (_, Reason::Write { .. }) if anomaly.kind == AnomalyKind::CyclicVersions => {
@@ -120,11 +124,13 @@ impl Names<'_> {
                 format!("The list in {key} has {from}'s {earlier} ahead of {to}'s {later}{so}.")
             }
             (Reason::Overwrite { key, read, written }, Basis::Supposed) => {
-                let (read, written) = (self.content(*key, read), (self.value)(*key, *written));
+                let read = self.content(*key, read);
+                let written = (self.value)(*key, *written);
                 format!("If {read} took effect on {} before {written}: {fact}.", (self.key)(*key))
             }
             (Reason::Overwrite { key, read, .. }, Basis::Follows(cause)) => {
-                let (read, writer) = (self.content(*key, read), (self.transaction)(cause.from));
+                let read = self.content(*key, read);
+                let writer = (self.transaction)(cause.from);
                 let cause = self.cause(*key, cause);
                 format!("{fact}. That is newer than {writer}'s {read}, because {cause}.")
             }
@@ -137,7 +143,8 @@ impl Names<'_> {
     fn cause(&self, key: KeyId, cause: &Step) -> String {
         match cause.reason {
             Reason::Read { key: read, value } if read == key => {
-                let (reader, value) = ((self.transaction)(cause.to), (self.value)(key, value));
+                let reader = (self.transaction)(cause.to);
+                let value = (self.value)(key, value);
                 format!("{reader} read {value} before its own write")
             }
             _ => self.fact(cause),
@@ -158,7 +165,8 @@ impl Names<'_> {
                 format!("{from} {verb} {value} to {key}, and {to} read it")
             }
             Reason::Overwrite { key, read, written } => {
-                let (name, written) = ((self.key)(*key), (self.value)(*key, *written));
+                let name = (self.key)(*key);
+                let written = (self.value)(*key, *written);
                 let read = self.content(*key, read);
                 format!(
                     "{from} read {name} as {read}, so it must be ordered before {to}, which {verb} {written}"
@@ -175,18 +183,20 @@ impl Names<'_> {
         &self,
         kind: AnomalyKind,
         key: KeyId,
-        first: &(TxnId, Access),
-        second: &(TxnId, Access),
+        (first_txn, first): &(TxnId, Access),
+        (second_txn, second): &(TxnId, Access),
     ) -> String {
         let name = (self.key)(key);
-        let [txn, other] = [first.0, second.0].map(self.transaction);
-        if let (Access::Read(one), Access::Read(two)) = (&first.1, &second.1)
+        let [txn, other] = [*first_txn, *second_txn].map(self.transaction);
+        if let (Access::Read(first_list), Access::Read(second_list)) = (first, second)
             && kind == AnomalyKind::IncompatibleOrder
         {
-            let [one, two] =
-                [self.up_to_difference(key, one, two), self.up_to_difference(key, two, one)];
-            let also = if first.0 == second.0 { "it also" } else { &other };
-            return format!("{txn} read {name} as {one}, but {also} read it as {two}.");
+            let first_text = self.up_to_difference(key, first_list, second_list);
+            let second_text = self.up_to_difference(key, second_list, first_list);
+            let also = if first_txn == second_txn { "it also" } else { &other };
+            return format!(
+                "{txn} read {name} as {first_text}, but {also} read it as {second_text}."
+            );
         }
         let did = |access: &Access| match access {
             Access::Read(read) => format!("read {name} as {}", self.content(key, read)),
@@ -194,12 +204,12 @@ impl Names<'_> {
                 format!("{} {} to {name}", self.verb(), (self.value)(key, *value))
             }
         };
-        format!("{txn} {}, and then {}.", did(&first.1), did(&second.1))
+        format!("{txn} {}, and then {}.", did(first), did(second))
     }
 
     /// Formats `list` up to the first element that differs from `other`.
     fn up_to_difference(&self, key: KeyId, list: &[ValueId], other: &[ValueId]) -> String {
-        let same = list.iter().zip(other).take_while(|(one, other)| one == other).count();
+        let same = list.iter().zip(other).take_while(|(a, b)| a == b).count();
         let end = list.len().min(same + 1);
         let text = self.content(key, &list[..end]);
         match text.strip_suffix(']') {
@@ -230,7 +240,8 @@ impl Names<'_> {
         other: Option<TxnId>,
     ) -> String {
         let verb = self.verb();
-        let (txn, other) = ((self.transaction)(txn), other.map(self.transaction));
+        let txn = (self.transaction)(txn);
+        let other = other.map(self.transaction);
         let other = other.unwrap_or_else(|| "another transaction".into());
         let value = value.map_or("a value".into(), |value| (self.value)(key, value));
         let key = (self.key)(key);

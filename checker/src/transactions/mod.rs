@@ -151,7 +151,8 @@ fn check_within(history: &History, levels: &[Level], budget: &mut Budget<'_>) ->
 
 /// Estimates how many bytes the check of a valid history needs, without the history itself.
 fn bytes(history: &History) -> u64 {
-    let (transactions, operations) = (history.len() as u64, history.ops.len() as u64);
+    let transactions = history.len() as u64;
+    let operations = history.ops.len() as u64;
     match history.data_type {
         DataType::List => 10 * transactions + 14 * operations,
         DataType::Register => 120 * transactions + 60 * operations,

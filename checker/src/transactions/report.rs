@@ -6,10 +6,10 @@ use super::history::{History, KeyId, TxnId, ValueId};
 use super::level::{Isolation, Level, Order};
 use crate::{Halt, Verdict};
 
-/// The result of a check: a ruling for each level, and the anomalies that were found.
+/// The result of a check: a verdict for each level, and the anomalies that were found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// A ruling for each requested level, in the order requested.
+    /// A verdict for each requested level, in the order requested.
     pub levels: Vec<LevelRuling>,
     /// One anomaly of each kind that was found, the worst first.
     pub anomalies: Vec<Anomaly>,
@@ -131,25 +131,25 @@ impl Findings {
         self.undecided.push((level, halt));
     }
 
-    /// Turns the findings into a ruling for each level.
+    /// Turns the findings into a verdict for each level.
     pub(super) fn report(mut self) -> (Report, Cases) {
         self.anomalies.sort_by_key(|anomaly| {
             let weakest = anomaly.rules_out;
             (weakest.order(), weakest.isolation(), anomaly.transactions.len())
         });
-        let levels = self.asked.iter().map(|level| self.ruling(*level)).collect();
+        let levels = self.asked.iter().map(|level| self.verdict(*level)).collect();
         (Report { levels, anomalies: self.anomalies }, self.cases)
     }
 
-    fn ruling(&self, level: Level) -> LevelRuling {
+    fn verdict(&self, level: Level) -> LevelRuling {
         let anomaly = self.anomalies.iter().position(|anomaly| level.implies(anomaly.rules_out));
         let undecided = self.ambiguous.or(self.halt(level).map(Undecided::Halted));
-        let (ruling, undecided) = match (anomaly, undecided) {
+        let (verdict, undecided) = match (anomaly, undecided) {
             (Some(_), _) => (Verdict::Invalid, None),
             (None, Some(undecided)) => (Verdict::Unknown, Some(undecided)),
             (None, None) => (Verdict::Valid, None),
         };
-        LevelRuling { level, ruling, anomaly, undecided }
+        LevelRuling { level, ruling: verdict, anomaly, undecided }
     }
 
     /// Returns the limit that left a level undecided, unless a stronger level holds.

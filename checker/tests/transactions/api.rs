@@ -34,7 +34,8 @@ fn read_texts(texts: &[&str]) -> Report {
 
 #[test]
 fn lists_are_read_from_text() {
-    let names = |report: &Report| Vec::from_iter(report.anomalies.iter().map(|one| one.name()));
+    let names =
+        |report: &Report| Vec::from_iter(report.anomalies.iter().map(|anomaly| anomaly.name()));
     for valid in [
         &["1, 2, 23", "1, 2", "1", "", "1, 2, 23"][..],
         &["", "1", "1, 2", "1, 2, 23", "1"],
@@ -53,7 +54,8 @@ fn lists_are_read_from_text() {
 #[test]
 fn a_violation_is_explained() {
     let mut history = History::new(DataType::List);
-    let (first, second) = (history.invoke(0), history.invoke(1));
+    let first = history.invoke(0);
+    let second = history.invoke(1);
     history.complete(first, Outcome::Ok).read_list(0, &[]).write(1, 10);
     history.complete(second, Outcome::Ok).read_list(1, &[]).write(0, 20);
     let report = check_all(&history);

@@ -31,7 +31,10 @@ fn old_snapshots_are_decided_with_and_without_times() {
     for history in [with_times(&transactions), without_times(&transactions)] {
         let levels = [Level::SnapshotIsolation, Level::StrongSessionSnapshotIsolation];
         let report = check(&history, &levels, Limits { steps: 5_000_000, ..LIMITS }, &|| false);
-        assert_eq!([0, 1].map(|one| report.levels[one].ruling), [Verdict::Valid, Verdict::Invalid]);
+        assert_eq!(
+            [0, 1].map(|level| report.levels[level].ruling),
+            [Verdict::Valid, Verdict::Invalid]
+        );
     }
 }
 

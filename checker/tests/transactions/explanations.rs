@@ -43,7 +43,7 @@ fn explain(data_type: DataType, (report, cases): &(Report, Cases)) -> Vec<String
     };
     let anomalies = report.anomalies.iter();
     anomalies
-        .map(|one| format!("{}: {}", one.name(), cases.explain(one, &names).join(" ")))
+        .map(|anomaly| format!("{}: {}", anomaly.name(), cases.explain(anomaly, &names).join(" ")))
         .collect()
 }
 
@@ -96,7 +96,7 @@ fn wrong_lists_are_named() {
         (&[&[read(X, [1]), write(X, 1)]], "future-read: T1 read 1 from x before it appended it."),
     ] {
         let found = explain_lists(transactions);
-        assert!(found.iter().any(|one| one == expected), "{expected}\nis not in {found:#?}");
+        assert!(found.iter().any(|text| text == expected), "{expected}\nis not in {found:#?}");
     }
 }
 
@@ -121,7 +121,7 @@ fn wrong_registers_are_named() {
         ),
     ] {
         let found = explain_registers(transactions);
-        assert!(found.iter().any(|one| one == expected), "{expected}\nis not in {found:#?}");
+        assert!(found.iter().any(|text| text == expected), "{expected}\nis not in {found:#?}");
     }
 }
 

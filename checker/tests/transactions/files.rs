@@ -76,7 +76,8 @@ pub(crate) fn elle(text: &str, data_type: DataType) -> Recorded {
     {
         events = items.clone();
     }
-    let (mut keys, mut values) = (Numbers::default(), Numbers::default());
+    let mut keys = Numbers::default();
+    let mut values = Numbers::default();
     let mut recorded = Recorded { data_type, transactions: Vec::new(), events: Vec::new() };
     let mut open = HashMap::new();
     for event in &events {
@@ -146,7 +147,8 @@ fn sessions(accesses: impl Iterator<Item = (bool, u32, u32, u64, String)>) -> Re
 /// Reads the format of AWDIT: lines such as `w 0 1`, with separators between transactions and
 /// between sessions.
 pub(crate) fn awdit(text: &str) -> Recorded {
-    let (mut process, mut txn) = (0, 0);
+    let mut process = 0;
+    let mut txn = 0;
     let accesses = text.lines().filter_map(|line| {
         if line.starts_with("====") {
             process += 1;

@@ -21,7 +21,7 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a whole number"))
 }
 
-/// Compares the rulings on random histories with those of the brute-force oracle.
+/// Compares the verdicts on random histories with those of the brute-force oracle.
 ///
 /// Returns how many histories violate each level. `ORACLE_HISTORIES` is the number of histories,
 /// and `ORACLE_SEED` the first seed.
@@ -57,9 +57,9 @@ fn proofs_stand_alone(recorded: &Recorded, report: &Report, seed: u64) {
         let part = recorded.only(&anomaly.transactions);
         let level = if has_order { anomaly.rules_out } else { Level::StrictSerializable };
         let again = check(&part.history(), &[level], Limits::default(), &|| false);
-        let ruling = again.levels[0].ruling;
+        let verdict = again.levels[0].ruling;
         assert_eq!(
-            ruling,
+            verdict,
             Verdict::Invalid,
             "seed {seed}: {anomaly:?} is not in {part:?}\nof {recorded:?}"
         );

@@ -53,10 +53,11 @@ fn rule(level: Level) -> Option<(IsLegal, Order)> {
 pub(crate) fn satisfies(recorded: &Recorded, level: Level) -> Option<bool> {
     let (is_legal, order) = rule(level)?;
     let at = |wanted: Event| recorded.events.iter().position(|event| *event == wanted);
-    let precedes = |one: usize, other: usize| {
-        let (first, second) = (&recorded.transactions[one], &recorded.transactions[other]);
-        let ended = at(Event::Complete(one)).filter(|_| first.outcome == Outcome::Ok);
-        let is_earlier = ended.is_some_and(|end| Some(end) < at(Event::Invoke(other)));
+    let precedes = |earlier: usize, later: usize| {
+        let first = &recorded.transactions[earlier];
+        let second = &recorded.transactions[later];
+        let ended = if first.outcome == Outcome::Ok { at(Event::Complete(earlier)) } else { None };
+        let is_earlier = ended.is_some_and(|end| Some(end) < at(Event::Invoke(later)));
         is_earlier
             && match order {
                 Order::Any => false,

@@ -103,7 +103,8 @@ fn compare_anomalies(row: &[String], report: &Report) {
 
 /// Compares with the verdicts that are written as notes.
 fn compare_notes(row: &[String], report: &Report) {
-    let (file, note) = (&row[0], &row[13]);
+    let file = &row[0];
+    let note = &row[13];
     for (violated, level) in [
         ("snapshot isolation violated", Level::SnapshotIsolation),
         ("serializable violated", Level::Serializable),

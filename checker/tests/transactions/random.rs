@@ -64,9 +64,12 @@ pub(crate) fn timeline(
     keys: u32,
     counts: Range<usize>,
 ) -> Recorded {
-    let (count, clients) = (counts.start + random.below(counts.len()), 1 + random.below(4));
+    let count = counts.start + random.below(counts.len());
+    let clients = 1 + random.below(4);
     let has_final_reads = random.percent(50);
-    let (mut transactions, mut events, mut value) = (Vec::new(), Vec::new(), 0);
+    let mut transactions = Vec::new();
+    let mut events = Vec::new();
+    let mut value = 0;
     let mut open: Vec<Option<usize>> = vec![None; clients];
     let mut processes: Vec<u64> = (0..clients as u64).collect();
     while transactions.len() < count || open.iter().any(Option::is_some) {

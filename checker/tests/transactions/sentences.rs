@@ -91,7 +91,8 @@ fn check_proofs(
 
 fn check_random(data_type: DataType) -> BTreeMap<usize, u32> {
     let first = crate::setting("PROOF_SEED", 0);
-    let (mut counts, mut failures) = (BTreeMap::new(), Vec::new());
+    let mut counts = BTreeMap::new();
+    let mut failures = Vec::new();
     for seed in first..first + crate::setting("PROOF_HISTORIES", 3_000) {
         let random = &mut Random(seed);
         let record = if seed % 2 == 0 { random::record } else { random::record_tangled };

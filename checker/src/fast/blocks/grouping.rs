@@ -159,10 +159,12 @@ impl Blocks {
                 None => own.first_end = (BEFORE, NONE),
             }
             for layer in [own, self.readers[source as usize].bounds(history)] {
+                let (first_end, ended_call) = layer.first_end;
+                let (latest_start, started_call) = latest;
                 // A call of this layer ended before a call of an earlier layer started, so the
                 // history is illegal.
-                if layer.first_end.0 < latest.0 {
-                    let both = [layer.first_end.1, latest.1];
+                if first_end < latest_start {
+                    let both = [ended_call, started_call];
                     return Err(NoOrder::Illegal(with_source(source, &both, history)));
                 }
                 latest = latest.max(layer.last_start);

@@ -120,7 +120,8 @@ impl GuessedBlocks {
         for (place, call) in (0_u32..).zip(&history.calls) {
             let source = sources.of[place as usize];
             if source != NONE && sources.happened[place as usize] {
-                let (own, root) = (blocks.block_of(place), blocks.block_of(source));
+                let own = blocks.block_of(place);
+                let root = blocks.block_of(source);
                 blocks.fixed[root as usize] =
                     join(blocks.fixed[root as usize], blocks.fixed[own as usize]);
                 blocks.parents[own as usize] = root;
@@ -262,7 +263,8 @@ impl GuessedBlocks {
         // The tabu list: for each `(read, write)` pair, the move in which the read last left the
         // write.
         let mut left: Table<(u32, u32), usize> = Table::default();
-        let (mut moves, mut failures) = (0, 0);
+        let mut moves = 0;
+        let mut failures = 0;
         while let Some(block) = waiting.pop_front() {
             if !self.has_happened(block) {
                 continue;

@@ -95,7 +95,8 @@ impl RegisterHistory {
         };
         for place in 0..count {
             let (call, effect) = key_history.call_at(place, horizon);
-            let (answered, end) = (call.end.is_some(), call.end.map_or(NEVER, |end| end + 1));
+            let answered = call.end.is_some();
+            let end = call.end.map_or(NEVER, |end| end + 1);
             let kind = kind(effect).ok_or(NoOrder::Declined(
                 "the effect of an operation is not known without running it",
             ))?;

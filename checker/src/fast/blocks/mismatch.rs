@@ -25,11 +25,14 @@ use crate::budget::Budget;
 use crate::key::StateId;
 use crate::problem::NONE;
 
-/// A time interval in which the register certainly had the state `state`. `from` and `to` are
-/// times, each with the index of the call that proves it.
+/// A time interval in which the register certainly had the state `state`.
 struct StateInterval {
-    from: (u64, u32),
-    to: (u64, u32),
+    from: u64,
+    /// The call that ended at `from`.
+    from_call: u32,
+    to: u64,
+    /// The call that started at `to`.
+    to_call: u32,
     source: u32,
     state: StateId,
 }
@@ -56,16 +59,17 @@ pub(super) fn check(
         }
         // Only the first two intervals during this call are tried, because neighbouring intervals
         // usually have different states.
-        let first = intervals.partition_point(|interval| interval.to.0 < call.start);
-        let begun = |interval: &&StateInterval| interval.from.0 <= call.end;
+        let first = intervals.partition_point(|interval| interval.to < call.start);
+        let begun = |interval: &&StateInterval| interval.from <= call.end;
         let mut open = intervals[first..].iter().take_while(begun).take(2);
         if open.any(|interval| interval.state != state) {
             continue;
         }
-        let covers =
-            |interval: &&StateInterval| interval.from.0 < call.start && call.end < interval.to.0;
-        if let Some(interval) = intervals.get(first).filter(covers) {
-            let calls = [place, interval.from.1, interval.to.1, interval.source];
+        if let Some(interval) = intervals.get(first)
+            && interval.from < call.start
+            && call.end < interval.to
+        {
+            let calls = [place, interval.from_call, interval.to_call, interval.source];
             let real = |place: &u32| (*place as usize) < history.calls.len();
             return Err(NoOrder::Illegal(calls.into_iter().filter(real).collect()));
         }
@@ -93,15 +97,17 @@ fn certain_intervals(
             if let Some(cas) = history.calls.get(next as usize) {
                 last_start = last_start.max((cas.start, next));
             }
-            if first_end.0 < last_start.0 {
+            let (from, from_call) = first_end;
+            let (to, to_call) = last_start;
+            if from < to {
                 let state = call.and_then(RegisterCall::leaves).unwrap_or(0);
-                intervals.push(StateInterval { from: first_end, to: last_start, source, state });
+                intervals.push(StateInterval { from, from_call, to, to_call, source, state });
             }
             source = next;
         }
     }
     debug_assert!(sources.happened.len() == history.calls.len());
-    intervals.sort_by_key(|interval| (interval.from.0, interval.to.0));
+    intervals.sort_by_key(|interval| (interval.from, interval.to));
     intervals
 }
 

@@ -163,9 +163,26 @@ pub(super) struct Candidates {
     /// For each state with several writers, those writes sorted by start, each with the running
     /// maximum of their ends.
     lists: Vec<Vec<(u32, u64)>>,
-    /// The completed writes, sorted by end. Each entry is
-    /// `(end, latest start so far, index of the write with that start)`.
-    ends: Vec<(u64, u64, u32)>,
+    /// The completed writes, sorted by end.
+    ends: Vec<WriteEnd>,
+}
+
+/// The end of a write, with the write that started last among those that have ended so far.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct WriteEnd {
+    end: u64,
+    latest_start: u64,
+    latest_write: u32,
+}
+
+/// Returns when a write started. The initial state counts as a write before all calls.
+fn start_of(history: &RegisterHistory, writer: u32) -> u64 {
+    history.calls.get(writer as usize).map_or(BEFORE, |call| call.start)
+}
+
+/// Returns when a write ended. The initial state counts as a write before all calls.
+fn end_of(history: &RegisterHistory, writer: u32) -> u64 {
+    history.calls.get(writer as usize).map_or(BEFORE, |call| call.end)
 }
 
 impl Candidates {
@@ -188,13 +205,18 @@ impl Candidates {
                 list.push((place, latest.max(call.end)));
             }
             if call.is_answered() {
-                ends.push((call.end, call.start, place));
+                ends.push(WriteEnd {
+                    end: call.end,
+                    latest_start: call.start,
+                    latest_write: place,
+                });
             }
         }
         ends.sort_unstable();
         for place in 1..ends.len() {
-            if ends[place].1 < ends[place - 1].1 {
-                (ends[place].1, ends[place].2) = (ends[place - 1].1, ends[place - 1].2);
+            let previous = ends[place - 1];
+            if ends[place].latest_start < previous.latest_start {
+                ends[place] = WriteEnd { end: ends[place].end, ..previous };
             }
         }
         Ok(Self { lists, ends })
@@ -204,8 +226,8 @@ impl Candidates {
     /// before the call started, this is the one with the latest start.
     fn overwriting_write(&self, history: &RegisterHistory, place: u32) -> Option<u32> {
         let start = history.calls[place as usize].start;
-        let before = self.ends.partition_point(|(end, ..)| *end < start);
-        before.checked_sub(1).map(|last| self.ends[last].2)
+        let before = self.ends.partition_point(|write| write.end < start);
+        before.checked_sub(1).map(|last| self.ends[last].latest_write)
     }
 
     /// Returns the writes that the call at `place` can have seen, latest start first.
@@ -218,16 +240,10 @@ impl Candidates {
         let overwriting_write = self.overwriting_write(history, place);
         let hidden = overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
         let list = call.needs().map_or(&[][..], |state| &self.lists[state as usize]);
-        let span = |writer: u32| {
-            history
-                .calls
-                .get(writer as usize)
-                .map_or((BEFORE, BEFORE), |call| (call.start, call.end))
-        };
-        let began = list.partition_point(|(writer, _)| span(*writer).0 <= call.end);
+        let began = list.partition_point(|(writer, _)| start_of(history, *writer) <= call.end);
         let all = list[..began].iter().rev().take_while(move |(_, latest)| *latest >= hidden);
         all.map(|(writer, _)| *writer)
-            .filter(move |writer| *writer != place && span(*writer).1 >= hidden)
+            .filter(move |writer| *writer != place && end_of(history, *writer) >= hidden)
     }
 
     /// Returns the only write that the call at `place` can have seen, or `None` if there are
@@ -243,14 +259,8 @@ impl Candidates {
         let overwriting_write = self.overwriting_write(history, place);
         let hidden = overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
         let list = &self.lists[state as usize];
-        let span = |writer: u32| {
-            history
-                .calls
-                .get(writer as usize)
-                .map_or((BEFORE, BEFORE), |call| (call.start, call.end))
-        };
         // A binary search skips the writes that started after the call ended: there may be many.
-        let began = list.partition_point(|(writer, _)| span(*writer).0 <= call.end);
+        let began = list.partition_point(|(writer, _)| start_of(history, *writer) <= call.end);
         let mut only = None;
         for &(writer, latest) in list[..began].iter().rev() {
             budget.spend(1)?;
@@ -258,7 +268,7 @@ impl Candidates {
             if latest < hidden {
                 break;
             }
-            if span(writer).1 < hidden || writer == place {
+            if end_of(history, writer) < hidden || writer == place {
                 continue;
             }
             if only.is_some() {

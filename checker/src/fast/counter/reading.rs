@@ -61,7 +61,8 @@ pub(super) fn read(
         Op::Add(amount) => Some(i128::from(amount)),
         Op::Read => None,
     });
-    let (number, amount) = (amounts.clone().count(), amounts.clone().next().unwrap_or(1));
+    let number = amounts.clone().count();
+    let amount = amounts.clone().next().unwrap_or(1);
     budget.spend(calls.len() as u64)?;
     if amount == 0 || amounts.clone().any(|other| other != amount) {
         return read_weighted(initial, calls, budget);
@@ -72,7 +73,8 @@ pub(super) fn read(
     let mut counts = Counts { adds: Vec::with_capacity(number), reads: Vec::new() };
     for (place, call) in calls.iter().enumerate() {
         budget.spend(1)?;
-        let (place, start) = (place as u32, call.start);
+        let place = place as u32;
+        let start = call.start;
         let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
         if end < start || start == UNENDED || call.answer.is_some() && end == UNENDED {
             return Ok(Adds::Unclear(INVALID_SPAN));
@@ -81,7 +83,8 @@ pub(super) fn read(
             (Op::Add(_), None | Some(Ret::Done)) => counts.adds.push(Add { place, start, end }),
             (Op::Read, None) => {}
             (Op::Read, Some(Ret::Value(value))) => {
-                let (above, amount) = (i128::from(value) - initial, amount);
+                let above = i128::from(value) - initial;
+                let amount = amount;
                 let adds = if above % amount == 0 { above / amount } else { -1 };
                 let value = u64::try_from(adds).unwrap_or(IMPOSSIBLE);
                 counts.reads.push(Read { place, start, end, value });
@@ -102,7 +105,8 @@ fn read_weighted(
     calls: &[Call<Counter>],
     budget: &mut Budget<'_>,
 ) -> Result<Adds, Halt> {
-    let (mut all, mut times) = (0, Vec::with_capacity(2 * calls.len()));
+    let mut all = 0;
+    let mut times = Vec::with_capacity(2 * calls.len());
     for call in calls {
         budget.spend(1)?;
         let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
@@ -123,7 +127,8 @@ fn read_weighted(
     for (place, call) in calls.iter().enumerate() {
         budget.spend(u64::from(times.len().ilog2()))?;
         let time = |time| times.partition_point(|other| *other < time) as u32;
-        let (place, start) = (place as u32, time(call.start));
+        let place = place as u32;
+        let start = time(call.start);
         let end = call.answer.as_ref().map_or(weighted::UNENDED, |answer| time(answer.end));
         match (call.op, call.answer.as_ref().map(|answer| answer.ret)) {
             (Op::Add(amount), None | Some(Ret::Done)) => {

@@ -52,7 +52,8 @@ impl Windows {
         let mut until = vec![(UNENDED, 0); greatest + 2];
         for (place, read) in reads.iter().enumerate() {
             budget.spend(1)?;
-            let (value, place) = (read.value as usize, place as u32);
+            let value = read.value as usize;
+            let place = place as u32;
             from[value + 1] = from[value + 1].max((read.start, place));
             until[value] = until[value].min((read.end, place));
         }
@@ -69,9 +70,13 @@ impl Windows {
 
     /// Finds a step whose time window is empty. Returns the two reads that contradict each other.
     fn empty(&self) -> Option<Conflict> {
-        let mut windows = self.from.iter().zip(&self.until).skip(1);
-        let (from, until) = windows.find(|(from, until)| until.0 < from.0)?;
-        Some(Conflict { first: until.1, second: Some(from.1) })
+        let windows = self.from.iter().zip(&self.until).skip(1);
+        for (&(from, smaller_read), &(until, greater_read)) in windows {
+            if until < from {
+                return Some(Conflict { first: greater_read, second: Some(smaller_read) });
+            }
+        }
+        None
     }
 
     /// Returns the last possible step for an add that ended at `end`, or 0 if there is none.

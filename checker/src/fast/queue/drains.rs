@@ -60,7 +60,8 @@ fn assign_lost_items(steps: &mut [Step], items: usize, drain_starts: &[u32]) {
     for ((enqueued, item), step) in lost.into_iter().zip(unknown) {
         let next = drain_starts.partition_point(|start| *start < enqueued.max(step.start));
         let Some(drain_start) = drain_starts.get(next) else { return };
-        (step.kind, step.end) = (StepKind::Take(item), drain_start - 1);
+        step.kind = StepKind::Take(item);
+        step.end = drain_start - 1;
     }
 }
 

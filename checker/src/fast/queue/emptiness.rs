@@ -94,7 +94,8 @@ impl OccupiedTimes {
         let mut calls = vec![empty.place];
         // The intervals in the chain cover the dequeue up to `covered`. Of the items enqueued
         // before `covered`, `longest` left the queue last.
-        let (mut covered, mut longest) = (empty.start, None);
+        let mut covered = empty.start;
+        let mut longest = None;
         let mut items = history.by_end.iter().peekable();
         while covered <= empty.end {
             while let Some(item) =

@@ -23,7 +23,8 @@ pub(super) fn guess_empty_times(
         return Ok(Vec::new());
     }
     let mut balance = vec![0_i64; items];
-    let (mut missing, mut inside) = (0, 0);
+    let mut missing = 0;
+    let mut inside = 0;
     let mut costs: Vec<(i64, i64)> = Vec::with_capacity(timeline.events.len());
     for (step, is_end) in &timeline.events {
         budget.spend(1)?;
@@ -54,10 +55,13 @@ pub(super) fn guess_empty_times(
         let best = (start..now).min_by_key(|at| (cost(*at), std::cmp::Reverse(*at)));
         // Reuse the moment of the previous null answer if it lies within this dequeue and costs no
         // more.
-        let again = last.filter(|last| {
-            *last >= start && best.is_some_and(|best| cost(*last).0 <= cost(best).0)
-        });
-        let at = again.or(best).unwrap_or(start);
+        let missing_at = |at: u32| cost(at).0;
+        let at = match (last, best) {
+            (Some(last), Some(best)) if last >= start && missing_at(last) <= missing_at(best) => {
+                last
+            }
+            _ => best.unwrap_or(start),
+        };
         answers.push(EmptyAnswer { step: *step, at });
         last = Some(at);
     }

@@ -97,7 +97,8 @@ fn removal_proofs(
     let mut earliest: Vec<u32> = (0..proofs.len() as u32).collect();
     for place in (1..earliest.len()).rev() {
         budget.spend(1)?;
-        let (this, next) = (earliest[place - 1], earliest[place]);
+        let this = earliest[place - 1];
+        let next = earliest[place];
         if proofs[next as usize].end <= proofs[this as usize].end {
             earliest[place - 1] = next;
         }

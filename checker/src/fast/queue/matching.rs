@@ -86,7 +86,8 @@ impl ByItem {
 
     /// Returns the steps of an item, skipping the used prefix.
     fn unused(&mut self, item: u32, is_used: &[bool]) -> &[u32] {
-        let (steps, used) = (&self.steps[item as usize], &mut self.used[item as usize]);
+        let steps = &self.steps[item as usize];
+        let used = &mut self.used[item as usize];
         while steps.get(*used as usize).is_some_and(|step| is_used[*step as usize]) {
             *used += 1;
         }
@@ -223,7 +224,9 @@ impl<'a> MatchSearch<'a> {
             at[answer.at as usize].push(number);
         }
         let random = &mut Random(1 + self.attempt);
-        let (mut now, mut farthest, mut since_progress) = (0, 0, 0);
+        let mut now = 0;
+        let mut farthest = 0;
+        let mut since_progress = 0;
         let mut changed = u32::MAX;
         while (now as usize) < timeline.events.len() {
             budget.spend(1)?;
@@ -245,7 +248,8 @@ impl<'a> MatchSearch<'a> {
                 continue;
             }
             if now > farthest {
-                (farthest, since_progress) = (now, 0);
+                farthest = now;
+                since_progress = 0;
             }
             since_progress += 1;
             self.failures += 1;
@@ -284,7 +288,8 @@ impl<'a> MatchSearch<'a> {
             let mut left = 1 + random.below(4 + since_progress / 4);
             for (at, removal) in self.trail.iter().rev() {
                 if *at < now && self.was_involved(removal) {
-                    (back, left) = (*at, left - 1);
+                    back = *at;
+                    left -= 1;
                     if left == 0 {
                         break;
                     }
@@ -347,7 +352,8 @@ impl<'a> MatchSearch<'a> {
     ) -> Result<Option<(usize, Vec<Removal>)>, Halt> {
         let started = |step: &u32| self.steps[*step as usize].start <= now;
         let unknown = self.unknown_takes.partition_point(started) - self.used_takes;
-        let (mut used, mut chosen) = (0, vec![but]);
+        let mut used = 0;
+        let mut chosen = vec![but];
         let mut removals = Vec::with_capacity(puts.len());
         for put in puts {
             let mut first: Option<u32> = None;
@@ -521,7 +527,8 @@ impl<'a> MatchSearch<'a> {
 
     fn put_back(&mut self, put: u32) {
         self.is_used[put as usize] = false;
-        let (item, rank) = (self.item(put), self.rank[put as usize]);
+        let item = self.item(put);
+        let rank = self.rank[put as usize];
         if self.steps[put as usize].end == NO_END {
             return self.unknown_puts.mark_unused_from(item, rank);
         }

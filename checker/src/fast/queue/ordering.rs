@@ -50,11 +50,12 @@ pub(super) fn order(
 
     let mut order: Vec<((u32, u64), u32)> = Vec::with_capacity(2 * sequence.len() + empty.len());
     let mut dequeues = Vec::with_capacity(sequence.len());
-    let (mut moment_in, mut moment_out) = (0, 0);
+    let mut moment_in = 0;
+    let mut moment_out = 0;
     for item in sequence {
         budget.spend(1)?;
-        let (ClippedDequeue { epoch, start, .. }, item) =
-            (clipped[item as usize], &history.items[item as usize]);
+        let ClippedDequeue { epoch, start, .. } = clipped[item as usize];
+        let item = &history.items[item as usize];
         moment_in = item.enqueue.start.max(moment_in);
         moment_out = start.max(moment_out);
         order.push(((epoch, moment_in), item.enqueue.place));

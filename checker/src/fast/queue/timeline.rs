@@ -320,7 +320,8 @@ impl Timeline {
         let mut timeline = Self { steps, events: Vec::with_capacity(order.len()) };
         // The initial items were enqueued before everything else, in order.
         for operation in &operations.list[..operations.initial] {
-            let (step, start) = (timeline.steps.len() as u32, timeline.events.len() as u32);
+            let step = timeline.steps.len() as u32;
+            let start = timeline.events.len() as u32;
             let OperationKind::One(kind) = operation.kind else { continue };
             timeline.steps.push(Step { kind, place: NO_CALL, start, end: start + 1 });
             timeline.events.extend([(step, false), (step, true)]);

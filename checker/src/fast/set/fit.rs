@@ -175,7 +175,8 @@ impl<'a> OrderFitter<'a> {
             elements[element as usize].requirements.push(requirement);
         }
         let order = (0..reads.len() as u32).collect();
-        let (random, read_times) = (Random::new(1), ReadTimes::default());
+        let random = Random::new(1);
+        let read_times = ReadTimes::default();
         Ok(Self { history, random, elements, reads, order, read_times })
     }
 
@@ -214,7 +215,8 @@ impl<'a> OrderFitter<'a> {
         for (place, read) in (0..).zip(order.iter()) {
             let shown = history.shown(*read);
             budget.spend(1 + shown.len() as u64 / 4)?;
-            let (mut i, mut j) = (0, 0);
+            let mut i = 0;
+            let mut j = 0;
             while i < before.len() || j < shown.len() {
                 let old = before.get(i).copied().unwrap_or(u32::MAX);
                 let new = shown.get(j).copied().unwrap_or(u32::MAX);
@@ -259,7 +261,9 @@ impl<'a> OrderFitter<'a> {
         for (number, element) in (0..).zip(elements) {
             budget.spend((1 + element.changes.len() + element.runs.len()) as u64)?;
             let mut value = history.initial[number as usize];
-            let (mut since, mut run, mut count) = (0, 0, 0);
+            let mut since = 0;
+            let mut run = 0;
+            let mut count = 0;
             for next in 0..=element.changes.len() {
                 let change = element.changes.get(next);
                 let until = match change {
@@ -338,13 +342,16 @@ impl<'a> OrderFitter<'a> {
         let later = here + changes[here..].partition_point(|change| change.0 < end);
         let first = changes.partition_point(|change| change.0 <= start);
         budget.spend((later - first.min(here)) as u64)?;
-        let mut best = (i64::MAX, 0, at);
+        let mut best_rank = (i64::MAX, 0);
+        let mut best_time = at;
         let mut consider = |cost: i64, from: Time, until: Time| {
-            let (from, until) = (from.max(start), until.min(end));
-            // Break ties at random.
-            let found = (cost, random.below(1 << 20), from + (until - from) * random.fraction());
-            if (found.0, found.1) < (best.0, best.1) {
-                best = found;
+            let from = from.max(start);
+            let until = until.min(end);
+            let tie_breaker = random.below(1 << 20);
+            let time = from + (until - from) * random.fraction();
+            if (cost, tie_breaker) < best_rank {
+                best_rank = (cost, tie_breaker);
+                best_time = time;
             }
         };
         // How much the cost changes if the read moves past a change of an element.
@@ -352,37 +359,45 @@ impl<'a> OrderFitter<'a> {
             let weight = elements[element as usize].weight;
             if history.shows(read, element) == value { -weight } else { weight }
         };
+        // Interval n lies between the changes n - 1 and n.
+        let start_of =
+            |interval: usize| if interval == 0 { start } else { changes[interval - 1].0 };
+        let end_of = |interval: usize| changes.get(interval).map_or(end, |(time, ..)| *time);
         // Also try another moment in the current interval. The cost is the same, but different
         // calls may be open then.
-        let before = here.checked_sub(1).map_or(start, |before| changes[before].0);
-        consider(0, before, changes.get(here).map_or(end, |change| change.0));
+        consider(0, start_of(here), end_of(here));
         let mut sum = 0;
-        for place in here..later {
-            sum += cost(changes[place]);
-            consider(sum, changes[place].0, changes.get(place + 1).map_or(end, |change| change.0));
+        for (place, &change) in (here..).zip(&changes[here..later]) {
+            sum += cost(change);
+            consider(sum, start_of(place + 1), end_of(place + 1));
         }
         sum = 0;
         for place in (first..here).rev() {
             sum -= cost(changes[place]);
-            let from = place.checked_sub(1).map_or(start, |before| changes[before].0);
-            consider(sum, from, changes[place].0);
+            consider(sum, start_of(place), end_of(place));
         }
-        Ok(best.2)
+        Ok(best_time)
     }
 
     /// Returns the calls in the order in which they take effect.
     fn order_calls(&self) -> Vec<u32> {
-        // At the same moment, a change comes before the calls that need it.
-        let mut placed: Vec<(Time, bool, u32)> = Vec::with_capacity(self.history.calls.len());
-        placed.extend(
-            self.reads.iter().zip(&self.history.reads).map(|(r, call)| (r.at, false, *call)),
-        );
+        struct Placed {
+            at: Time,
+            /// At the same moment, a change comes before the calls that need it.
+            is_after_changes: bool,
+            call: u32,
+        }
+        let mut placed = Vec::with_capacity(self.history.calls.len());
+        for (read, &call) in self.reads.iter().zip(&self.history.reads) {
+            placed.push(Placed { at: read.at, is_after_changes: false, call });
+        }
         for (element, initial) in self.elements.iter().zip(&self.history.initial) {
             let Element { requirements, changes, .. } = element;
             let mut used = vec![false; requirements.len()];
             for (change, place) in changes.iter().zip(element.assigned.iter().flatten()) {
                 used[*place as usize] = true;
-                placed.push((change.at, false, requirements[*place as usize].call));
+                let call = requirements[*place as usize].call;
+                placed.push(Placed { at: change.at, is_after_changes: false, call });
             }
             for (requirement, used) in requirements.iter().zip(used) {
                 if used || !requirement.answered {
@@ -394,10 +409,12 @@ impl<'a> OrderFitter<'a> {
                     Some(change) if before != requirement.value => change.at,
                     _ => requirement.start,
                 };
-                placed.push((at, true, requirement.call));
+                placed.push(Placed { at, is_after_changes: true, call: requirement.call });
             }
         }
-        placed.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
-        placed.iter().map(|(_, _, call)| self.history.calls[*call as usize].span.call).collect()
+        placed.sort_by(|a, b| {
+            a.at.total_cmp(&b.at).then(a.is_after_changes.cmp(&b.is_after_changes))
+        });
+        placed.iter().map(|placed| self.history.calls[placed.call as usize].span.call).collect()
     }
 }

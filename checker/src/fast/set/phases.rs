@@ -24,6 +24,11 @@ use std::collections::{BinaryHeap, VecDeque};
 /// becomes n + 0.5. So calls that share a time overlap.
 pub(super) type Time = f64;
 
+/// Each assignment lowers every price by the price divided by this.
+const PRICE_DECAY_DIVISOR: u32 = 32;
+/// The price of a contended call rises by a quarter, plus this.
+const PRICE_STEP: u32 = 40;
+
 /// A call that requires an element to be in the set, or out of it, at some time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Requirement {
@@ -177,8 +182,10 @@ fn events(
     events.sort_by(|a, b| a.0.total_cmp(&b.0));
     let calls = events.len();
     for run in runs {
-        let (mut from, until) = (run.from as usize, run.until as usize);
+        let mut from = run.from as usize;
+        let until = run.until as usize;
         while from < until {
+            // The reads up to the next start or end of a call make one event.
             let next = events[..calls].partition_point(|event| event.0 < reads.at[from]);
             let to = match next < calls {
                 true => from + reads.at[from..until].partition_point(|at| *at <= events[next].0),
@@ -275,10 +282,12 @@ pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Op
     let mut open: [Vec<u32>; 2] = Default::default();
     let mut next = 0;
     let mut assigned = Vec::with_capacity(changes.len());
-    requirements.iter_mut().for_each(|requirement| requirement.price -= requirement.price / 32);
+    for requirement in requirements.iter_mut() {
+        requirement.price -= requirement.price / PRICE_DECAY_DIVISOR;
+    }
     for change in changes {
-        while let Some(requirement) =
-            requirements.get(next).filter(|requirement| requirement.start <= change.at)
+        while let Some(requirement) = requirements.get(next)
+            && requirement.start <= change.at
         {
             if requirement.changes {
                 // Non-negative floats sort in the same order as their bit patterns.
@@ -300,7 +309,7 @@ pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Op
         open.retain(|place| requirements[*place as usize].end >= change.at);
         for place in open {
             let price = &mut requirements[*place as usize].price;
-            *price = (*price + 40 + *price / 4).min(MOST_PRICE);
+            *price = (*price + PRICE_STEP + *price / 4).min(MOST_PRICE);
         }
     }
     (assigned.len() == changes.len()).then_some(assigned)

@@ -88,9 +88,9 @@ impl<'a> Refuter<'a> {
         answers.drain(..answers.len().saturating_sub(count));
         let mut place = 0;
         while place < answers.len() && answers.len() <= MOST_SHRUNK {
-            let one = answers.remove(place);
+            let removed = answers.remove(place);
             if !holds(&answers, budget)? {
-                answers.insert(place, one);
+                answers.insert(place, removed);
                 place += 1;
             }
         }
@@ -152,13 +152,15 @@ fn required_changes(
     }
     let start = answers.iter().map(|requirement| requirement.start).fold(Time::MAX, Time::min);
     let end = answers.iter().map(|requirement| requirement.end).fold(Time::MAX, Time::min);
-    let makes_so = |requirement: &&Requirement| {
+    let can_explain = |requirement: &&Requirement| {
         requirement.changes && requirement.value != initial && requirement.start <= end
     };
-    let some: Vec<Requirement> = own.iter().filter(makes_so).copied().collect();
-    let before =
-        some.iter().find(|requirement| requirement.answered && requirement.end < start).copied();
-    before.map_or(some, |one| vec![one])
+    let changes: Vec<Requirement> = own.iter().filter(can_explain).copied().collect();
+    // A change that ended before all the answers started is enough on its own.
+    if let Some(change) = changes.iter().find(|change| change.answered && change.end < start) {
+        return vec![*change];
+    }
+    changes
 }
 
 /// Returns the adds and removes that the answers about an element may have seen. These changes

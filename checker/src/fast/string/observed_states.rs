@@ -88,8 +88,10 @@ impl<'a> ObservedStates<'a> {
         let end = |place: &u32| calls[*place as usize].answer.as_ref().map(|answer| answer.end);
         let answered = texts.all().iter().copied().filter(|place| end(place).is_some());
         let earliest = answered.min_by_key(end);
-        let (numbers, led_to) = (Table::default(), Table::default());
-        let (entries, next) = (Vec::new(), vec![EMPTY]);
+        let numbers = Table::default();
+        let led_to = Table::default();
+        let entries = Vec::new();
+        let next = vec![EMPTY];
         Self { calls, texts, entries, numbers, next, led_to, earliest }
     }
 
@@ -118,7 +120,8 @@ impl<'a> ObservedStates<'a> {
             if let Some((text, rest)) =
                 text.and_then(|text| Some((text, self.texts.strip_text_prefix(text, string)?)))
             {
-                (string, state) = (rest, known);
+                string = rest;
+                state = known;
                 parts.push(text);
                 continue;
             }

@@ -75,6 +75,7 @@ pub(crate) fn find(
         let begun = |all: &[Mutator<'_>]| all.partition_point(|other| other.span.start <= read.end);
         let open = &unknown[..begun(&unknown)];
         let begun = &answered[..begun(&answered)];
+        // A write that ended before the read hides everything that had ended before it started.
         let had_ended = |other: &&Mutator<'_>| other.is_write && other.span.end < read.start;
         let hider = begun.iter().rfind(had_ended).map(|hider| hider.span.start);
         let is_visible = |other: &&Mutator<'_>| hider.is_none_or(|start| start <= other.span.end);
@@ -85,7 +86,10 @@ pub(crate) fn find(
         let writes = visible.iter().filter(|other| other.is_write);
         let mut last: Vec<(Option<Span>, &str)> =
             writes.map(|write| (Some(write.span), write.text)).collect();
-        last.extend(hider.is_none().then_some((None, "")));
+        if hider.is_none() {
+            // The read may also have seen the empty initial string.
+            last.push((None, ""));
+        }
         let mut is_explained = false;
         for (write, text) in last {
             let Some(rest) = string.strip_prefix(text) else { continue };
@@ -107,7 +111,8 @@ pub(crate) fn find(
 /// Returns whether this write can be the last one before a read that shows `rest` after the write's
 /// text.
 fn explains(write: Option<Span>, rest: &str, read: Span, visible: &[&Mutator<'_>]) -> bool {
-    let (mut least, mut most): (Letters, Letters) = ([0; 256], [0; 256]);
+    let mut least: Letters = [0; 256];
+    let mut most: Letters = [0; 256];
     for append in visible.iter().filter(|other| !other.is_write) {
         let Span { start, end, .. } = append.span;
         if write.is_none_or(|write| write.start <= end) {

@@ -56,7 +56,9 @@ fn places(calls: &[Call<Counter>]) -> impl Iterator<Item = u32> {
 fn excerpts_are_sound_and_illegal_alone() {
     let mut draw = Draw::new(21);
     for amounts in [&[1][..], &[-2], &[1, 2, 5], &[-1, -3], &[-2, 1, 3], &[2, 4]] {
-        let (mut legal, mut excerpts, mut none) = (0, 0, 0);
+        let mut legal = 0;
+        let mut excerpts = 0;
+        let mut none = 0;
         for _ in 0..10_000 {
             let calls = draw_history(amounts, (2, 4), &mut draw);
             if is_legal(&Counter(0), &calls) {
@@ -165,7 +167,9 @@ fn an_excerpt_is_told_alike_when_it_is_judged_again() {
         for _ in 0..1_000 {
             let calls = draw_history(&[amount], (100, 50), &mut draw);
             let judgement = judge(&Counter(0), &calls);
-            let is_short = |one: &&Violation| one.earlier.is_some() && one.operations.len() <= 8;
+            let is_short = |violation: &&Violation| {
+                violation.earlier.is_some() && violation.operations.len() <= 8
+            };
             for violation in judgement.violations.iter().filter(is_short) {
                 compared += 1;
                 assert_eq!(again(&calls, violation), std::slice::from_ref(violation), "{calls:?}");

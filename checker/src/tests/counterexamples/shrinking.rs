@@ -153,7 +153,8 @@ fn no_sound_set_accuses_a_legal_history_where_it_is_unclear_who_left_a_state() {
 
 #[test]
 fn every_counterexample_is_illegal_and_no_larger_than_its_history() {
-    let (mut illegal, mut inexact) = (0, 0);
+    let mut illegal = 0;
+    let mut inexact = 0;
     for seed in 0..12_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { wrong_percent: 25, ..family(seed, draw) };
@@ -203,7 +204,8 @@ fn the_write_that_explains_a_mismatch_is_kept() {
 
 #[test]
 fn no_guess_accuses_a_legal_history() {
-    let (mut tried, mut accused) = (0, 0);
+    let mut tried = 0;
+    let mut accused = 0;
     for seed in 0..400 {
         let draw = &mut Draw::new(8_000_000 + seed);
         let family = Family {
@@ -246,7 +248,8 @@ fn no_guess_accuses_a_legal_history() {
 #[test]
 fn sound_parts_of_legal_sound_sets_are_legal() {
     let budget = &mut Budget::new(Limits::default(), &|| false);
-    let (mut parts, mut illegal) = (0, 0);
+    let mut parts = 0;
+    let mut illegal = 0;
     for seed in 0..6_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { wrong_percent: 25, ..family(seed, draw) };

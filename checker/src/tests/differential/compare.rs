@@ -58,17 +58,17 @@ impl VerdictCounts {
         calls: &[Call<S>],
         which: &dyn Fn() -> String,
     ) {
-        let mut first_ruling: Option<(&str, bool)> = None;
+        let mut first_verdict: Option<(&str, bool)> = None;
         let mut agree = |name: &'static str, legal: Option<bool>| {
-            let Some(legal) = legal else { return first_ruling.map(|(_, ruling)| ruling) };
-            let (first, ruling) = *first_ruling.get_or_insert((name, legal));
+            let Some(legal) = legal else { return first_verdict.map(|(_, verdict)| verdict) };
+            let (first, verdict) = *first_verdict.get_or_insert((name, legal));
             assert_eq!(
                 legal,
-                ruling,
+                verdict,
                 "{name} (left) and {first} (right) disagree on whether it is legal: {}: {calls:#?}",
                 which()
             );
-            Some(ruling)
+            Some(verdict)
         };
         if calls.len() <= MOST_CALLS_FOR_ALL_ORDERS {
             agree("every order", Some(is_legal(initial, calls)));
@@ -79,7 +79,8 @@ impl VerdictCounts {
             self.by_stateright += 1;
         }
         agree("the search", check_by_search(initial, calls, true));
-        let mut ruling = agree("the search without shapes", check_by_search(initial, calls, false));
+        let mut verdict =
+            agree("the search without shapes", check_by_search(initial, calls, false));
         let mut declined = true;
         for (by, legal) in [
             check_specialised(initial, calls),
@@ -88,18 +89,18 @@ impl VerdictCounts {
         .into_iter()
         .flatten()
         {
-            ruling = agree(by, Some(legal));
+            verdict = agree(by, Some(legal));
             self.decided.entry(by).or_default()[usize::from(!legal)] += 1;
             declined = false;
         }
         if let Some((by, legal)) = check_registers(initial, calls, AmbiguityPolicy::Guess) {
-            ruling = agree(by, Some(legal));
+            verdict = agree(by, Some(legal));
         }
         self.declined += u64::from(declined);
-        if calls.len() <= MOST_CALLS_FOR_ALL_ORDERS || ruling == Some(true) {
-            ruling = agree("the whole check", check_whole(initial, calls));
+        if calls.len() <= MOST_CALLS_FOR_ALL_ORDERS || verdict == Some(true) {
+            verdict = agree("the whole check", check_whole(initial, calls));
         }
-        match ruling {
+        match verdict {
             Some(true) => self.legal += 1,
             Some(false) => self.illegal += 1,
             None => self.undecided += 1,
@@ -168,7 +169,8 @@ fn check_specialised<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<(&'stati
     let mut find =
         |certify| initial.specialised(calls, certify, &mut budget).expect("the budget is large");
     // Most checks do not request a legal order. The result must not depend on that.
-    let (bare, found) = (find(false), find(true));
+    let bare = find(false);
+    let found = find(true);
     assert_same_kind(&bare, &found, calls);
     match found {
         Finding::Declined(_) => None,
@@ -212,7 +214,8 @@ fn check_registers<S: Spec>(
         found.expect("the budget is large")
     };
     // Most checks do not request a legal order. The result must not depend on that.
-    let (bare, found) = (decide(false), decide(true));
+    let bare = decide(false);
+    let found = decide(true);
     assert_same_kind(&bare, &found, calls);
     match found {
         Finding::Declined(_) => None,
@@ -254,7 +257,7 @@ fn assert_illegal<S: Spec>(initial: &S, part: &[Call<S>], of: &[Call<S>]) {
     assert!(!legal, "{part:#?} is legal alone, and called a proof: {of:#?}");
 }
 
-/// Runs the whole check. Returns `None` if the ruling is unknown.
+/// Runs the whole check. Returns `None` if the verdict is unknown.
 fn check_whole<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<bool> {
     let limits = Limits { steps: 10 * MOST_STEPS, ..Limits::default() };
     let options = Options { limits, certify: true, ..options() };

@@ -103,7 +103,8 @@ fn build<S: Spec>(menu: &[Item<S>], chosen: &[usize], timing: &Timing) -> Option
     // The end of each worker's last call.
     let mut workers: [Option<u64>; WORKERS] = [None; WORKERS];
     for (place, &item) in chosen.iter().enumerate() {
-        let ((op, ret), (start, end)) = (menu[item].clone(), timing.spans[place]);
+        let (op, ret) = menu[item].clone();
+        let (start, end) = timing.spans[place];
         let process = match ret {
             None if (0..chosen.len()).any(|other| timing.precedes(place, other)) => return None,
             None => WORKERS + place,

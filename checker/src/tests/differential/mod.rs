@@ -95,7 +95,9 @@ fn let_touch<S: Spec>(calls: &mut [Call<S>], draw: &mut Draw) {
         let of_process = |call: &&Call<S>| call.process == calls[place].process;
         let ends = calls.iter().filter(of_process).filter_map(|call| call.answer.as_ref());
         let before = ends.map(|answer| answer.end).filter(|end| *end < calls[place].start).max();
-        if let Some(end) = before.filter(|_| draw.percent(50)) {
+        if let Some(end) = before
+            && draw.percent(50)
+        {
             calls[place].start = end;
         }
     }

@@ -37,11 +37,14 @@ impl SequentialSpec for Numbered<'_> {
 pub(super) fn stateright_says<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
     let states = RefCell::new(vec![initial.clone()]);
     let step = |state: usize, place: usize, use_answer: bool| {
-        let (mut states, call) = (states.borrow_mut(), &calls[place]);
+        let mut states = states.borrow_mut();
+        let call = &calls[place];
         let mut state = states[state].clone();
-        match call.answer.as_ref().filter(|_| use_answer) {
-            Some(answer) => state.is_valid_step(&call.op, &answer.ret).then_some(())?,
-            None => drop(state.invoke(&call.op)),
+        match &call.answer {
+            Some(answer) if use_answer => {
+                state.is_valid_step(&call.op, &answer.ret).then_some(())?
+            }
+            _ => drop(state.invoke(&call.op)),
         }
         states.push(state);
         Some(states.len() - 1)

@@ -69,7 +69,8 @@ impl VerdictCounts {
 
 #[test]
 fn all_histories_of_three_operations() {
-    let (menu, timings) = (menu(), timings());
+    let menu = menu();
+    let timings = timings();
     let mut tally = VerdictCounts::default();
     for a in &menu {
         for b in &menu {

@@ -114,7 +114,8 @@ fn all_histories_of_four_calls_agree_with_every_order() {
             let chosen = |place| number / menu.len().pow(place as u32) % menu.len();
             let calls: Vec<Call<Counter>> = (0..spans.len())
                 .map(|place| {
-                    let ((start, end), (op, ret)) = (spans[place], menu[chosen(place)]);
+                    let (start, end) = spans[place];
+                    let (op, ret) = menu[chosen(place)];
                     call(place as u64, start, end, op, ret)
                 })
                 .collect();

@@ -199,7 +199,9 @@ fn nothing() -> Lists {
 /// key, the history is split by key.
 #[test]
 fn transactions_are_checked_whole_unless_each_has_one_key() {
-    let (mut illegal, mut split, mut declined) = (0, 0, 0);
+    let mut illegal = 0;
+    let mut split = 0;
+    let mut declined = 0;
     let rounds = 10_000;
     for seed in 0..rounds {
         let draw = &mut Draw::new(seed);

@@ -140,7 +140,8 @@ fn many_holds_take_steps_in_proportion() {
     for tokens in [false, true] {
         let mut calls = Vec::new();
         for hold in 0..count {
-            let (owner, time) = (hold % 9, 4 * hold);
+            let owner = hold % 9;
+            let time = 4 * hold;
             calls.push(acquire(time, time + 1, owner, tokens.then_some(2 * hold as i64)));
             calls.push(release(time + 2, time + 3, owner));
         }

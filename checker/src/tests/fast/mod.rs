@@ -1,5 +1,5 @@
 //! Tests the fast algorithms, one module for each. The helpers here replay legal orders, recheck
-//! counterexamples, and compare rulings with the reference checkers.
+//! counterexamples, and compare verdicts with the reference checkers.
 
 mod blocks;
 mod counter;
@@ -75,7 +75,8 @@ pub(crate) fn assert_heeds_budget<S: Spec>(initial: &S, calls: &[Call<S>]) {
     let find = |limits, stop: &(dyn Fn() -> bool + Sync)| {
         initial.specialised(calls, true, &mut Budget::new(limits, stop))
     };
-    let (steps, bytes) = (calls.len() as u64, calls.len() as u64);
+    let steps = calls.len() as u64;
+    let bytes = calls.len() as u64;
     let few_steps = Limits { steps, ..Limits::default() };
     assert_eq!(find(few_steps, &|| false), Err(Halt::Steps));
     assert_eq!(find(Limits { bytes, ..Limits::default() }, &|| false), Err(Halt::Bytes));

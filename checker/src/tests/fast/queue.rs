@@ -64,7 +64,8 @@ fn family(draw: &mut Draw, operations: u64, unknown: u64) -> Family {
 #[test]
 fn small_histories_agree_with_every_order() {
     let mut draw = Draw::new(1);
-    let (mut known, mut unknown) = (VerdictCounts::default(), VerdictCounts::default());
+    let mut known = VerdictCounts::default();
+    let mut unknown = VerdictCounts::default();
     for _ in 0..20_000 {
         let operations = 2 + draw.below(6);
         let of = family(&mut draw, operations, 0);
@@ -121,7 +122,8 @@ fn all_histories_of_four_calls_agree_with_every_order() {
             let chosen = |place| number / menu.len().pow(place as u32) % menu.len();
             let calls: Vec<Call<Plain>> = (0..spans.len())
                 .map(|place| {
-                    let ((start, end), (op, ret)) = (spans[place], menu[chosen(place)].clone());
+                    let (start, end) = spans[place];
+                    let (op, ret) = menu[chosen(place)].clone();
                     call(place as u64, start, end, op, ret)
                 })
                 .collect();

@@ -43,7 +43,8 @@ fn lists_of_few_elements_are_decided() {
     for elements in [1, 5, 50] {
         let calls = list(elements, elements);
         let reads = answers(&calls, |ret| matches!(ret, Ret::Items(items) if items.len() > 100));
-        let (old, late) = (reads[reads.len() / 2 - 200], reads[reads.len() / 2]);
+        let old = reads[reads.len() / 2 - 200];
+        let late = reads[reads.len() / 2];
         assert_eq!(judge(&List(vec![]), calls.clone()).ruling, Verdict::Valid, "{elements}");
         // Test a stale read, and a read that has lost its last 101 elements.
         for loses in [false, true] {
@@ -90,7 +91,8 @@ fn assert_decided(texts: &[&str]) {
     let is_long = |ret: &string::Ret| matches!(ret, string::Ret::Value(text) if text.len() > 100);
     let reads = answers(&calls, is_long);
     // Test a stale read, and a read in which a letter is missing.
-    let (old, late) = (reads[reads.len() / 2 - 200], reads[reads.len() / 2]);
+    let old = reads[reads.len() / 2 - 200];
+    let late = reads[reads.len() / 2];
     for is_stale in [true, false] {
         let mut calls = calls.clone();
         let old = calls[old].answer.clone();
@@ -124,7 +126,8 @@ fn stale_reads_beside_writes_are_proven() {
         let is_long =
             |ret: &string::Ret| matches!(ret, string::Ret::Value(text) if text.len() > 50);
         let reads = answers(&calls, is_long);
-        let (old, late) = (reads[reads.len() / 2 - 400], reads[reads.len() / 2]);
+        let old = reads[reads.len() / 2 - 400];
+        let late = reads[reads.len() / 2];
         let old = calls[old].answer.clone();
         if let (Some(answer), Some(old)) = (&mut calls[late].answer, old) {
             answer.ret = old.ret;

@@ -133,7 +133,7 @@ fn a_violation_is_told() {
     assert_eq!(why, "finds {1, 2}, so the result would be read → {1, 2}");
 }
 
-/// If no operation reads the whole set, checking each element separately gives the same ruling as
+/// If no operation reads the whole set, checking each element separately gives the same verdict as
 /// checking the whole set.
 #[test]
 fn element_by_element_is_the_same() {
@@ -146,7 +146,7 @@ fn element_by_element_is_the_same() {
         let whole = history(&initial, family, &mut members, draw);
         let legal = is_legal(&initial, &whole);
         let split = [1, 2].map(|element| {
-            let calls: Vec<_> = whole.iter().filter_map(|call| one(call, element)).collect();
+            let calls: Vec<_> = whole.iter().filter_map(|call| on_element(call, element)).collect();
             crate::tests::is_valid(&Keyed(Member(initial.0.contains(&element))), &calls)
         });
         assert_eq!(split == [true, true], legal, "seed {seed}: {whole:#?}");
@@ -175,7 +175,7 @@ impl Source<Small> for Members {
 }
 
 /// Converts a call to a call on the element `wanted`. Returns `None` if it uses another element.
-fn one(call: &Call<Small>, wanted: u8) -> Option<Call<Keyed<Member>>> {
+fn on_element(call: &Call<Small>, wanted: u8) -> Option<Call<Keyed<Member>>> {
     let (op, element) = match call.op {
         Op::Add(element) => (member::Op::Add, element),
         Op::Remove(element) => (member::Op::Remove, element),
@@ -259,7 +259,9 @@ fn mixed(elements: u64, shares: [u64; 3]) -> impl FnMut(u64, &mut Draw) -> Op<u6
 #[test]
 fn busy_sets_are_decided() {
     let initial = Set(BTreeSet::new());
-    let (mut legal, mut illegal, mut declined) = (0, 0, 0);
+    let mut legal = 0;
+    let mut illegal = 0;
+    let mut declined = 0;
     for elements in [4, 50, 150, 1_000] {
         for (seed, shares) in (0..).zip([[40, 20, 20], [30, 30, 0], [45, 5, 45]]) {
             let clients = if seed == 1 { 10 } else { 100 };

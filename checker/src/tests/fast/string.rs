@@ -250,7 +250,8 @@ fn repeated_texts_agree_with_all_orders() {
 /// Tests reads that are illegal on their own.
 #[test]
 fn unexplained_reads_are_wrong_in_every_order() {
-    let (mut illegal, mut found) = (0, 0);
+    let mut illegal = 0;
+    let mut found = 0;
     for seed in 0..60_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { operations: 3 + draw.below(6), ..small(seed, draw) };
@@ -320,7 +321,8 @@ fn a_long_string_takes_steps_in_proportion() {
     let mut calls = Vec::new();
     let mut string = String::new();
     for number in 0..count {
-        let (text, start) = (format!("{number},"), 4 * number);
+        let text = format!("{number},");
+        let start = 4 * number;
         string.push_str(&text);
         calls.push(append(start, start + 1, &text));
         if number % 250 == 249 {
@@ -346,7 +348,8 @@ fn a_violation_is_told() {
 /// no illegal one.
 #[test]
 fn orders_of_repeated_texts_are_found() {
-    let (mut legal, mut found) = (0, 0);
+    let mut legal = 0;
+    let mut found = 0;
     for seed in 0..10_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { operations: 3 + draw.below(8), ..small(seed, draw) };

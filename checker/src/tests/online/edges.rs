@@ -123,7 +123,8 @@ impl Spec for SometimesKeyed {
 
 #[test]
 fn keys_and_none_do_not_mix() {
-    let (read, write) = (Op::Read, Op::Write(1));
+    let read = Op::Read;
+    let write = Op::Write(1);
     for [first, second] in [[read.clone(), write.clone()], [write, read]] {
         let mut it = Checker::new(SometimesKeyed(EMPTY), Limits::default());
         let invoke = |process, op| Notice::Invoke { index: process, process, time: 1, op };
@@ -196,7 +197,8 @@ fn others_go_on_when_one_key_is_undecided() {
 #[test]
 fn what_is_held_does_not_grow_with_the_history() {
     let mut it = checker();
-    let (mut most, mut process) = (Held::default(), 0);
+    let mut most = Held::default();
+    let mut process = 0;
     for round in 0..20_000_u64 {
         let value = (round % 200) as u8;
         let time = 10 * round;

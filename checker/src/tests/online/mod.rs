@@ -1,4 +1,4 @@
-//! Tests that the online checker gives the same rulings as the offline check, and never reports a
+//! Tests that the online checker gives the same verdicts as the offline check, and never reports a
 //! violation too early.
 
 mod edges;
@@ -79,7 +79,7 @@ where
     let mut known = Vec::new();
     for (place, call) in calls.iter().enumerate() {
         if seen.contains(&Event::Start(place)) {
-            let answer = call.answer.clone().filter(|_| seen.contains(&Event::End(place)));
+            let answer = if seen.contains(&Event::End(place)) { call.answer.clone() } else { None };
             known.push(Call { answer, ..call.clone() });
         }
     }
@@ -107,7 +107,8 @@ fn family(seed: u64, draw: &mut Draw, operations: u64) -> Family {
 
 #[test]
 fn every_prefix_of_small_histories_is_judged_as_every_order_judges_it() {
-    let (mut prefixes, mut illegal) = (0, 0);
+    let mut prefixes = 0;
+    let mut illegal = 0;
     for seed in 0..1_500 {
         let draw = &mut Draw::new(2_000_000 + seed);
         let calls = history(family(seed, draw, 8), draw);
@@ -134,7 +135,8 @@ fn every_prefix_of_small_histories_is_judged_as_every_order_judges_it() {
 
 #[test]
 fn larger_histories_are_judged_as_offline_and_not_too_early() {
-    let (mut illegal, mut early) = (0, 0);
+    let mut illegal = 0;
+    let mut early = 0;
     let rounds = 6_000;
     for seed in 0..rounds {
         let draw = &mut Draw::new(3_000_000 + seed);
@@ -172,7 +174,9 @@ fn on_key(key: u64, calls: Vec<Call<Plain>>) -> Vec<Call<Keyed<Plain>>> {
     let apart = |number: u64| 1_000 * key + number;
     let mut keyed = Vec::new();
     for Call { index, process, start, op, answer } in calls {
-        let (index, process, op) = (apart(index), apart(process), (Arc::clone(&name), op));
+        let index = apart(index);
+        let process = apart(process);
+        let op = (Arc::clone(&name), op);
         keyed.push(Call { index, process, start, op, answer });
     }
     keyed
@@ -213,7 +217,8 @@ fn what_did_not_happen_leaves_no_trace() {
         let plain = run_checker(&EMPTY, &calls, &order).finish();
         let mut checker = Checker::new(EMPTY, Limits::default());
         // Add writes that are open for a while and then fail.
-        let (mut time, mut failing) = (0, Vec::new());
+        let mut time = 0;
+        let mut failing = Vec::new();
         for next in order {
             let event = notice(&calls, next);
             if let Notice::Invoke { time: at, .. } | Notice::Return { time: at, .. } = &event {

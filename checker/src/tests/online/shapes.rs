@@ -39,7 +39,8 @@ impl Spec for Counter {
 /// Converts calls on a register to calls on a counter with the same times and processes. Each add
 /// adds one or two, and each read returns about as much as was added.
 fn counting(calls: &[Call<Plain>], draw: &mut Draw) -> Vec<Call<Counter>> {
-    let (mut added, mut counting) = (0, Vec::new());
+    let mut added = 0;
+    let mut counting = Vec::new();
     for Call { index, process, start, op, answer } in calls.iter().cloned() {
         let (op, ret) = match op {
             Op::Read => (Count::Read, draw.below(added + 2)),

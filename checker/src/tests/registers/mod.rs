@@ -19,34 +19,42 @@ fn anomaly(history: &[Operation], model: Model) -> Option<Anomaly> {
 /// Draws up to nine operations, with equal times, unknown outcomes and sometimes repeated values.
 fn random_history(seed: u64) -> Vec<Operation> {
     let draw = &mut Draw::new(seed);
-    let (count, keys, repeats) = (3 + draw.below(7) as u32, 1 + draw.below(2), draw.percent(25));
+    let count = 3 + draw.below(7) as u32;
+    let keys = 1 + draw.below(2);
+    let repeats = draw.percent(25);
     let mut clients = Vec::from_iter((0..2 + draw.below(3) as u32).map(|session| (session, 0)));
-    let (mut history, mut time) = (Vec::<Operation>::new(), 0);
+    let mut history = Vec::<Operation>::new();
+    let mut time = 0;
     for number in 1..=count {
         let client = draw.below(clients.len() as u64) as usize;
         let (session, free) = clients[client];
         time = (time + draw.below(3)).max(free);
         let is_write = draw.percent(if number <= count / 2 { 65 } else { 25 });
-        let end = Some(time + draw.below(4)).filter(|_| !is_write || draw.percent(85));
+        let duration = draw.below(4);
+        let is_answered = !is_write || draw.percent(85);
+        let end = is_answered.then_some(time + duration);
         clients[client] = end.map_or((4 + number, time), |end| (session, end));
-        let mut one = Operation::new(session, draw.below(keys) as u32, time, end);
-        one.write = is_write.then(|| if repeats { draw.below(3) as u32 } else { number });
-        one.is_final = !is_write && number + 3 > count && draw.percent(25);
-        history.push(one);
+        let mut operation = Operation::new(session, draw.below(keys) as u32, time, end);
+        operation.write = is_write.then(|| if repeats { draw.below(3) as u32 } else { number });
+        operation.is_final = !is_write && number + 3 > count && draw.percent(25);
+        history.push(operation);
     }
     for at in 0..history.len() {
         let known = if draw.percent(7) { &history[..] } else { &history[..at] };
-        let on_key = known.iter().filter(|one| one.key == history[at].key);
-        let mut values = Vec::from_iter(on_key.filter_map(|one| one.write));
+        let on_key = known.iter().filter(|operation| operation.key == history[at].key);
+        let mut values = Vec::from_iter(on_key.filter_map(|operation| operation.write));
         values.extend((values.is_empty() || draw.percent(50)).then_some(Operation::INITIAL));
         values.extend(draw.percent(1).then_some(99));
         let reads = history[at].write.is_none() || draw.percent(15);
         history[at].read = reads.then(|| values[draw.below(values.len() as u64) as usize]);
     }
     // Some histories get refusals, and others end in several final reads.
-    for (number, one) in (1..).zip(&mut history).filter(|(_, one)| one.write.is_none()) {
-        one.is_final |= seed % 5 == 1 && number + 2 > count;
-        one.refused = one.read.take_if(|_| seed % 5 == 2 && !one.is_final && draw.percent(40));
+    for (number, operation) in
+        (1..).zip(&mut history).filter(|(_, operation)| operation.write.is_none())
+    {
+        operation.is_final |= seed % 5 == 1 && number + 2 > count;
+        operation.refused =
+            operation.read.take_if(|_| seed % 5 == 2 && !operation.is_final && draw.percent(40));
     }
     history
 }
@@ -57,7 +65,8 @@ fn assert_is_proof(history: &[Operation], model: Model, proof: &Anomaly) {
         assert!(case.windows(2).all(|pair| pair[0].to == pair[1].from), "{proof:?}");
         assert!(proof.kind != AnomalyKind::NoOrder || case[0].from == case[case.len() - 1].to);
         for step in case {
-            let (from, to) = (history[step.from as usize], history[step.to as usize]);
+            let from = history[step.from as usize];
+            let to = history[step.to as usize];
             let is_true = match step.link {
                 Link::Session => from.session == to.session && step.from < step.to,
                 Link::RealTime => from.end < to.start,
@@ -71,9 +80,9 @@ fn assert_is_proof(history: &[Operation], model: Model, proof: &Anomaly) {
             assert!(is_true, "{step:?} in {proof:?}");
         }
     }
-    let alone = Vec::from_iter(proof.operations.iter().map(|one| history[*one as usize]));
+    let alone = Vec::from_iter(proof.operations.iter().map(|index| history[*index as usize]));
     let again = anomaly(&alone, model).unwrap_or_else(|| panic!("{model:?} {proof:?} {alone:#?}"));
-    let is_unwritten = |one: &Anomaly| one.kind == AnomalyKind::Unwritten;
+    let is_unwritten = |anomaly: &Anomaly| anomaly.kind == AnomalyKind::Unwritten;
     let lacks_write = || anomaly(history, Model::Eventual).is_some();
     assert!(
         !is_unwritten(&again) || proof.has_other_sources || lacks_write(),
@@ -96,15 +105,16 @@ fn every_model_agrees_with_its_definition() {
         };
         let (kept, broken): (Vec<Model>, Vec<Model>) = Model::ALL.iter().copied().partition(holds);
         separated.extend(kept.iter().flat_map(|kept| broken.iter().map(|broken| (*kept, *broken))));
-        let is_causal = |one: &World| {
-            !one.has_lost_write(Model::Causal)
-                && (one.is_causal_memory() || one.is_causally_convergent())
+        let is_causal = |world: &World| {
+            !world.has_lost_write(Model::Causal)
+                && (world.is_causal_memory() || world.is_causally_convergent())
         };
         assert!(kept.contains(&Model::Causal) || !worlds.iter().any(is_causal), "{seed}");
         assert!(kept.contains(&Model::Pram) || !worlds.iter().any(World::is_pipelined), "{seed}");
         assert!(broken.is_empty() || !worlds.iter().any(World::is_linearizable), "{seed}");
     }
-    for pair in Model::ALL.iter().flat_map(|one| Model::ALL.iter().map(|other| (*one, *other))) {
+    for pair in Model::ALL.iter().flat_map(|model| Model::ALL.iter().map(|other| (*model, *other)))
+    {
         assert_ne!(pair.0.implies(pair.1), separated.contains(&pair), "{pair:?}");
     }
 }
@@ -113,21 +123,28 @@ fn every_model_agrees_with_its_definition() {
 fn staleness_counts_the_writes_between_the_freshest_source_and_the_read() {
     let mut most = 0;
     for mut history in (0..3000).map(random_history) {
-        history.iter_mut().for_each(|one| one.read = one.read.filter(|_| one.write.is_none()));
+        for operation in &mut history {
+            if operation.write.is_some() {
+                operation.read = None;
+            }
+        }
         let expected = (0..).zip(&history).filter_map(|(at, read)| {
-            let writes = history.iter().filter(|one| one.key == read.key && one.write.is_some());
+            let writes = history
+                .iter()
+                .filter(|operation| operation.key == read.key && operation.write.is_some());
             let sources =
-                writes.clone().filter(|one| one.write == read.read && one.start <= read.end);
-            let since = sources.map(|one| one.end).max();
+                writes.clone().filter(|write| write.write == read.read && write.start <= read.end);
+            let since = sources.map(|write| write.end).max();
             since.or((read.read == Some(Operation::INITIAL)).then_some(0))?;
-            let missed = writes.filter(|one| since < Some(one.start) && one.end < read.start);
-            Some((at, missed.clone().map(|one| one.end).min()?, missed.count() as u32))
+            let missed = writes.filter(|write| since < Some(write.start) && write.end < read.start);
+            Some((at, missed.clone().map(|write| write.end).min()?, missed.count() as u32))
         });
         let stale = stale_reads(&history);
-        let found =
-            stale.iter().map(|one| (one.read, history[one.missed as usize].end, one.versions));
+        let found = stale
+            .iter()
+            .map(|stale| (stale.read, history[stale.missed as usize].end, stale.versions));
         assert_eq!(Vec::from_iter(found), Vec::from_iter(expected), "{history:#?}");
-        most = stale.iter().map(|one| one.versions).fold(most, u32::max);
+        most = stale.iter().map(|stale| stale.versions).fold(most, u32::max);
     }
     assert!(most > 2);
 }
@@ -139,10 +156,14 @@ fn simulated(
     keys: usize,
     seed: u64,
 ) -> Vec<Operation> {
-    let convert = |one: store::Record| {
-        let new =
-            Operation::new(one.process, one.key, one.start, (!one.is_unknown).then_some(one.end));
-        if one.is_write { new.writing(one.value) } else { new.reading(one.value) }
+    let convert = |record: store::Record| {
+        let new = Operation::new(
+            record.process,
+            record.key,
+            record.start,
+            (!record.is_unknown).then_some(record.end),
+        );
+        if record.is_write { new.writing(record.value) } else { new.reading(record.value) }
     };
     store::simulate(design, count, clients, keys, seed).into_iter().map(convert).collect()
 }
@@ -159,8 +180,8 @@ fn each_simulated_store_keeps_its_model_and_no_stronger_one() {
     ];
     for ((design, name), (broken, keys)) in DESIGNS.into_iter().zip(broken) {
         for seed in 0..3 {
-            let (history, own) =
-                (simulated(design, 20_000, 9, keys, seed), Model::from_name(name).unwrap());
+            let history = simulated(design, 20_000, 9, keys, seed);
+            let own = Model::from_name(name).unwrap();
             for model in Model::ALL.iter().filter(|model| own.implies(**model)) {
                 assert_eq!(anomaly(&history, *model), None, "{design:?} {model:?} {seed}");
             }
@@ -193,15 +214,20 @@ fn an_early_wrong_guess_does_not_stall_the_search_for_a_sequential_order() {
 fn ambiguous_forms(history: &[Operation]) -> [Vec<Operation>; 3] {
     let mapped = |new: fn(u32) -> u32| {
         let mut all = history.to_vec();
-        let values = all.iter_mut().flat_map(|one| [&mut one.read, &mut one.write]).flatten();
+        let values = all
+            .iter_mut()
+            .flat_map(|operation| [&mut operation.read, &mut operation.write])
+            .flatten();
         values.for_each(|value| *value = new(*value));
         all
     };
-    let (mut refusals, mut written) = (history.to_vec(), BTreeMap::new());
-    for one in &mut refusals {
-        written.extend(one.write.map(|value| (one.key, value)));
-        let last = written.get(&one.key).copied().unwrap_or(Operation::INITIAL);
-        one.refused = one.read.take_if(|read| *read != last && one.start % 2 == 0).map(|_| last);
+    let mut refusals = history.to_vec();
+    let mut written = BTreeMap::new();
+    for operation in &mut refusals {
+        written.extend(operation.write.map(|value| (operation.key, value)));
+        let last = written.get(&operation.key).copied().unwrap_or(Operation::INITIAL);
+        operation.refused =
+            operation.read.take_if(|read| *read != last && operation.start % 2 == 0).map(|_| last);
     }
     [mapped(|value| if value % 5 == 0 { 0 } else { value }), refusals, mapped(|value| value % 20)]
 }
@@ -233,7 +259,8 @@ fn one_wrong_read_is_found_among_thousands_of_candidates() {
     let pair = |n: u32| [at(2 * n).writing(n % 3), at(2 * n + 1).reading(n % 3)];
     let mut history = Vec::from_iter((0..5000).flat_map(pair));
     for (read, refused) in [(Some(1), None), (None, Some(0))] {
-        (history[9001].read, history[9001].refused) = (read, refused);
+        history[9001].read = read;
+        history[9001].refused = refused;
         for model in Model::ALL.iter().filter(|model| model.implies(Model::ReadYourWrites)) {
             let proof = anomaly(&history, *model).unwrap();
             assert!(proof.operations.contains(&9001) && proof.operations.len() < 9, "{proof:?}");

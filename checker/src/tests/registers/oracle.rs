@@ -40,9 +40,10 @@ pub(super) fn worlds(history: &[Operation]) -> Vec<World> {
             let Some(read) = world.iter().position(|event| event.at == at) else {
                 return vec![world];
             };
-            let is_source =
-                |one: &Event| one.is_write && fits(one.at) && (is_timely(one.at) || !any_timely);
-            let sources = (0..world.len()).filter(|one| is_source(&world[*one])).map(Some);
+            let is_source = |event: &Event| {
+                event.is_write && fits(event.at) && (is_timely(event.at) || !any_timely)
+            };
+            let sources = (0..world.len()).filter(|index| is_source(&world[*index])).map(Some);
             let with = |source| {
                 let mut world = world.clone();
                 world[read].source = source;
@@ -53,7 +54,7 @@ pub(super) fn worlds(history: &[Operation]) -> Vec<World> {
         worlds = worlds.into_iter().flat_map(choices).collect();
     }
     let is_acyclic =
-        |world: &World| world.causality().iter().enumerate().all(|(one, row)| !row[one]);
+        |world: &World| world.causality().iter().enumerate().all(|(index, row)| !row[index]);
     worlds.into_iter().map(World).filter(is_acyclic).collect()
 }
 
@@ -73,11 +74,11 @@ fn has_order(
 
 impl World {
     fn all(&self, wanted: impl Fn(&Event) -> bool) -> Vec<usize> {
-        (0..self.0.len()).filter(|one| wanted(&self.0[*one])).collect()
+        (0..self.0.len()).filter(|index| wanted(&self.0[*index])).collect()
     }
 
     fn writes_of(&self, read: usize) -> Vec<usize> {
-        self.all(|one| one.is_write && one.of.key == self.0[read].of.key)
+        self.all(|event| event.is_write && event.of.key == self.0[read].of.key)
     }
 
     fn session_order(&self, a: usize, b: usize) -> bool {
@@ -122,7 +123,7 @@ impl World {
         has_order(&[], events, &|order, next, rest| {
             let event = &self.0[next];
             let is_write =
-                |one: &usize| self.0[*one].is_write && self.0[*one].of.key == event.of.key;
+                |index: &usize| self.0[*index].is_write && self.0[*index].of.key == event.of.key;
             let is_legal = match event.is_write {
                 true => !is_atomic || event.of.read.is_none() || order.last() == Some(&(next - 1)),
                 false => order.iter().copied().rfind(is_write) == event.source,
@@ -133,7 +134,8 @@ impl World {
 
     /// Returns whether each session has a legal order of its reads and all writes that keeps `before`.
     fn has_views(&self, before: impl Fn(usize, usize) -> bool) -> bool {
-        let view = |of: &Event| self.all(|one| one.is_write || one.of.session == of.of.session);
+        let view =
+            |of: &Event| self.all(|event| event.is_write || event.of.session == of.of.session);
         self.0.iter().all(|of| self.is_serial(&view(of), false, &before))
     }
 
@@ -153,8 +155,8 @@ impl World {
         let causality = self.causality();
         let before = |a: usize, b: usize| causality[a][b];
         self.is_arbitrated(
-            &self.all(|one| !one.is_write),
-            &self.all(|one| one.is_write),
+            &self.all(|event| !event.is_write),
+            &self.all(|event| event.is_write),
             before,
             before,
         )
@@ -193,22 +195,24 @@ impl World {
             };
             self.0[a].is_write && self.0[b].is_write && follows
         });
-        let writes = self.all(|one| one.is_write);
+        let writes = self.all(|event| event.is_write);
         let shown = |write: usize, to: usize| {
             self.had_read(write, to) || is_combined && self.session_order(write, to)
         };
-        let implied =
-            |write: usize, to| writes.iter().any(|one| depends[write][*one] && shown(*one, to));
+        let implied = |write: usize, to| {
+            writes.iter().any(|later| depends[write][*later] && shown(*later, to))
+        };
         let seen = |write, to| shown(write, to) || implied(write, to);
-        self.all(|one| !one.is_write).into_iter().all(|read| {
-            let (Event { of, source, .. }, on_key) = (self.0[read], self.writes_of(read));
+        self.all(|event| !event.is_write).into_iter().all(|read| {
+            let Event { of, source, .. } = self.0[read];
+            let on_key = self.writes_of(read);
             if matches!(model, MonotonicWrites | WritesFollowReads) {
                 return !on_key.iter().any(|&write| match source {
                     Some(source) => depends[source][write] && seen(write, read),
                     None => implied(write, read),
                 });
             }
-            let is_own = |one: &Event| (one.of.session, one.of.key) == (of.session, of.key);
+            let is_own = |event: &Event| (event.of.session, event.of.key) == (of.session, of.key);
             let before = |a: usize, b: usize| {
                 let replaces = is_combined || model == ReadYourWrites && self.precedes(a, b);
                 depends[a][b] || replaces && is_own(&self.0[b]) && seen(a, b)
@@ -218,7 +222,7 @@ impl World {
                 _ => seen(write, read),
             };
             self.is_arbitrated(
-                &self.all(|one| is_own(one) && !one.is_write),
+                &self.all(|event| is_own(event) && !event.is_write),
                 &on_key,
                 before,
                 is_visible,
@@ -229,9 +233,9 @@ impl World {
     /// Returns whether all final reads of some key show values that one earlier write replaced.
     pub(super) fn has_lost_write(&self, model: Model) -> bool {
         let causality = self.causality();
-        self.all(|one| one.is_write).into_iter().any(|write| {
-            let reads = self.all(|one| one.of.is_final && one.of.key == self.0[write].of.key);
-            let readers = self.all(|one| one.source == Some(write) && model != Model::Causal);
+        self.all(|event| event.is_write).into_iter().any(|write| {
+            let reads = self.all(|event| event.of.is_final && event.of.key == self.0[write].of.key);
+            let readers = self.all(|event| event.source == Some(write) && model != Model::Causal);
             let is_older = |source: usize| {
                 let follows = |to: &usize| {
                     let is_ordered =
@@ -241,7 +245,8 @@ impl World {
                 source != write && readers.iter().chain([&write]).any(follows)
             };
             let misses = |read: &usize| {
-                let first = reads.iter().find(|one| self.0[**one].of.read == self.0[*read].of.read);
+                let first =
+                    reads.iter().find(|other| self.0[**other].of.read == self.0[*read].of.read);
                 self.real_time(write, *read) && self.0[*first.unwrap()].source.is_none_or(is_older)
             };
             !reads.is_empty() && reads.iter().all(misses)
@@ -260,21 +265,23 @@ impl World {
                 !self.has_lost_write(model) && self.is_serial(&self.all(|_| true), true, before)
             }
             // Lamport (1986): the value of a last write before the read, or of an overlapping one.
-            Model::ReadAfterWrite => self.all(|one| !one.is_write).into_iter().all(|read| {
+            Model::ReadAfterWrite => self.all(|event| !event.is_write).into_iter().all(|read| {
                 let source = self.0[read].source;
                 let is_between = |write| {
-                    self.precedes(write, read) && source.is_none_or(|one| self.precedes(one, write))
+                    self.precedes(write, read)
+                        && source.is_none_or(|source| self.precedes(source, write))
                 };
                 let is_premature = source.is_some_and(|source| self.precedes(read, source));
                 !is_premature && !self.writes_of(read).into_iter().any(is_between)
             }),
             // Burckhardt (2014): any two final reads fit one order of the writes.
             Model::Eventual => {
-                let reads = self.all(|one| one.of.is_final);
+                let reads = self.all(|event| event.of.is_final);
                 reads.iter().flat_map(|a| reads.iter().map(|b| [*a, *b])).all(|[a, b]| {
                     let is_visible = |write, read| self.real_time(write, read);
-                    let is_open =
-                        |read: usize| self.0[read].source.is_some_and(|one| !is_visible(one, read));
+                    let is_open = |read: usize| {
+                        self.0[read].source.is_some_and(|source| !is_visible(source, read))
+                    };
                     let is_excused = is_open(a)
                         || is_open(b)
                         || a != b && self.0[a].of.read == self.0[b].of.read;

@@ -103,7 +103,8 @@ impl Finding {
             Reason::Process => Kind::Process,
             Reason::RealTime => Kind::RealTime,
         }));
-        let is_partial = cases.len() == 1 && bases.iter().any(|one| matches!(one, Basis::Supposed));
+        let is_partial =
+            cases.len() == 1 && bases.iter().any(|basis| matches!(basis, Basis::Supposed));
         let kind =
             if is_partial { AnomalyKind::CyclicVersions } else { AnomalyKind::of_cycle(&kinds) };
         transactions.extend(steps.iter().map(|step| step.from));

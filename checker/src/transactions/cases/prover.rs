@@ -50,8 +50,9 @@ pub(super) fn cycles(
         budget,
     };
     let found = prover.refute(open)?;
-    Ok(found
-        .map(|found| found.cycles.iter().rev().map(|one| prover.cycles[*one].clone()).collect()))
+    Ok(found.map(|found| {
+        found.cycles.iter().rev().map(|cycle| prover.cycles[*cycle].clone()).collect()
+    }))
 }
 
 /// Cycles that rule out an order of two writes, or all orders.
@@ -97,7 +98,8 @@ impl Prover<'_, '_> {
             if let Some(found) = self.cheapest_cycle()? {
                 return Ok(Some(found));
             }
-            let (mut forced, mut rest) = (Vec::new(), Vec::new());
+            let mut forced = Vec::new();
+            let mut rest = Vec::new();
             for order in open {
                 let against = [self.against(order)?, self.against(order.reversed())?];
                 match against.into_iter().flatten().min_by_key(|closing| closing.cost) {
@@ -197,8 +199,9 @@ impl Prover<'_, '_> {
     /// Returns the cost of the cheapest forbidden cycle that an edge closes.
     fn way_back(&mut self, (from, to): (u32, u32), kind: Kind) -> Result<Option<u32>, Halt> {
         self.budget.spend(1)?;
-        let (graph, premises, is_overwrite) =
-            (&self.graph, &self.premises, kind == Kind::Overwrite);
+        let graph = &self.graph;
+        let premises = &self.premises;
+        let is_overwrite = kind == Kind::Overwrite;
         let cost = |number: u32, edge: &Edge| {
             let is_used = match self.isolation {
                 Isolation::Snapshot | Isolation::Serializable => true,

@@ -232,7 +232,8 @@ impl Graph {
             if let (Some((from, kind, key)), Some(to)) = (open, self.place(edge.to))
                 && from != to
             {
-                let (from, to) = (self.transactions[from as usize], self.transactions[to as usize]);
+                let from = self.transactions[from as usize];
+                let to = self.transactions[to as usize];
                 links.push(Link { from, to, kind, key });
             }
         }

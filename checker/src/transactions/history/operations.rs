@@ -64,7 +64,9 @@ impl Operations<'_> {
             return self;
         }
         let (known, bytes) = texts[key as usize].shared_with(text);
-        let (mut rest, mut ends, mut end) = (Vec::new(), Vec::new(), bytes);
+        let mut rest = Vec::new();
+        let mut ends = Vec::new();
+        let mut end = bytes;
         while let Some((value, length)) = next(&text[end..]) {
             end += length;
             rest.push(value);

@@ -16,10 +16,10 @@ impl Evidence for Component<'_> {
         let Dependencies { history, versions, .. } = *self.dependencies;
         let accesses = self.accesses(&transactions);
         let mut graph = certain::with_reads(history, &transactions, Some(&accesses), level);
-        for (from, one) in (0..).zip(&transactions) {
-            for (to, other) in (0..).zip(&transactions).filter(|(to, _)| *to != from) {
+        for (from, from_txn) in (0..).zip(&transactions) {
+            for (to, to_txn) in (0..).zip(&transactions).filter(|(to, _)| *to != from) {
                 for kind in [Kind::Write, Kind::Overwrite] {
-                    if let Some(link) = dependency(history, versions, *one, *other, kind) {
+                    if let Some(link) = dependency(history, versions, *from_txn, *to_txn, kind) {
                         graph.connect(from, to, kind, link.key);
                     }
                 }
@@ -41,8 +41,10 @@ impl Evidence for Component<'_> {
 
     fn witness(&self, txn: TxnId) -> Option<TxnId> {
         let Dependencies { history, versions, .. } = *self.dependencies;
-        let mut ops =
-            history.ops_of(txn).filter(|_| history.outcome[txn as usize] == Outcome::Info);
+        if history.outcome[txn as usize] != Outcome::Info {
+            return None;
+        }
+        let mut ops = history.ops_of(txn);
         ops.find_map(|(place, op)| versions.witness(op.key(), versions.of_op[place]))
     }
 
@@ -60,6 +62,14 @@ impl Component<'_> {
     }
 }
 
+/// A read or an append, with the version of the list that it saw or made.
+#[derive(Clone, Copy)]
+struct ListAccess {
+    version: u32,
+    /// The value of an append, or the length of a read.
+    data: u32,
+}
+
 /// Returns the operations that cause a dependency. If these operations do not show their order,
 /// also returns a read that does.
 fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option<TxnId>) {
@@ -72,28 +82,32 @@ fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option
     let accesses = |txn, is_write| {
         let ops = history.ops_of(txn);
         ops.filter(move |(_, op)| op.key() == key && op.is_write() == is_write)
-            .map(|(place, op)| (versions.of_op[place], op.data))
+            .map(|(place, op)| ListAccess { version: versions.of_op[place], data: op.data })
     };
     if kind == Kind::Read {
-        let read = accesses(to, false).find(|read| versions.writer[read.0 as usize] == from);
-        let written = accesses(from, true).find(|write| Some(write.0) == read.map(|read| read.0));
-        return (Reason::Read { key, value: written.map_or(0, |write| write.1) }, None);
+        let read = accesses(to, false).find(|read| versions.writer[read.version as usize] == from);
+        let seen = read.map(|read| read.version);
+        let written = accesses(from, true).find(|write| Some(write.version) == seen);
+        return (Reason::Read { key, value: written.map_or(0, |write| write.data) }, None);
     }
     // Report the closest pair of operations that is in the right order, or may be.
     let tail = versions.tail_version(key);
     let pairs = accesses(from, kind == Kind::Write)
         .flat_map(|first| accesses(to, true).map(move |second| (first, second)))
-        .filter(|(first, second)| first.0 < second.0 || (first.0, second.0) == (tail, tail));
+        .filter(|(first, second)| {
+            let are_both_unread = first.version == tail && second.version == tail;
+            first.version < second.version || are_both_unread
+        });
     let Some((first, second)) =
-        pairs.min_by_key(|(first, second)| (first.0 == tail, second.0 - first.0))
+        pairs.min_by_key(|(first, second)| (first.version == tail, second.version - first.version))
     else {
         return (Reason::Process, None);
     };
     if kind == Kind::Overwrite {
-        let read = history.longest[key as usize][..first.1 as usize].to_vec();
-        return (Reason::Overwrite { key, read, written: second.1 }, None);
+        let read = history.longest[key as usize][..first.data as usize].to_vec();
+        return (Reason::Overwrite { key, read, written: second.data }, None);
     }
-    let shown = second.0.min(tail - 1);
-    let reason = Reason::Write { key, earlier: first.1, later: second.1 };
+    let shown = second.version.min(tail - 1);
+    let reason = Reason::Write { key, earlier: first.data, later: second.data };
     (reason, versions.witness(key, shown))
 }

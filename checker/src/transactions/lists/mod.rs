@@ -164,10 +164,10 @@ impl<'a> Component<'a> {
         }
         let accesses = self.accesses(&graph.transactions);
         if level.isolation() == Isolation::Snapshot
-            && let Some((one, other, key)) = accesses.lost_update()
+            && let Some((txn, other, key)) = accesses.lost_update()
         {
-            let [one, other] = [one, other].map(|place| graph.transactions[place as usize]);
-            return Ok(Some(Self::lost_update(one, other, key).into()));
+            let [txn, other] = [txn, other].map(|place| graph.transactions[place as usize]);
+            return Ok(Some(Self::lost_update(txn, other, key).into()));
         }
         let ranks = graph.by_vertex(|place| place);
         let Some(mut solver) = Solver::new(graph, &accesses, visibility, &ranks, budget) else {
@@ -228,13 +228,13 @@ impl<'a> Component<'a> {
         accesses
     }
 
-    fn lost_update(one: TxnId, other: TxnId, key: KeyId) -> Anomaly {
-        let transactions = sorted(vec![one, other]);
+    fn lost_update(txn: TxnId, other: TxnId, key: KeyId) -> Anomaly {
+        let transactions = sorted(vec![txn, other]);
         Anomaly {
             kind: AnomalyKind::LostUpdate,
             rules_out: Level::SnapshotIsolation,
             transactions,
-            proof: Proof::Access { txn: one, key, value: None, other: Some(other) },
+            proof: Proof::Access { txn, key, value: None, other: Some(other) },
         }
     }
 }

@@ -66,10 +66,8 @@ impl ListReads<'_> {
     /// Returns the versions at which a value occurs first and last in the longest list of a key.
     fn versions_of(&self, key: KeyId, value: ValueId) -> Option<(u32, u32)> {
         let mut longest = self.history.longest[key as usize].iter();
-        let (first, last) = (
-            longest.clone().position(|other| *other == value)?,
-            longest.rposition(|other| *other == value)?,
-        );
+        let first = longest.clone().position(|other| *other == value)?;
+        let last = longest.rposition(|other| *other == value)?;
         let version = |place| self.versions.first[key as usize] + place as u32 + 1;
         Some((version(first), version(last)))
     }
@@ -139,7 +137,8 @@ impl ListReads<'_> {
                 if op.is_write() {
                     seen.written = version;
                 } else {
-                    (seen.read, seen.base) = (version, version);
+                    seen.read = version;
+                    seen.base = version;
                 }
                 seen.version = version;
             }
@@ -150,7 +149,8 @@ impl ListReads<'_> {
         if version != seen.version || seen.has_gap {
             // The proof needs another transaction that wrote between the two versions. Without that
             // write, the versions may be equal.
-            let (low, high) = (seen.base.min(seen.version), seen.base.max(seen.version));
+            let low = seen.base.min(seen.version);
+            let high = seen.base.max(seen.version);
             let between = version.min(low)..=version.max(high);
             let mut writers = between.filter_map(|version| self.versions.any_writer(version));
             let foreign = writers.rfind(|writer| *writer != seen.txn);
@@ -192,7 +192,7 @@ impl ListReads<'_> {
     fn check_odd_reads(&mut self) {
         for OddRead { txn, key, list, .. } in &self.history.odd_reads {
             let longest = &self.history.longest[*key as usize];
-            let Some(place) = list.iter().zip(longest).position(|(one, other)| one != other) else {
+            let Some(place) = list.iter().zip(longest).position(|(a, b)| a != b) else {
                 continue;
             };
             let writer = |value| self.versions.odd_writer(*key, value);

@@ -14,7 +14,8 @@ const LONGEST: usize = 1_000;
 /// Returns the cycle with paths replaced by single dependencies. The result violates the same level:
 /// it gains no `rw` edge, and no `rw` edges become adjacent.
 pub(super) fn shortened(history: &History, versions: &Versions, cycle: &[Link]) -> Vec<Link> {
-    let (mut short, mut place) = (Vec::new(), 0);
+    let mut short = Vec::new();
+    let mut place = 0;
     while let Some(link) = cycle.get(place) {
         let ends = place + 1..cycle.len().min(place + LONGEST);
         let found = ends.rev().filter(|last| cycle[*last].to != link.from).find_map(|last| {

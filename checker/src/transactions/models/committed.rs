@@ -87,10 +87,12 @@ impl<'a> Committed<'a> {
         writers: &'a Writers,
         transactions: Vec<TxnId>,
     ) -> Self {
-        let (mut ops, mut starts) = (Vec::new(), vec![0]);
+        let mut ops = Vec::new();
+        let mut starts = vec![0];
         for (place, txn) in (0..).zip(&transactions) {
             ops.extend(history.ops_of(*txn).filter_map(|(index, op)| {
-                let (key, is_write) = (op.key(), op.is_write());
+                let key = op.key();
+                let is_write = op.is_write();
                 let find = |writer| match writer {
                     NONE => Some(INITIAL),
                     _ if writer == *txn => None,

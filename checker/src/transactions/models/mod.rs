@@ -48,7 +48,7 @@ pub struct ModelReport {
     pub anomalies: Vec<Anomaly>,
     /// Explains the anomalies.
     pub cases: Cases,
-    /// For an unknown ruling, the reason.
+    /// For an unknown verdict, the reason.
     pub undecided: Option<Undecided>,
 }
 
@@ -78,12 +78,12 @@ pub fn check_model(
             Err(halt) => undecided = Some(Undecided::Halted(halt)),
         }
     }
-    let (ruling, undecided) = match undecided {
+    let (verdict, undecided) = match undecided {
         _ if !anomalies.is_empty() => (Verdict::Invalid, None),
         Some(_) => (Verdict::Unknown, undecided),
         None => (Verdict::Valid, None),
     };
-    ModelReport { ruling, anomalies, cases, undecided }
+    ModelReport { ruling: verdict, anomalies, cases, undecided }
 }
 
 /// Looks for a violation in the keys whose reads can be matched to writes. Sets `undecided` if there are other keys.

@@ -72,13 +72,16 @@ pub(super) fn prove(
         Case::from_iter(cycle.iter().map(|hop| (step(part, *hop), basis(part, *hop))))
     };
     let premises = best.cycle.iter().filter_map(|hop| part.premise(*hop)).count();
-    let (is_shown, mut cases) = (premises == 0, vec![case(&best.cycle)]);
+    let is_shown = premises == 0;
+    let mut cases = vec![case(&best.cycle)];
     if premises == best.opposites.len() {
         // A single read is given as the basis of its step instead.
         cases.extend(best.opposites.iter().filter(|cycle| cycle.len() > 2).map(case));
     }
     let mut members = BTreeSet::from_iter(cases.iter().flatten().map(|(step, _)| step.from));
-    members.extend(best.support.iter().filter(|_| !is_shown));
+    if !is_shown {
+        members.extend(best.support.iter());
+    }
     let members = Committed::new(all.history, all.writers, Vec::from_iter(members));
     let is_ordered = |key| {
         !is_shown
@@ -151,7 +154,9 @@ fn with_witnesses(members: &Committed<'_>, is_ordered: impl Fn(KeyId) -> bool) -
                     !op.is_write() && op.key() == key && versions.of_op[index] >= version
                 });
                 drop(ops);
-                all.extend(versions.witness(key, version).filter(|_| !is_shown));
+                if !is_shown {
+                    all.extend(versions.witness(key, version));
+                }
             }
         }
     }

@@ -84,7 +84,8 @@ impl Search<'_> {
     ) -> Result<Option<Refutation>, Halt> {
         loop {
             self.pending.extend(violators(&mut self.view, rule, budget)?);
-            let (is_solved, edges) = (self.pending.is_empty(), self.edges());
+            let is_solved = self.pending.is_empty();
+            let edges = self.edges();
             while let Some(reader) = self.pending.pop_first() {
                 for read in self.committed.reads(reader) {
                     if let Some(cycle) = self.view.cycle(reader, read, rule, budget)?
@@ -111,7 +112,8 @@ impl Search<'_> {
         can_assume: bool,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Refutation>, Halt> {
-        let (mut reason, mut open) = (Reason::default(), Vec::<Hop>::new());
+        let mut reason = Reason::default();
+        let mut open = Vec::<Hop>::new();
         for hop in cycle {
             let writer = if let Cause::Miss(read) = hop.cause { read.writer } else { hop.to };
             let ids =
@@ -148,7 +150,9 @@ impl Search<'_> {
         self.pending.insert(cycle[0].from);
         let moved = self.view.add(path, budget)?;
         // A deduction cannot be wrong, so what it moves can wait for the next sweep.
-        self.pending.extend(moved.into_iter().filter(|_| can_assume));
+        if can_assume {
+            self.pending.extend(moved);
+        }
         Ok(None)
     }
 

@@ -23,7 +23,9 @@ pub(super) fn violators(
     rule: Isolation,
     budget: &mut Budget<'_>,
 ) -> Result<Vec<u32>, Halt> {
-    let (committed, mut found, mut stale) = (view.committed, Vec::new(), Vec::new());
+    let committed = view.committed;
+    let mut found = Vec::new();
+    let mut stale = Vec::new();
     for reader in committed.places() {
         for read in committed.reads(reader) {
             budget.spend(1)?;
@@ -42,13 +44,13 @@ pub(super) fn violators(
     let mut edges = Vec::from_iter(hops.map(|hop| (position(hop.to), position(hop.from))));
     edges.sort_unstable();
     // The latest reader of each version comes last.
-    stale.sort_unstable_by_key(|one| (one.first, one.read.key, position(one.reader)));
-    let versions = Vec::from_iter(
-        stale.chunk_by(|one, other| (one.first, one.read.key) == (other.first, other.read.key)),
-    );
+    stale.sort_unstable_by_key(|stale| (stale.first, stale.read.key, position(stale.reader)));
+    let versions =
+        Vec::from_iter(stale.chunk_by(|a, b| (a.first, a.read.key) == (b.first, b.read.key)));
     let mut bits = vec![0_u128; committed.transactions.len() + 1];
     for batch in versions.chunks(u128::BITS as usize) {
-        let (start, mut end) = (batch[0][0].first as usize, 0);
+        let start = batch[0][0].first as usize;
+        let mut end = 0;
         for (bit, reads) in batch.iter().enumerate() {
             let StaleRead { reader, read, .. } = reads[reads.len() - 1];
             let newer = view.between(read.key, read.writer, reader);

@@ -33,7 +33,8 @@ impl<'a> View<'a> {
     /// Orders the commits by the known dependencies, and otherwise by the ends of the transactions.
     pub(super) fn new(committed: &'a Committed<'a>) -> Self {
         let mut writers = Table::<KeyId, Vec<u32>>::default();
-        let (mut readers, mut hops) = (Table::<_, Vec<_>>::default(), Vec::new());
+        let mut readers = Table::<_, Vec<_>>::default();
+        let mut hops = Vec::new();
         for place in committed.places() {
             for write in committed.writes(place) {
                 writers.entry(write.key).or_default().push(place);
@@ -89,8 +90,8 @@ impl<'a> View<'a> {
         let position = |place: &u32| self.order.position[*place as usize];
         for write in writes {
             let writers = self.writers.entry(write.key).or_default();
-            let [start, end] =
-                [first, last + 1].map(|limit| writers.partition_point(|one| position(one) < limit));
+            let [start, end] = [first, last + 1]
+                .map(|limit| writers.partition_point(|writer| position(writer) < limit));
             writers[start..end].sort_by_key(position);
             budget.spend((end - start) as u64)?;
         }
@@ -104,8 +105,9 @@ impl<'a> View<'a> {
     /// Returns the writers of a key that committed between two transactions.
     pub(super) fn between(&self, key: KeyId, after: u32, before: u32) -> &[u32] {
         let writers = self.writers.get(&key).map_or(&[][..], Vec::as_slice);
-        let writers = &writers[..writers.partition_point(|one| self.order.is_before(*one, before))];
-        &writers[writers.partition_point(|one| self.position(*one) <= self.position(after))..]
+        let writers =
+            &writers[..writers.partition_point(|writer| self.order.is_before(*writer, before))];
+        &writers[writers.partition_point(|writer| self.position(*writer) <= self.position(after))..]
     }
 
     /// Returns a forbidden cycle that begins with a read, if that read misses a visible write.
@@ -144,7 +146,10 @@ impl<'a> View<'a> {
         let before = |to| Hop { from: first, to, cause: Cause::Commit };
         if self.follows_dependencies(reader, rule) {
             let writer = self.find_writer(visible.into(), read.key, first, rule.closure, budget)?;
-            let hop = |place: u32| Some(self.visits[place as usize].filter(|_| place != reader)?.1);
+            let hop = |place: u32| match self.visits[place as usize] {
+                Some((_, hop)) if place != reader => Some(hop),
+                _ => None,
+            };
             return Ok(writer
                 .map(|writer| std::iter::successors(hop(writer), |last| hop(last.to)).collect()));
         }
@@ -196,7 +201,7 @@ impl<'a> View<'a> {
                 hop.from = writers
                     .iter()
                     .copied()
-                    .rfind(|one| self.committed.write(*one, key).is_some())
+                    .rfind(|writer| self.committed.write(*writer, key).is_some())
                     .unwrap_or(INITIAL);
             }
             hops.push(hop);

@@ -32,7 +32,8 @@ pub(super) fn check(registers: &Registers<'_>, findings: &mut Findings, budget: 
     let steps = STEPS + STEPS_PER_OPERATION * registers.history.ops.len() as u64;
     attempts.decide(findings, steps, budget);
     // The weakest violated levels name the anomalies.
-    let (levels, steps) = (findings.levels_to_check(), steps / NAMING_DIVISOR);
+    let levels = findings.levels_to_check();
+    let steps = steps / NAMING_DIVISOR;
     for level in attempts.shortcuts() {
         let is_new = attempts.halted.iter().all(|(halted, _)| *halted != level);
         if is_new && attempts.is_useful(level, &levels, findings) {
@@ -55,7 +56,8 @@ struct Attempts<'a> {
 impl Attempts<'_> {
     /// Tries levels until the requested levels are decided, or the budget is spent.
     fn decide(&mut self, findings: &Findings, mut steps: u64, budget: &mut Budget<'_>) {
-        let (strict, asked) = (Level::StrictSerializable, findings.asked());
+        let strict = Level::StrictSerializable;
+        let asked = findings.asked();
         let is_strict = asked.first() == Some(&strict);
         let needs_search = findings.strongest().0 > Isolation::ReadCommitted;
         // Most histories satisfy the strongest level, which implies all others.

@@ -41,7 +41,8 @@ pub(super) fn decide(
 /// Estimates the position of each vertex from the order of the processes in `graph`. Returns `None`
 /// if the graph has a cycle or too many processes, or if memory is short.
 pub(super) fn guess_ranks(graph: &Graph, budget: &mut Budget<'_>) -> Option<Vec<u32>> {
-    let (clocks, sorted) = (Clocks::new(graph), graph.sort(|_| 0));
+    let clocks = Clocks::new(graph);
+    let sorted = graph.sort(|_| 0);
     let is_tracked =
         sorted.len() == graph.len() && sorted.iter().all(|vertex| clocks.spot(*vertex).is_some());
     let bytes = 4 * graph.len() * clocks.width();
@@ -109,6 +110,24 @@ struct Key {
 }
 
 impl Key {
+    /// Groups versions by the process that wrote them, for the field `processes`.
+    fn by_process(versions: &[Version], clocks: &Clocks) -> Vec<(usize, Vec<(u32, u32)>)> {
+        let mut commits = Vec::new();
+        for (index, version) in (0_u32..).zip(versions) {
+            if let Some((process, number)) = clocks.spot(version.writer) {
+                commits.push((process, number, index));
+            }
+        }
+        commits.sort_unstable();
+        let mut processes = Vec::new();
+        for of_process in commits.chunk_by(|(a, ..), (b, ..)| a == b) {
+            let (process, ..) = of_process[0];
+            let written = of_process.iter().map(|&(_, number, index)| (number, index)).collect();
+            processes.push((process, written));
+        }
+        processes
+    }
+
     fn all(graph: &Graph, accesses: &Accesses, clocks: &Clocks) -> Vec<Self> {
         let keys = accesses.by_key().into_iter().map(|of_key| {
             let writers = of_key.accesses.iter().filter(|(_, read)| read.is_none());
@@ -118,26 +137,21 @@ impl Key {
             versions.sort_unstable_by_key(|version| version.writer);
             let mut initial_readers = Vec::new();
             for (reader, writer) in of_key.accesses {
-                match writer.map(|writer| versions.binary_search_by_key(&writer, |v| v.writer)) {
-                    Some(Ok(version)) => versions[version].readers.push(reader),
-                    _ if writer == Some(INITIAL) => initial_readers.push(reader),
-                    _ => {}
+                let Some(writer) = writer else { continue };
+                if let Ok(index) = versions.binary_search_by_key(&writer, |version| version.writer)
+                {
+                    versions[index].readers.push(reader);
+                } else if writer == INITIAL {
+                    initial_readers.push(reader);
                 }
             }
-            let mut spots: Vec<_> = (0..)
-                .zip(&versions)
-                .filter_map(|(index, version)| Some((clocks.spot(version.writer)?, index)))
-                .collect();
-            spots.sort_unstable();
-            let processes = spots
-                .chunk_by(|one, other| one.0.0 == other.0.0)
-                .map(|all| (all[0].0.0, all.iter().map(|(spot, index)| (spot.1, *index)).collect()))
-                .collect();
+            let processes = Self::by_process(&versions, clocks);
             initial_readers.sort_unstable_by_key(|reader| Reverse(clocks.spot(*reader)));
             // The last reader of a process stands for the earlier ones.
             let process = |reader: u32| clocks.spot(graph.start(reader)).map(|spot| spot.0);
-            initial_readers
-                .dedup_by(|one, last| process(*one).is_some() && process(*one) == process(*last));
+            initial_readers.dedup_by(|reader, last| {
+                process(*reader).is_some() && process(*reader) == process(*last)
+            });
             Self { key: of_key.key, initial_readers, versions, processes }
         });
         keys.collect()
@@ -165,7 +179,8 @@ struct Round<'a> {
 
 impl Round<'_> {
     fn order_versions(&mut self, key: &mut Key) {
-        let (mut horizon, mut earlier) = (Vec::new(), Vec::new());
+        let mut horizon = Vec::new();
+        let mut earlier = Vec::new();
         for index in 0..key.versions.len() {
             self.horizon(&key.versions[index], &mut horizon);
             let sum = horizon.iter().sum();
@@ -249,7 +264,8 @@ impl Deductions {
         let cycle =
             budget.at_most(CYCLE_STEPS, |budget| shortest_cycle(graph, Kind::Overwrite, budget));
         let edges = cycle.unwrap_or_default();
-        let (links, support) = (graph.links(&edges), graph.accessors(&edges).collect());
+        let links = graph.links(&edges);
+        let support = graph.accessors(&edges).collect();
         let mut found = Contradiction { links, support, edges };
         self.support(graph, &mut found, budget)?;
         Ok(found)

@@ -28,7 +28,9 @@ impl Evidence for Registers<'_> {
     fn step(&self, link: Link, shown_by: &mut Vec<TxnId>) -> Step {
         let Link { from, to, kind, key } = link;
         shown_by.push(from);
-        shown_by.extend(self.witness(from).filter(|_| kind != Kind::Read));
+        if kind != Kind::Read {
+            shown_by.extend(self.witness(from));
+        }
         let written = |txn| self.values(txn, key, true).last().unwrap_or(0);
         let reason = match kind {
             Kind::Process => Reason::Process,

@@ -141,9 +141,9 @@ impl<'a> Registers<'a> {
             return Ok(None);
         }
         if visibility == Visibility::Everything
-            && let Some((one, other, key)) = self.accesses.lost_update()
+            && let Some((updater, other, key)) = self.accesses.lost_update()
         {
-            return Ok(Some(self.lost_update(one, other, key).into()));
+            return Ok(Some(self.lost_update(updater, other, key).into()));
         }
         let found =
             budget.at_most(steps, |budget| self.search(level, graph, visibility, budget))?;
@@ -229,9 +229,9 @@ impl<'a> Registers<'a> {
         Some(cases::of_overwritten_reads(cases::of_cycle(self, level, &graph.links(&cycle))))
     }
 
-    fn lost_update(&self, one: u32, other: u32, key: KeyId) -> Anomaly {
-        let [txn, other] = [one, other].map(|place| self.transactions[place as usize]);
-        let writer = self.accesses.reads(one).iter().find(|read| read.key == key);
+    fn lost_update(&self, updater: u32, other: u32, key: KeyId) -> Anomaly {
+        let [txn, other] = [updater, other].map(|place| self.transactions[place as usize]);
+        let writer = self.accesses.reads(updater).iter().find(|read| read.key == key);
         let writer = writer.and_then(|read| self.transactions.get(read.writer as usize));
         let mut transactions: Vec<_> = [txn, other].into_iter().chain(writer.copied()).collect();
         transactions.sort_unstable();

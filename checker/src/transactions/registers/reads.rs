@@ -89,7 +89,8 @@ impl RegisterReads {
     /// transaction that accessed it and the value after that access.
     fn match_reads(&mut self, history: &History, txn: TxnId, last: &mut [(TxnId, ValueId)]) {
         for (place, op) in history.ops_of(txn) {
-            let (key, value) = (op.key(), op.data);
+            let key = op.key();
+            let value = op.data;
             let before = std::mem::replace(&mut last[key as usize], (txn, value));
             if op.is_write() {
                 continue;

@@ -99,7 +99,8 @@ impl<'a, 'b> Solver<'a, 'b> {
         budget: &'a mut Budget<'b>,
     ) -> Option<Self> {
         let order = OrderedGraph::new(graph, |vertex| ranks[vertex as usize])?;
-        let (assumptions, reasons) = (Vec::new(), Reasons::default());
+        let assumptions = Vec::new();
+        let reasons = Reasons::default();
         Some(Self {
             order,
             accesses,
@@ -160,7 +161,8 @@ impl<'a, 'b> Solver<'a, 'b> {
             .collect();
         accesses.sort_unstable();
         self.budget.spend(accesses.len() as u64)?;
-        let (mut choices, mut writers) = (Vec::new(), Vec::<u32>::new());
+        let mut choices = Vec::new();
+        let mut writers = Vec::<u32>::new();
         for (_, _, place, read) in accesses {
             if let Some(writer) = read {
                 let later = writers.iter().rev().take_while(|other| **other != writer);
@@ -176,7 +178,8 @@ impl<'a, 'b> Solver<'a, 'b> {
                 && self.order.is_before(self.order.graph.start(place), other)
             {
                 let dependency = |from, to| Dependency { from, to, kind: Kind::Write, key };
-                let (first, second) = (Some(dependency(other, place)), dependency(place, other));
+                let first = Some(dependency(other, place));
+                let second = dependency(place, other);
                 choices.push(Choice { first, second, because: place });
             }
             writers.push(place);
@@ -221,16 +224,16 @@ impl<'a, 'b> Solver<'a, 'b> {
             self.sees(choice.second.from, choice.second.to)?
         };
         match (choice.first, against_first, against_second) {
-            (_, Some(one), Some(other)) => {
-                let reason = self.reason(choice, [one, other.clone()].concat());
-                self.contradict(choice.second, &other, reason)
+            (_, Some(against_first), Some(against_second)) => {
+                let reason = self.reason(choice, [against_first, against_second.clone()].concat());
+                self.contradict(choice.second, &against_second, reason)
             }
-            (_, Some(one), None) => {
-                let reason = self.reason(choice, one);
+            (_, Some(against_first), None) => {
+                let reason = self.reason(choice, against_first);
                 self.add(choice.second, reason)
             }
-            (Some(first), None, Some(other)) => {
-                let reason = self.reason(choice, other);
+            (Some(first), None, Some(against_second)) => {
+                let reason = self.reason(choice, against_second);
                 self.add(first, reason)
             }
             (Some(first), None, None) => self.assume(first, choice.second),

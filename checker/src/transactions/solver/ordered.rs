@@ -41,8 +41,8 @@ impl OrderedGraph {
     }
 
     /// Returns whether a vertex comes before another in the current order.
-    pub(in crate::transactions) fn is_before(&self, one: u32, other: u32) -> bool {
-        self.position[one as usize] < self.position[other as usize]
+    pub(in crate::transactions) fn is_before(&self, a: u32, b: u32) -> bool {
+        self.position[a as usize] < self.position[b as usize]
     }
 
     /// Returns the edges of a short path that uses only edge kinds accepted by `is_used`. A run of
@@ -143,7 +143,8 @@ impl OrderedGraph {
         budget: &mut Budget<'_>,
     ) -> Result<Vec<u32>, Halt> {
         self.round += 1;
-        let (mut open, mut reached) = (vec![start], Vec::new());
+        let mut open = vec![start];
+        let mut reached = Vec::new();
         while let Some(vertex) = open.pop() {
             let found = &mut self.found[vertex as usize];
             if found.0 == self.round || !between.contains(&self.position[vertex as usize]) {

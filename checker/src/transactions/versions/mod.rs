@@ -136,7 +136,8 @@ impl Versions {
     fn match_writes(&mut self, history: &History, positions: &Positions) {
         for txn in 0..history.len() as TxnId {
             let outcome = history.outcome[txn as usize];
-            let (mut is_shown, mut has_unread) = (outcome == Outcome::Ok, false);
+            let mut is_shown = outcome == Outcome::Ok;
+            let mut has_unread = false;
             for (place, op) in history.ops_of(txn) {
                 let key = op.key();
                 if !op.is_write() {

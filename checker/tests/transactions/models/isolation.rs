@@ -60,7 +60,8 @@ pub(super) fn is_internally_consistent(recorded: &Recorded) -> bool {
 
 impl Execution {
     fn new(recorded: &Recorded, order: &[usize]) -> Option<Self> {
-        let (mut keys, mut all) = (vec![Vec::<(u32, usize)>::new(); 4], Vec::new());
+        let mut keys = vec![Vec::<(u32, usize)>::new(); 4];
+        let mut all = Vec::new();
         for (place, txn) in order.iter().map(|txn| &recorded.transactions[*txn]).enumerate() {
             let mut events = Vec::new();
             for op in &txn.ops {
@@ -71,7 +72,8 @@ impl Execution {
                     }
                     Op::Read(..) if txn.outcome != Outcome::Ok => {}
                     Op::Read(key, ref read) => {
-                        let (mut writes, mut version) = (keys[key as usize].iter(), None);
+                        let mut writes = keys[key as usize].iter();
+                        let mut version = None;
                         for value in read {
                             let write = writes.find(|write| {
                                 recorded.data_type == DataType::List || write.0 == *value
@@ -92,8 +94,7 @@ impl Execution {
     }
 
     pub(super) fn satisfies(&self, name: &str, is_internal: bool) -> bool {
-        let depends =
-            |one, other: usize| self.0[other].iter().any(|event| self.leads_to(one, *event));
+        let depends = |from, to: usize| self.0[to].iter().any(|event| self.leads_to(from, *event));
         match name {
             // G-cursor.
             "cursor-stability" => self
@@ -104,9 +105,9 @@ impl Execution {
             // G-monotonic, in the graph in which the reader is unfolded into its operations.
             "monotonic-view" => self.no_miss(|txn, at, missed| {
                 let reached = self.reached(missed, depends);
-                reached
-                    .iter()
-                    .any(|one| self.0[txn][..at].iter().any(|event| self.leads_to(*one, *event)))
+                reached.iter().any(|writer| {
+                    self.0[txn][..at].iter().any(|event| self.leads_to(*writer, *event))
+                })
             }),
             "monotonic-snapshot-read" => {
                 (0..self.0.len()).all(|txn| self.has_snapshots(txn, &self.0[txn], 0))
@@ -118,10 +119,10 @@ impl Execution {
             }
             // G-update.
             "update-serializable" => self.no_miss(|txn, _, missed| {
-                let edge = |one: usize, other| {
-                    self.0[one].iter().any(|event| event.is_write)
-                        && (depends(one, other)
-                            || self.0[one].iter().any(|event| self.misses(*event, other)))
+                let edge = |from: usize, to| {
+                    self.0[from].iter().any(|event| event.is_write)
+                        && (depends(from, to)
+                            || self.0[from].iter().any(|event| self.misses(*event, to)))
                 };
                 self.reached(missed, edge).contains(&txn)
             }),
@@ -160,7 +161,7 @@ impl Execution {
     fn reached(&self, from: usize, edge: impl Fn(usize, usize) -> bool) -> Vec<usize> {
         let mut reached = vec![from];
         while let Some(next) = (0..self.0.len())
-            .find(|next| !reached.contains(next) && reached.iter().any(|one| edge(*one, *next)))
+            .find(|next| !reached.contains(next) && reached.iter().any(|known| edge(*known, *next)))
         {
             reached.push(next);
         }

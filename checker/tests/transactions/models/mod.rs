@@ -44,7 +44,9 @@ fn holds(recorded: &Recorded, history: &History, name: &str) -> bool {
     };
     let report = check_model(history, model, Limits::default(), &|| false);
     assert_ne!(report.ruling, Verdict::Unknown, "{name}: {:?}", report.undecided);
-    for anomaly in report.anomalies.iter().filter(|one| one.rules_out == model.stronger_level()) {
+    for anomaly in
+        report.anomalies.iter().filter(|anomaly| anomaly.rules_out == model.stronger_level())
+    {
         let part = recorded.only(&anomaly.transactions);
         let again = check_model(&part.history(), model, Limits::default(), &|| false);
         // If lists disagree, another one may be the longest in the smaller history.
@@ -60,7 +62,7 @@ fn holds(recorded: &Recorded, history: &History, name: &str) -> bool {
         if let Proof::Cycle(steps) = &anomaly.proof {
             let mut pairs = steps.iter().zip(steps.iter().cycle().skip(1));
             assert!(
-                pairs.all(|(one, next)| one.to == next.from && one.from != one.to),
+                pairs.all(|(step, next)| step.to == next.from && step.from != step.to),
                 "{name}: {steps:?}"
             );
         }
@@ -74,19 +76,24 @@ fn record_forked(random: &mut Random, data_type: DataType) -> Recorded {
     let mut recorded = random::timeline(random, data_type, keys, 4..7);
     recorded.transactions.truncate(6);
     recorded.events.truncate(12);
-    let (has_gaps, has_roles) = (random.percent(15), random.percent(50));
+    let has_gaps = random.percent(15);
+    let has_roles = random.percent(50);
     let mut order = Vec::from_iter(0..recorded.transactions.len());
     order.sort_by_cached_key(|txn| txn + random.below(4));
     let mut writes = Vec::<(usize, u32, u32)>::new();
     for (place, txn) in order.into_iter().enumerate() {
-        let (transaction, visible) = (&mut recorded.transactions[txn], random.below(64) | 1 << txn);
+        let transaction = &mut recorded.transactions[txn];
+        let visible = random.below(64) | 1 << txn;
         if has_roles && place < 2 {
             transaction.ops = vec![Op::Write(place as u32, 100 + place as u32)];
         } else if has_roles && random.percent(60) {
             let first = random.below(2) as u32;
             transaction.ops = vec![Op::Read(first, Vec::new()), Op::Read(1 - first, Vec::new())];
         }
-        for op in transaction.ops.iter_mut().filter(|_| transaction.outcome != Outcome::Fail) {
+        if transaction.outcome == Outcome::Fail {
+            continue;
+        }
+        for op in &mut transaction.ops {
             match op {
                 Op::Write(key, value) => writes.push((txn, *key, *value)),
                 Op::Read(key, read) => {
@@ -116,7 +123,8 @@ fn compare(data_type: DataType) {
     for seed in first..first + setting("ORACLE_HISTORIES", 1_500) {
         let record = if seed % 3 == 0 { random::record } else { record_forked };
         let recorded = record(&mut Random(seed), data_type);
-        let (history, executions) = (recorded.history(), isolation::executions(&recorded));
+        let history = recorded.history();
+        let executions = isolation::executions(&recorded);
         let is_internal = isolation::is_internally_consistent(&recorded);
         for (name, found) in &mut found {
             *found = holds(&recorded, &history, name);
@@ -188,8 +196,8 @@ fn a_store_keeps_its_own_models_and_not_the_next() {
                 let recorded = stores::record(design, data_type, size(), &mut Random(seed));
                 let history = recorded.history();
                 for name in kept.iter().chain(broken) {
-                    let (run, start) =
-                        (format!("{design:?}, {data_type:?}, seed {seed}, {name}"), Instant::now());
+                    let run = format!("{design:?}, {data_type:?}, seed {seed}, {name}");
+                    let start = Instant::now();
                     let is_wrong = holds(&recorded, &history, name) != kept.contains(name);
                     println!("{run}: {:.2} s", start.elapsed().as_secs_f64());
                     wrong.extend(is_wrong.then_some(run));
@@ -204,8 +212,8 @@ fn a_store_keeps_its_own_models_and_not_the_next() {
 #[test]
 fn the_order_of_the_history_does_not_change_a_verdict() {
     for seed in 0..setting("ORACLE_HISTORIES", 1_500) / 15 {
-        let (random, size) =
-            (&mut Random(seed), Size { transactions: 30, partition: 5, keys: (3, 100) });
+        let random = &mut Random(seed);
+        let size = Size { transactions: 30, partition: 5, keys: (3, 100) };
         let recorded =
             stores::record(STORES[seed as usize % 5].0, DataType::Register, size, random);
         let mut shuffled = recorded.clone();
@@ -217,8 +225,9 @@ fn the_order_of_the_history_does_not_change_a_verdict() {
             "consistent-view",
             "update-serializable",
         ] {
-            let [one, other] = [&recorded, &shuffled].map(|one| holds(one, &one.history(), name));
-            assert_eq!(one, other, "seed {seed}, {name}");
+            let [as_recorded, as_shuffled] =
+                [&recorded, &shuffled].map(|recorded| holds(recorded, &recorded.history(), name));
+            assert_eq!(as_recorded, as_shuffled, "seed {seed}, {name}");
         }
     }
 }

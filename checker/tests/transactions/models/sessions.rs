@@ -23,22 +23,22 @@ impl Event {
 fn events(recorded: &Recorded) -> Vec<Event> {
     let kept = (0..).zip(&recorded.transactions).filter(|(_, txn)| txn.outcome != Outcome::Fail);
     let mut events = Vec::new();
-    for (txn, one) in recorded
+    for (txn, transaction) in recorded
         .only(&Vec::from_iter(kept.map(|(txn, _)| txn)))
         .transactions
         .into_iter()
         .enumerate()
     {
-        for op in one.ops {
+        for op in transaction.ops {
             let (key, is_write, values) = match op {
                 Op::Write(key, value) => (key, true, vec![value]),
-                Op::Read(key, values) if one.outcome == Outcome::Ok => (key, false, values),
+                Op::Read(key, values) if transaction.outcome == Outcome::Ok => (key, false, values),
                 Op::Read(..) => continue,
             };
             events.push(Event {
                 number: events.len(),
                 txn,
-                process: one.process,
+                process: transaction.process,
                 key,
                 is_write,
                 values,
@@ -51,57 +51,64 @@ fn events(recorded: &Recorded) -> Vec<Event> {
 pub(super) fn satisfies(recorded: &Recorded, name: &str) -> bool {
     let [own_writes, own_reads, after_writes] =
         ["read-your-writes", "monotonic-reads", "monotonic-writes"]
-            .map(|one| name == one || name == "pram");
+            .map(|guarantee| name == guarantee || name == "pram");
     let events = events(recorded);
     let write = |value: &u32| {
-        events.iter().find(|one| one.is_write && one.values == [*value]).expect("a write")
+        events.iter().find(|event| event.is_write && event.values == [*value]).expect("a write")
     };
     let values = |key, is_wanted: &dyn Fn(&Event) -> bool| {
         Vec::from_iter(
             events
                 .iter()
-                .filter(|one| one.key == key && is_wanted(one))
-                .flat_map(|one| one.values.clone()),
+                .filter(|event| event.key == key && is_wanted(event))
+                .flat_map(|event| event.values.clone()),
         )
     };
-    // A node that has `write` also has the values of `one`.
-    let carries = |write: &Event, one: &Event| {
-        one.precedes(write)
-            && if one.is_write { after_writes } else { name == "writes-follow-reads" }
+    // A node that has `write` also has the values of `event`.
+    let carries = |write: &Event, event: &Event| {
+        event.precedes(write)
+            && if event.is_write { after_writes } else { name == "writes-follow-reads" }
     };
     let required = |read: &Event| {
-        values(read.key, &|one| {
+        values(read.key, &|event| {
             let earlier = events[..=read.number].iter().filter(|other| {
                 !other.is_write && (other.txn == read.txn || own_reads && other.precedes(read))
             });
             let mut seen = earlier.filter_map(|other| other.values.last()).map(write);
-            (one.precedes(read) && if one.is_write { own_writes } else { own_reads })
-                || seen.any(|write| carries(write, one) && !(one.is_write && one.txn == write.txn))
+            (event.precedes(read) && if event.is_write { own_writes } else { own_reads })
+                || seen.any(|write| {
+                    carries(write, event) && !(event.is_write && event.txn == write.txn)
+                })
         })
     };
-    let reads = events.iter().filter(|one| !one.is_write);
+    let reads = events.iter().filter(|event| !event.is_write);
     reads.clone().all(|read| {
         let is_register = recorded.data_type == DataType::Register;
-        let is_own = |one: &Event| one.process == read.process && one.key == read.key;
+        let is_own = |event: &Event| event.process == read.process && event.key == read.key;
         // Whether an order of writes may go on with its last value.
         let fits = |order: &[u32]| {
             let last = write(&order[order.len() - 1]);
-            let mut needed = values(read.key, &|one| carries(last, one));
+            let mut needed = values(read.key, &|event| carries(last, event));
             if is_register {
-                needed.extend(values(read.key, &|one| {
-                    own_writes && is_own(one) && one.is_write && one.precedes(last)
+                needed.extend(values(read.key, &|event| {
+                    own_writes && is_own(event) && event.is_write && event.precedes(last)
                 }));
                 needed.extend(
                     reads
                         .clone()
-                        .filter(|one| is_own(one) && one.values == last.values)
+                        .filter(|event| is_own(event) && event.values == last.values)
                         .flat_map(required),
                 );
             }
             needed.iter().all(|value| order.contains(value))
         };
         if is_register && !read.values.is_empty() {
-            return has_order(&values(read.key, &|one| one.is_write), &[], &fits, &mut Vec::new());
+            return has_order(
+                &values(read.key, &|event| event.is_write),
+                &[],
+                &fits,
+                &mut Vec::new(),
+            );
         }
         required(read).iter().all(|value| read.values.contains(value))
             && (1..=read.values.len()).all(|end| fits(&read.values[..end]))
@@ -115,7 +122,7 @@ fn has_order(
     fits: &dyn Fn(&[u32]) -> bool,
     tried: &mut Vec<Vec<u32>>,
 ) -> bool {
-    if tried.iter().any(|one| one == rest) {
+    if tried.iter().any(|attempt| attempt == rest) {
         return false;
     }
     tried.push(rest.to_vec());

@@ -130,14 +130,18 @@ pub(super) fn record(
 ) -> Recorded {
     let (nodes, logs, last) = Default::default();
     let mut store = Store { design, data_type, nodes, logs, last };
-    let (mut transactions, mut events, mut value) = (Vec::<Transaction>::new(), Vec::new(), 0);
+    let mut transactions = Vec::<Transaction>::new();
+    let mut events = Vec::new();
+    let mut value = 0;
     let mut processes = Vec::from_iter(0..CLIENTS as u64);
     // The open transaction of each client, and whether it has run.
     let mut open = [None::<(usize, bool)>; CLIENTS];
     while transactions.len() < size.transactions || open.iter().any(Option::is_some) {
-        let (client, count) = (random.below(CLIENTS), transactions.len());
+        let client = random.below(CLIENTS);
+        let count = transactions.len();
         let is_cut_off = |node| count / size.partition % (2 * NODES) == 2 * node + 1;
-        let (node, log) = (random.below(NODES), random.below(NODES));
+        let node = random.below(NODES);
+        let log = random.below(NODES);
         if !is_cut_off(node) && (store.has_one_log() || !is_cut_off(log)) {
             store.receive(node, log, random.below(12));
         }

@@ -27,7 +27,10 @@ pub(super) fn check(
     level: Level,
 ) -> Result<usize, String> {
     let text = sentences.join(". ").replace("appended", "wrote").replace(". That is", "; that is");
-    let (mut cases, mut supposed, mut classes, mut missed) = (vec![], vec![], vec![], vec![]);
+    let mut cases = vec![];
+    let mut supposed = vec![];
+    let mut classes = vec![];
+    let mut missed = vec![];
     let mut steps: Vec<Step> = Vec::new();
     for sentence in text.split(". ") {
         if let Some([reader, writer]) =
@@ -108,7 +111,7 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<Step> {
     {
         let reads = part.reads(number(from), number(key));
         let read = reads.iter().find(|read| shows(text, read) && !read.contains(&number(value)))?;
-        let order = read.first().filter(|_| !part.has_lists());
+        let order = if part.has_lists() { None } else { read.first() };
         let order = order.map(|read| (number(key), *read, number(value)));
         return wrote(to, key, value).then(|| step(from, to, "rw", order));
     }
@@ -126,7 +129,7 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<Step> {
             read.iter().take_while(|value| **value != order.2).any(|value| *value == order.1)
         };
         let is_shown = part.has_lists() && part.all_reads(order.0).iter().any(is_shown);
-        let step = step(from, to, "ww", Some(order).filter(|_| !is_shown));
+        let step = step(from, to, "ww", if is_shown { None } else { Some(order) });
         return (wrote(from, key, earlier) && wrote(to, key, later)).then_some(step);
     }
     if let Some([from, to]) =
@@ -183,15 +186,13 @@ fn cover_all_orders(cases: &[Vec<Order>]) -> bool {
     if cases.iter().any(Vec::is_empty) {
         return true;
     }
-    let Some(&(key, one, other)) = cases.first().and_then(|case| case.first()) else {
+    let Some(&(key, a, b)) = cases.first().and_then(|case| case.first()) else {
         return false;
     };
-    [((key, one, other), (key, other, one)), ((key, other, one), (key, one, other))].iter().all(
-        |(chosen, opposite)| {
-            let possible = cases.iter().filter(|case| !case.contains(opposite));
-            let rest =
-                possible.map(|case| case.iter().copied().filter(|order| order != chosen).collect());
-            cover_all_orders(&Vec::from_iter(rest))
-        },
-    )
+    [((key, a, b), (key, b, a)), ((key, b, a), (key, a, b))].iter().all(|(chosen, opposite)| {
+        let possible = cases.iter().filter(|case| !case.contains(opposite));
+        let rest =
+            possible.map(|case| case.iter().copied().filter(|order| order != chosen).collect());
+        cover_all_orders(&Vec::from_iter(rest))
+    })
 }

@@ -15,7 +15,7 @@ pub(super) fn fields<'a, const N: usize>(template: &str, text: &'a str) -> Optio
         found.push(field);
         rest = after;
     }
-    found.try_into().ok().filter(|_| rest.is_empty())
+    if rest.is_empty() { found.try_into().ok() } else { None }
 }
 
 /// Returns the number in a name such as `T3`, `k0` or `17`.
@@ -43,7 +43,10 @@ pub(super) struct Counterexample<'a> {
 
 impl Counterexample<'_> {
     fn get(&self, txn: u32) -> Option<&Transaction> {
-        self.recorded.transactions.get(txn as usize).filter(|_| self.transactions.contains(&txn))
+        if !self.transactions.contains(&txn) {
+            return None;
+        }
+        self.recorded.transactions.get(txn as usize)
     }
 
     pub(super) fn has_lists(&self) -> bool {
@@ -104,15 +107,15 @@ impl Counterexample<'_> {
         })
     }
 
-    pub(super) fn has_ended_before(&self, one: u32, other: u32) -> bool {
+    pub(super) fn has_ended_before(&self, earlier: u32, later: u32) -> bool {
         let at = |wanted| self.recorded.events.iter().position(|event| *event == wanted);
-        self.has_outcome(one, Outcome::Ok)
-            && self.get(other).is_some()
-            && at(Event::Complete(one as usize)) < at(Event::Invoke(other as usize))
+        self.has_outcome(earlier, Outcome::Ok)
+            && self.get(later).is_some()
+            && at(Event::Complete(earlier as usize)) < at(Event::Invoke(later as usize))
     }
 
-    pub(super) fn is_earlier_in_process(&self, one: u32, other: u32) -> bool {
+    pub(super) fn is_earlier_in_process(&self, earlier: u32, later: u32) -> bool {
         let process = |txn| self.get(txn).map(|txn| txn.process);
-        self.has_ended_before(one, other) && process(one) == process(other)
+        self.has_ended_before(earlier, later) && process(earlier) == process(later)
     }
 }

@@ -17,8 +17,8 @@ fn numbers<const N: usize>(template: &str, text: &str) -> Option<[u32; N]> {
     fields(template, text).map(|names| names.map(number))
 }
 
-fn is_before(list: &[u32], one: u32, other: u32) -> bool {
-    list.iter().skip_while(|value| **value != one).skip(1).any(|value| *value == other)
+fn is_before(list: &[u32], earlier: u32, later: u32) -> bool {
+    list.iter().skip_while(|value| **value != earlier).skip(1).any(|value| *value == later)
 }
 
 fn about_values(part: &Counterexample<'_>, text: &str) -> Option<bool> {
@@ -88,26 +88,29 @@ fn about_orders(part: &Counterexample<'_>, text: &str) -> Option<bool> {
         let is_read = earlier.any(|op| matches!(op, Op::Read(_, read) if read.contains(&value)));
         return Some(is_read && part.writer(key, value) == Some(txn));
     }
-    if let Some([one, other, key]) =
+    if let Some([reader, other, key]) =
         numbers("* and * read the same version of *, and both wrote to it", text)
     {
-        let [first, second] = [one, other].map(|txn| part.ops(txn, key).first().copied());
-        let have_written = [one, other].iter().all(|txn| !part.writes(*txn, key).is_empty());
+        let [first, second] = [reader, other].map(|txn| part.ops(txn, key).first().copied());
+        let have_written = [reader, other].iter().all(|txn| !part.writes(*txn, key).is_empty());
         return Some(
-            one != other && first == second && matches!(first, Some(Op::Read(..))) && have_written,
+            reader != other
+                && first == second
+                && matches!(first, Some(Op::Read(..)))
+                && have_written,
         );
     }
-    if let Some([one, key, first, other, second]) =
+    if let Some([reader, key, first, other, second]) =
         fields("* read * as *, but * read it as *", text)
     {
-        let other = if other == "it also" { one } else { other };
+        let other = if other == "it also" { reader } else { other };
         let reads = |txn, text| {
             let all = part.reads(number(txn), number(key)).into_iter();
             Vec::from_iter(all.filter(|read| shows(text, read)))
         };
         let diverge = |a: &[u32], b: &[u32]| !a.starts_with(b) && !b.starts_with(a);
         return Some(
-            reads(one, first).iter().any(|a| reads(other, second).iter().any(|b| diverge(a, b))),
+            reads(reader, first).iter().any(|a| reads(other, second).iter().any(|b| diverge(a, b))),
         );
     }
     let [txn, first, second] = fields("* *, and then *", text)?;

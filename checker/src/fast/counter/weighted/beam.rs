@@ -84,17 +84,25 @@ pub(super) fn search<S: Strategy>(
     strategy: &S,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
-    let (states, paths) = (vec![S::State::default()], vec![(S::Cost::default(), START)]);
+    let states = vec![S::State::default()];
+    let paths = vec![(S::Cost::default(), START)];
     let mut layers = VecDeque::from([Layer::<S> { states, paths, started: 0 }]);
     let mut trail = Trail::default();
-    let (mut gap, mut width, mut farthest, mut back, mut tries) = (0, S::WIDTH, 0, 0, 0);
+    let mut gap = 0;
+    let mut width = S::WIDTH;
+    let mut farthest = 0;
+    let mut back = 0;
+    let mut tries = 0;
     loop {
         let layer = layers.back().expect("the last is never dropped");
         if gap == gaps.all.len() {
             return Ok(Some(gaps.order(trail.into_path(layer.paths[0].1))));
         }
         if gap > farthest {
-            (width, back, tries, farthest) = (S::WIDTH, 0, 0, gap);
+            width = S::WIDTH;
+            back = 0;
+            tries = 0;
+            farthest = gap;
         }
         let next = layer.extend((gaps, gap), strategy, width, &mut trail, budget)?;
         budget.hold(strategy.bytes(&next.states) + (BYTES_PER_STEP * trail.len()) as u64)?;
@@ -107,7 +115,8 @@ pub(super) fn search<S: Strategy>(
             continue;
         }
         let Some(wider) = S::WIDER.get(tries) else { return Ok(None) };
-        (width, tries) = (*wider, tries + 1);
+        width = *wider;
+        tries += 1;
         back = (2 * back).max(16);
         let again = back.min(layers.len() - 1);
         layers.truncate(layers.len() - again);

@@ -20,6 +20,8 @@ const UNKNOWN_GAPS: usize = 256;
 const NEVER: f32 = 4.0;
 /// An add is not considered for a gap if its probability there is lower than this.
 const UNLIKELY: f32 = 1e-5;
+/// The highest probability of an add in a gap, so that the opposite stays possible.
+const ALMOST_CERTAIN: f32 = 1.0 - 1e-6;
 /// Probabilities below this are set to zero, because denormal numbers are slow.
 const ZERO: f32 = 1e-18;
 /// No estimates are made if two successive values differ by more than this.
@@ -116,12 +118,15 @@ fn window(add: &Add, gaps: &[Gap]) -> Window {
     let most = if is_unknown { UNKNOWN_GAPS } else { usize::MAX };
     let links = gaps[first..last].iter().take(most).enumerate().map(|(place, gap)| {
         let length = gap.until.saturating_sub(gap.after).max(1) as f32;
-        let common = add.end.min(gap.until).saturating_sub(add.start.max(gap.after)) as f32;
-        let part = ((common + 0.5) / length).clamp(0.01, 1.0);
-        let weight = match add.amount <= gap.sum {
-            true if is_unknown => part / (10 + place) as f32,
-            true => part,
-            false => 0.0,
+        let overlap = add.end.min(gap.until).saturating_sub(add.start.max(gap.after)) as f32;
+        let share_of_gap = ((overlap + 0.5) / length).clamp(0.01, 1.0);
+        let weight = if add.amount > gap.sum {
+            0.0
+        } else if is_unknown {
+            // Each later gap is less likely to count an add of unknown outcome.
+            share_of_gap / (10 + place) as f32
+        } else {
+            share_of_gap
         };
         Link { weight, evidence: 1.0 }
     });
@@ -163,7 +168,7 @@ fn weigh(
         let window = &windows[*add as usize];
         let Link { weight, evidence } = window.links[gap - window.first];
         let others = (totals[*add as usize] - weight * evidence).max(0.0);
-        let likely = (weight / (weight + others).max(ZERO)).min(1.0 - 1e-6);
+        let likely = (weight / (weight + others).max(ZERO)).min(ALMOST_CERTAIN);
         if likely > UNLIKELY {
             items.push((*add, adds[*add as usize].amount as usize, likely));
         }
@@ -191,7 +196,9 @@ fn weigh(
         let with = product(&from[..width - amount], &after[*amount..]) + ZERO;
         let window = &mut windows[*add as usize];
         let link = &mut window.links[gap - window.first];
-        link.evidence = (link.evidence * (with / without).clamp(1e-12, 1e12)).sqrt();
+        let likelihood_ratio = (with / without).clamp(1e-12, 1e12);
+        // The geometric mean with the old evidence damps the update.
+        link.evidence = (link.evidence * likelihood_ratio).sqrt();
         let mut next: Vec<f32> = after.iter().map(|to| (1.0 - likely) * to).collect();
         mix(&mut next, &after[*amount..], *likely);
         after = next;

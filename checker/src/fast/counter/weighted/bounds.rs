@@ -110,7 +110,8 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
     // Index 0 stands for the initial value.
     let mut tree = MaxSegmentTree::new(by_end.len() + 1);
     tree.insert(0, 0);
-    let (mut ended, mut earlier) = (ended.into_iter().peekable(), 0);
+    let mut ended = ended.into_iter().peekable();
+    let mut earlier = 0;
     let mut first: Option<Pair> = None;
     for late in &history.reads {
         while let Some(add) = ended.next_if(|add| add.end < late.start) {
@@ -196,15 +197,27 @@ const ABSENT: i64 = i64::MIN / 2;
 /// A segment tree that supports adding to a prefix and querying the maximum.
 struct MaxSegmentTree {
     size: usize,
-    /// For each node, the maximum of its subtree and a lazy increment for the whole subtree. The
-    /// maximum excludes the increments of the node and its ancestors.
-    nodes: Vec<(i64, i64)>,
+    nodes: Vec<TreeNode>,
+}
+
+#[derive(Clone, Copy)]
+struct TreeNode {
+    /// The maximum of the subtree, without the increments of this node and its ancestors.
+    maximum: i64,
+    /// A lazy increment for the whole subtree.
+    increment: i64,
+}
+
+impl TreeNode {
+    fn total(self) -> i64 {
+        self.maximum + self.increment
+    }
 }
 
 impl MaxSegmentTree {
     fn new(places: usize) -> Self {
         let size = places.next_power_of_two();
-        Self { size, nodes: vec![(ABSENT, 0); 2 * size] }
+        Self { size, nodes: vec![TreeNode { maximum: ABSENT, increment: 0 }; 2 * size] }
     }
 
     fn levels(&self) -> u32 {
@@ -212,14 +225,14 @@ impl MaxSegmentTree {
     }
 
     fn greatest(&self) -> i64 {
-        self.nodes[1].0 + self.nodes[1].1
+        self.nodes[1].total()
     }
 
     fn place(&self) -> usize {
         let mut node = 1;
         while node < self.size {
-            let [left, right] =
-                [2 * node, 2 * node + 1].map(|node| self.nodes[node].0 + self.nodes[node].1);
+            let left = self.nodes[2 * node].total();
+            let right = self.nodes[2 * node + 1].total();
             node = 2 * node + usize::from(right > left);
         }
         node - self.size
@@ -227,33 +240,35 @@ impl MaxSegmentTree {
 
     fn at(&self, place: usize) -> i64 {
         let mut node = place + self.size;
-        let mut number = self.nodes[node].0;
+        let mut number = self.nodes[node].maximum;
         while node > 0 {
-            number += self.nodes[node].1;
+            number += self.nodes[node].increment;
             node /= 2;
         }
         number
     }
 
     fn insert(&mut self, place: usize, number: i64) {
-        self.nodes[place + self.size].0 = number;
+        self.nodes[place + self.size].maximum = number;
         self.update(place + self.size);
     }
 
     fn raise(&mut self, places: usize, by: i64) {
         // Increase the nodes that together cover the prefix.
-        let (mut from, mut to) = (self.size, self.size + places);
+        let mut from = self.size;
+        let mut to = self.size + places;
         let last = to - 1;
         while from < to {
             if from % 2 == 1 {
-                self.nodes[from].1 += by;
+                self.nodes[from].increment += by;
                 from += 1;
             }
             if to % 2 == 1 {
                 to -= 1;
-                self.nodes[to].1 += by;
+                self.nodes[to].increment += by;
             }
-            (from, to) = (from / 2, to / 2);
+            from /= 2;
+            to /= 2;
         }
         self.update(last);
     }
@@ -261,9 +276,9 @@ impl MaxSegmentTree {
     fn update(&mut self, mut node: usize) {
         while node > 1 {
             node /= 2;
-            let [left, right] =
-                [2 * node, 2 * node + 1].map(|node| self.nodes[node].0 + self.nodes[node].1);
-            self.nodes[node].0 = left.max(right);
+            let left = self.nodes[2 * node].total();
+            let right = self.nodes[2 * node + 1].total();
+            self.nodes[node].maximum = left.max(right);
         }
     }
 }

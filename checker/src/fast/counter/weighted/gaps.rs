@@ -66,13 +66,15 @@ fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
     for (place, read) in reads.iter().enumerate() {
         let after = gaps.last().map_or(0, |gap| gap.from);
         let from = after.max(read.start);
-        match gaps.last_mut().filter(|_| read.value == value) {
-            Some(gap) => {
-                (gap.reads.end, gap.from) = (place + 1, from);
+        match gaps.last_mut() {
+            Some(gap) if read.value == value => {
+                gap.reads.end = place + 1;
+                gap.from = from;
                 gap.until = gap.until.min(read.end);
             }
-            None => {
-                let (sum, reads) = (read.value - value, place..place + 1);
+            _ => {
+                let sum = read.value - value;
+                let reads = place..place + 1;
                 gaps.push(Gap { sum, reads, after, from, until: read.end, slack: 0 });
                 value = read.value;
             }
@@ -85,7 +87,8 @@ fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
     }
     let mut ended: Vec<&Add> = adds.iter().collect();
     ended.sort_unstable_by_key(|add| add.end);
-    let (mut ended, mut slack) = (ended.into_iter().peekable(), 0);
+    let mut ended = ended.into_iter().peekable();
+    let mut slack = 0;
     for gap in &mut gaps {
         slack += gap.sum;
         while let Some(add) = ended.next_if(|add| add.end < gap.from) {

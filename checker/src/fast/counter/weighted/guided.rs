@@ -63,8 +63,10 @@ impl Strategy for Guided<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Choices<f32>, Halt> {
         let Gap { sum, from, .. } = self.gaps[gap];
-        let (mut rest, mut base) = (sum, 0.0);
-        let (mut items, mut due) = (Vec::new(), Vec::new());
+        let mut rest = sum;
+        let mut base = 0.0;
+        let mut items = Vec::new();
+        let mut due = Vec::new();
         for &add in open {
             let Add { amount, end, .. } = self.adds[add as usize];
             let costs = self.beliefs.costs(add, gap);

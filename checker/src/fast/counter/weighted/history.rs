@@ -53,7 +53,8 @@ impl History {
         for read in &self.reads {
             calls_at[read.place as usize] = Some((read.start, read.end, 0, Some(read.value)));
         }
-        let (mut sum, mut latest) = (0, 0);
+        let mut sum = 0;
+        let mut latest = 0;
         for place in order {
             let Some((start, end, amount, value)) = calls_at[*place as usize].take() else {
                 return false;

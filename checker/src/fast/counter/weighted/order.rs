@@ -143,7 +143,8 @@ impl Strategy for Deadlines<'_> {
             }
             let next = (due + more).min(state.open.len());
             rest -= self.sum(&state.open[due..next]);
-            (due, more) = (next, if width > Self::WIDTH { 1 } else { more * 2 });
+            due = next;
+            more = if width > Self::WIDTH { 1 } else { more * 2 };
         }
         found.sort_unstable();
         Ok(found)

@@ -81,7 +81,8 @@ impl Sums {
 
 /// Shifts the bit set `from` by `by` and ORs it into `to`.
 fn join_shifted(to: &mut [u64], from: &[u64], by: usize) {
-    let (Some(to), bits) = (to.get_mut(by / 64..), by % 64) else { return };
+    let Some(to) = to.get_mut(by / 64..) else { return };
+    let bits = by % 64;
     for (to, from) in to.iter_mut().zip(from) {
         *to |= from << bits;
     }

@@ -13,7 +13,8 @@ fn draw_history(seed: u32, (least, most): (i64, i64), wide: u32, calls: u32) -> 
             state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as u32 % bound
     };
-    let (mut history, mut sum) = (History::default(), 0);
+    let mut history = History::default();
+    let mut sum = 0;
     for place in 0..calls {
         let start = wide + place - below(wide);
         let end = wide + place + below(wide);

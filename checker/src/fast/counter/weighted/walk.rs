@@ -119,7 +119,10 @@ fn search(
     first.step = walk.steps.push(START, explained);
     let mut prefixes = PrefixesByEnd::from([(walk.next_end(&first), vec![first])]);
     let mut places: Vec<PrefixesByEnd> = Vec::new();
-    let (mut width, mut farthest, mut ends, mut back) = (WIDTH, 0, 0, 1);
+    let mut width = WIDTH;
+    let mut farthest = 0;
+    let mut ends = 0;
+    let mut back = 1;
     loop {
         let Some((end, list)) = prefixes.pop_first() else {
             // No partial solution is left. Continue from a restart point with a larger width. Each
@@ -148,7 +151,8 @@ fn search(
         }
         ends += 1;
         if end > farthest + ENDS as u32 {
-            (width, back) = (WIDTH, 1);
+            width = WIDTH;
+            back = 1;
         }
         if width == WIDTH {
             farthest = farthest.max(end);
@@ -180,10 +184,12 @@ impl Walk {
         });
         let mut calls: Vec<Call> = adds.chain(reads).collect();
         sort::by_keys(&mut calls, |call| (call.start.into(), call.place.into()));
-        let (mut up, mut down) = (0, 0);
+        let mut up = 0;
+        let mut down = 0;
         let mut parts = vec![[0, 0]];
         for call in &calls {
-            (up, down) = (up + call.amount.max(0), down + call.amount.min(0));
+            up += call.amount.max(0);
+            down += call.amount.min(0);
             parts.push([up, down]);
         }
         Self { calls, parts, steps: Trail::default() }
@@ -231,9 +237,11 @@ impl Walk {
     fn promise(&self, prefix: &LegalPrefix, end: u32) -> Option<i64> {
         let call = |call: &u32| &self.calls[*call as usize];
         let mut promise = EXPLAINED * prefix.explained - UNKNOWN * prefix.used;
-        let (mut up, mut down) = (0, 0);
+        let mut up = 0;
+        let mut down = 0;
         for add in prefix.adds.iter().chain(&prefix.unknown).map(call) {
-            (up, down) = (up + add.amount.max(0), down + add.amount.min(0));
+            up += add.amount.max(0);
+            down += add.amount.min(0);
         }
         promise += prefix.adds.iter().map(|add| cost(call(add).end - end)).sum::<i64>();
         for read in prefix.reads.iter().map(call) {
@@ -309,7 +317,8 @@ impl Walk {
                 continue;
             }
             amounts.push(amount);
-            let (mut prefix, mut calls) = (prefix.clone(), Vec::with_capacity(1));
+            let mut prefix = prefix.clone();
+            let mut calls = Vec::with_capacity(1);
             self.place(add, &mut prefix, &mut calls, budget)?;
             next.extend(self.finish_step(prefix, calls, budget)?);
         }

@@ -48,13 +48,15 @@ impl<'a> Changes<'a> {
             let (answered, unknown) = places.iter().copied().partition(is_answered);
             Group { answered, unknown }
         };
-        let by_kind = |text| {
-            let (appends, all) = (texts.appends(text), texts.writers_of(text));
-            [appends, &all[appends.len()..]]
-        };
-        let numbers = 0..texts.count() as u32;
-        let groups: Vec<Group> =
-            numbers.flat_map(by_kind).chain([&texts.emptying[..]]).map(group).collect();
+        // Each text has two groups: its appends, and then its writes.
+        let mut groups: Vec<Group> = Vec::with_capacity(2 * texts.count() + 1);
+        for text in 0..texts.count() as u32 {
+            let appends = texts.appends(text);
+            let writes = &texts.writers_of(text)[appends.len()..];
+            groups.push(group(appends));
+            groups.push(group(writes));
+        }
+        groups.push(group(&texts.emptying));
         let mut group_of = vec![0; calls.len()];
         for (number, group) in (0..).zip(&groups) {
             for call in group.answered.iter().chain(&group.unknown) {
@@ -71,8 +73,8 @@ impl<'a> Changes<'a> {
             *start = latest;
         }
         let changes = calls.iter().zip(&spans).filter(|(call, _)| call.op != Op::Read);
-        let lengths = changes.filter(|(call, _)| call.answer.is_some());
-        let longest = lengths.map(|(_, span)| span.first_end - span.last_start).max().unwrap_or(0);
+        let answered = changes.filter(|(call, _)| call.answer.is_some());
+        let longest = answered.map(|(_, span)| span.first_end - span.last_start).max().unwrap_or(0);
         Self { texts, spans, groups, group_of, ended, longest }
     }
 

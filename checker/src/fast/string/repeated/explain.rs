@@ -69,7 +69,7 @@ impl Epochs<'_> {
                 }
             }
         }
-        if whole.iter().any(|one| one.rank.displaced == 0) {
+        if whole.iter().any(|candidate| candidate.rank.displaced == 0) {
             // The read fits into an epoch without further appends.
             partial.clear();
         }
@@ -129,8 +129,10 @@ impl Epochs<'_> {
         is_cleared: bool,
     ) -> Option<(Explanation, usize)> {
         let steps = &self.steps[epoch as usize];
-        let (shown, span) = (self.strings[read as usize].len(), self.changes.span(read));
-        let (mut zone, mut at) = (NOTHING, None);
+        let shown = self.strings[read as usize].len();
+        let span = self.changes.span(read);
+        let mut zone = NOTHING;
+        let mut at = None;
         for (place, step) in steps[..keep].iter().enumerate() {
             let mut readers = if is_cleared { NOTHING } else { step.span };
             if step.string.len() == shown {
@@ -233,9 +235,12 @@ impl Epochs<'_> {
 /// Keeps the best `width` entries. Half of them are chosen by rank. The rest are chosen by the
 /// weight of the displaced reads and then by start, because more appends fit after an early start.
 fn narrow<T>(all: &mut Vec<T>, width: usize, key: impl Fn(&T) -> (Rank, (u64, u64))) {
-    all.sort_by_key(|one| key(one).0);
+    all.sort_by_key(|candidate| key(candidate).0);
     if all.len() > width {
-        all[width / 2..].sort_by_key(|one| (key(one).0.displaced, key(one).1));
+        all[width / 2..].sort_by_key(|candidate| {
+            let (rank, start) = key(candidate);
+            (rank.displaced, start)
+        });
         all.truncate(width);
     }
 }

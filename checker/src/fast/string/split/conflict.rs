@@ -65,7 +65,8 @@ fn wrong_length(
         }
         sums
     };
-    let (begun, ended) = (sums(|span| span.start), sums(|span| span.end));
+    let begun = sums(|span| span.start);
+    let ended = sums(|span| span.end);
     let up_to =
         |sums: &[(u64, usize)], count: usize| count.checked_sub(1).map_or(0, |last| sums[last].1);
     for read in reads {

@@ -86,8 +86,10 @@ impl Subject<Queue> for UnorderedQueues {
         let draw = &mut Draw::new(self.seed);
         let wrong_percent = [0, 10, 25][(self.seed % 3) as usize];
         let answered = |call: &Call<Queue>| call.answer.is_some();
-        let last_drain = calls.iter().rposition(answered).filter(|_| draw.percent(50));
-        if let Some(last) = last_drain.filter(|last| !matches!(calls[*last].op, Op::Enqueue(_))) {
+        if let Some(last) = calls.iter().rposition(answered)
+            && draw.percent(50)
+            && !matches!(calls[last].op, Op::Enqueue(_))
+        {
             calls[last].op = Op::LastDrain;
         }
         let moment = |call: &Call<Queue>, draw: &mut Draw| {

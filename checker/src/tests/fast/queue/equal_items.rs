@@ -155,11 +155,12 @@ fn a_planted_wrong_answer_is_found() {
             matches!(answer.map(|answer| &answer.ret), Some(Ret::Item(Some(_))))
         };
         let taken: Vec<usize> = (0..calls.len()).filter(is_taken).collect();
-        let (one, other) = (taken[taken.len() / 2], taken[taken.len() / 2 + 500]);
+        let middle = taken[taken.len() / 2];
+        let other = taken[taken.len() / 2 + 500];
         let ret = |place: usize| calls[place].answer.as_ref().map(|answer| answer.ret.clone());
-        let (first, second) = (ret(one), ret(other));
+        let (first, second) = (ret(middle), ret(other));
         assert_ne!(first, second, "nothing would be wrong");
-        for (place, ret) in [(one, second), (other, first)] {
+        for (place, ret) in [(middle, second), (other, first)] {
             let answer = calls[place].answer.as_mut().expect("it was answered");
             answer.ret = ret.expect("it was answered");
         }

@@ -115,7 +115,8 @@ fn history(seed: u64, clients: u64, operations: usize, items: Option<u64>) -> Ve
     for place in 0..operations {
         let client = draw.below(clients) as usize;
         let start = free[client] + 1;
-        let (moment, end) = (start + draw.below(50), start + 50 + draw.below(50));
+        let moment = start + draw.below(50);
+        let end = start + 50 + draw.below(50);
         free[client] = end;
         let op = match draw.percent(50) {
             true => Op::Enqueue(items.map_or(place as u64, |items| draw.below(items))),

@@ -34,7 +34,8 @@ pub(crate) fn busy<S: Spec>(
     let mut answers: Vec<Option<S::Ret>> = Vec::new();
     let mut events: BTreeSet<(u64, u64, Next)> = BTreeSet::new();
     events.extend((0..family.clients).map(|client| (draw.below(100), client, Next::Calls)));
-    let (mut now, mut fresh) = (0, family.clients);
+    let mut now = 0;
+    let mut fresh = family.clients;
     let mut processes: Vec<u64> = (0..family.clients).collect();
     while let Some((time, client, next)) = events.pop_first() {
         // All events have different times.

@@ -89,22 +89,25 @@ impl<'a> Logs<'a> {
         for write in 0..new.writes.len() {
             new.enter(Source::Written, write as u32, new.writes[write].point);
         }
-        for txn in all.filter(|_| needs_reads) {
-            for (point, key, access) in new.accesses(txn) {
-                let Access::Read(values) = access else { continue };
-                budget.spend(1 + values.len() as u64)?;
-                for write in new.writes_of(key, &values) {
-                    new.enter(Source::Read, write, point);
+        if needs_reads {
+            for txn in all {
+                for (point, key, access) in new.accesses(txn) {
+                    let Access::Read(values) = access else { continue };
+                    budget.spend(1 + values.len() as u64)?;
+                    for write in new.writes_of(key, &values) {
+                        new.enter(Source::Read, write, point);
+                    }
                 }
+                budget.hold(BYTES_PER_ENTRY * new.indexes.len() as u64)?;
             }
-            budget.hold(BYTES_PER_ENTRY * new.indexes.len() as u64)?;
         }
         budget.reserve(BYTES_PER_ENTRY * new.indexes.len() as u64)?;
         Ok(new)
     }
 
     fn enter(&mut self, source: Source, write: u32, point: Point) {
-        let (session, key) = (self.session(point), self.writes[write as usize].key);
+        let session = self.session(point);
+        let key = self.writes[write as usize].key;
         let number = (self.writes.len() + self.indexes.len()) as u32;
         self.indexes.entry((source, session, write)).or_insert_with(|| {
             let log = self.logs.entry((source, session, key)).or_default();
@@ -165,13 +168,14 @@ impl<'a> Logs<'a> {
             ]
         };
         let entries = self.entries(past, self.writes[write as usize].key);
-        let known = self
-            .index(past, write)
-            .map(|index| read_by(write, entries[index].point.0, past.point.0));
-        known
-            .into_iter()
-            .chain(past.via.map(|(write, reader)| read_by(write, reader, to)))
-            .flatten()
-            .collect()
+        let mut steps = Vec::new();
+        if let Some(index) = self.index(past, write) {
+            let reader = entries[index].point.0;
+            steps.extend(read_by(write, reader, past.point.0));
+        }
+        if let Some((carrier, reader)) = past.via {
+            steps.extend(read_by(carrier, reader, to));
+        }
+        steps
     }
 }

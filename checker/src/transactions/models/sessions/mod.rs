@@ -43,8 +43,8 @@ pub(super) fn check(
     }
     let mut transactions = Vec::from_iter(0..history.len() as TxnId);
     transactions.sort_by_key(|txn| logs.sessions[*txn as usize]);
-    for session in transactions
-        .chunk_by(|one, other| logs.sessions[*one as usize] == logs.sessions[*other as usize])
+    for session in
+        transactions.chunk_by(|a, b| logs.sessions[*a as usize] == logs.sessions[*b as usize])
     {
         if let Some(finding) = check_session(&logs, session, guarantees, &mut order, budget)? {
             return Ok(Some(finding));
@@ -70,7 +70,8 @@ fn check_session(
         }
         let Access::Read(values) = access else { continue };
         budget.spend((1 + values.len() + visible.len()) as u64)?;
-        let (reader, shown) = (point.0, logs.writes_of(key, &values));
+        let reader = point.0;
+        let shown = logs.writes_of(key, &values);
         if let (Some(source), Some(&write)) = (carried, shown.last()) {
             let mut past = Past { via: Some((write, reader)), ..logs.before(source, write) };
             // The writes of one transaction to different keys may become visible in any order.

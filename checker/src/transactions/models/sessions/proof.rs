@@ -71,10 +71,10 @@ fn miss(logs: &Logs<'_>, write: u32, reader: TxnId, read: &[ValueId]) -> Step {
     }
 }
 
-fn ahead(logs: &Logs<'_>, one: u32, other: u32) -> Step {
-    let [one, other] = [one, other].map(|write| logs.writes[write as usize]);
-    let reason = Reason::Write { key: one.key, earlier: one.value, later: other.value };
-    Step { from: one.point.0, to: other.point.0, reason }
+fn ahead(logs: &Logs<'_>, earlier: u32, later: u32) -> Step {
+    let [earlier, later] = [earlier, later].map(|write| logs.writes[write as usize]);
+    let reason = Reason::Write { key: earlier.key, earlier: earlier.value, later: later.value };
+    Step { from: earlier.point.0, to: later.point.0, reason }
 }
 
 /// Closes a path with a last step. Steps within one transaction are left out, unless there is no other.
@@ -91,8 +91,8 @@ fn finding(mut cases: Vec<Case>, others: Vec<TxnId>) -> Finding {
     // A transaction that contradicts itself has no cycle to show.
     let within = match &cases[0][..] {
         [(Step { from, reason: Reason::Overwrite { key, read, written }, .. }, _)] => {
-            let (first, second) =
-                ((*from, Access::Write(*written)), (*from, Access::Read(read.clone())));
+            let first = (*from, Access::Write(*written));
+            let second = (*from, Access::Read(read.clone()));
             Some((AnomalyKind::Internal, Proof::Conflict { key: *key, first, second }))
         }
         [(Step { from, reason: Reason::Write { key, earlier, .. }, .. }, _)] => {

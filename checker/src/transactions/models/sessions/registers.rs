@@ -90,7 +90,8 @@ impl<'a> WriteOrder<'a> {
         for from in entries.iter().skip(own + 1).map(|entry| entry.write).chain(earlier) {
             budget.spend(1)?;
             if let Some(path) = self.order.path(write, from, |_| true, budget)? {
-                let (mut cycle, mut earlier) = (Vec::new(), write);
+                let mut cycle = Vec::new();
+                let mut earlier = write;
                 for edge in path {
                     let Some(&(past, reader)) = self.causes.get(&edge) else { continue };
                     let later = self.order.graph.edges[edge as usize].to;

@@ -37,6 +37,7 @@ impl Clocks {
             })
             .map(|first| std::iter::successors(Some(first), next).collect())
             .collect();
+        // The complement of the length sorts the longest processes first.
         sort::by_key(&mut processes, |vertices| !(vertices.len() as u64));
         processes.truncate(MOST_PROCESSES);
         let mut spots = vec![(NONE, 0); graph.len()];
