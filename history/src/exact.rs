@@ -173,7 +173,8 @@ impl Decimal {
 
     fn text(&self) -> String {
         let sign = if self.negative { "-" } else { "" };
-        let (digits, length) = (&self.digits, self.digits.len() as i64);
+        let digits = &self.digits;
+        let length = self.digits.len() as i64;
         match self.exponent {
             _ if digits.is_empty() => format!("{sign}0.0"),
             point @ 1..=40 if point < length => {
@@ -197,7 +198,8 @@ impl Decimal {
 pub(crate) fn wrap_inexact_numbers(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
     let mut found = String::new();
-    let (mut at, mut copied) = (0, 0);
+    let mut at = 0;
+    let mut copied = 0;
     while at < bytes.len() {
         match bytes[at] {
             b'"' => at = end_of_string(bytes, at),

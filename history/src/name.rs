@@ -30,7 +30,8 @@ impl Name {
     /// Returns whether the name has this text. This is fast for short names.
     #[inline]
     pub(crate) fn equals(&self, text: &str) -> bool {
-        let (own, other) = (self.0.as_bytes(), text.as_bytes());
+        let own = self.0.as_bytes();
+        let other = text.as_bytes();
         own.len() == other.len()
             && last_bytes(own) == last_bytes(other)
             && (own.len() <= WORD_BYTES || own == other)

@@ -237,7 +237,8 @@ impl Pairing {
 
 /// Records a completion in its operation.
 fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: &mut NameInterner) {
-    let (index, time) = (line.index, line.time);
+    let index = line.index;
+    let time = line.time;
     let error = line.error.map(|error| names.intern(error));
     let asked = operation.node;
     operation.node = line.node.or(asked);
@@ -269,19 +270,23 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
         }
     };
     if let Some(unusual) = &mut unusual {
-        (unusual.asked, unusual.answered) = (asked, line.node);
+        unusual.asked = asked;
+        unusual.answered = line.node;
     }
     operation.unusual = unusual;
 }
 
 /// Explains why this completion does not belong to this operation.
 fn explain_mismatch(process: u64, operation: &Operation, line: &BorrowedEvent<'_>) -> String {
-    let (kind, index) = (kind_name(line.kind), operation.index);
+    let kind = kind_name(line.kind);
+    let index = operation.index;
     if operation.f != line.f {
-        let (f, invoked) = (line.f, &operation.f);
+        let f = line.f;
+        let invoked = &operation.f;
         format!("{kind} of `{f}`, but process {process} had invoked `{invoked}` (index {index})")
     } else {
-        let (said, invoked) = (describe_key(line.key), describe_key(operation.key.as_deref()));
+        let said = describe_key(line.key);
+        let invoked = describe_key(operation.key.as_deref());
         format!(
             "{kind} with {said}, but process {process} had invoked with {invoked} (index {index})"
         )

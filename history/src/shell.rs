@@ -15,12 +15,18 @@ pub fn shell_word(text: &str) -> String {
     if !text.chars().all(|c| c.is_alphanumeric() || matches!(c, ' '..='~')) {
         return printed(text);
     }
-    let special = text.char_indices().filter(|one| !is_plain(one)).count();
+    let special = text.char_indices().filter(|character| !is_plain(character)).count();
     if text.is_empty() || (special > 1 && !text.contains([' ', '\'', '`', '#'])) {
         return format!("'{text}'");
     }
-    let escaped = |one| (!is_plain(&one)).then_some('\\').into_iter().chain([one.1]);
-    text.char_indices().flat_map(escaped).collect()
+    let mut word = String::new();
+    for (at, character) in text.char_indices() {
+        if !is_plain(&(at, character)) {
+            word.push('\\');
+        }
+        word.push(character);
+    }
+    word
 }
 
 /// Returns a word that `printf` expands to the text. Unlike `$'…'`, that also works in older

@@ -205,7 +205,10 @@ fn convert_events(
     let mut clients = ClientProcesses::new(&raw, options);
     let mut events = Vec::with_capacity(raw.len());
     for (position, mut event) in (0_u64..).zip(raw) {
-        let index = event.index.take().filter(|_| indexed).unwrap_or(position);
+        let index = match event.index.take() {
+            Some(index) if indexed => index,
+            _ => position,
+        };
         let line = event.line;
         let event = clients.event(event, index);
         events.push(event.map_err(|problem| HistoryError::Event { line, column: 1, problem })?);
@@ -382,7 +385,7 @@ fn of_nemesis(event: RawEvent, index: u64) -> Event {
 
 /// Returns the key of the invocation, for a completion that was recorded without a key.
 fn key_of_invocation(kind: Kind, client: &ClientProcess) -> Option<String> {
-    client.key.clone().filter(|_| kind != Kind::Invoke)
+    if kind == Kind::Invoke { None } else { client.key.clone() }
 }
 
 /// Converts `[key old new]` into `[key [old new]]`. Some compare-and-sets are recorded in this way.

@@ -43,7 +43,8 @@ pub(super) fn add_invocations(events: &mut Vec<RawEvent>) {
         events.sort_by_key(|event| event.time);
     }
     for mut event in std::mem::take(events) {
-        (event.index, event.time) = (None, Some(Nanos(0)));
+        event.index = None;
+        event.time = Some(Nanos(0));
         if event.process != RecordedProcess::Nemesis {
             let value = argument(&event);
             events.push(RawEvent { kind: Kind::Invoke, value, error: None, ..event.clone() });

@@ -106,7 +106,8 @@ impl<'a> Reader<'a> {
                 format!("`{}` where a value was expected", byte as char),
             )),
             Some(_) => {
-                let (at, token) = (self.at, self.token());
+                let at = self.at;
+                let token = self.token();
                 scalar::atom(token).map_err(|problem| SyntaxError::new(at, problem))
             }
         };
@@ -177,7 +178,8 @@ impl<'a> Reader<'a> {
 
     /// Reads the key of a map, and converts it to the key of a JSON object.
     fn key(&mut self) -> Read<String> {
-        let (at, nested) = (self.at, self.collections_as_keys);
+        let at = self.at;
+        let nested = self.collections_as_keys;
         let mut key = self.value()?;
         normalize_numbers(&mut key);
         sets::to_lists(&mut key);

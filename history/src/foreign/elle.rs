@@ -74,9 +74,10 @@ fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), His
     let mut ends = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
     let ended =
         ends.next().transpose().map_err(|error| text.refuse(json_error(at, rest, &error)))?;
-    let (Some(_), length) = (ended, ends.byte_offset()) else {
+    if ended.is_none() {
         return Err(refuse(at, "expected an operation, an object"));
-    };
+    }
+    let length = ends.byte_offset();
     if length as u64 > LONGEST_LINE_BYTES {
         return Err(refuse(
             at,

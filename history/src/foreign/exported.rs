@@ -43,13 +43,16 @@ pub(super) fn read(
 ) -> Result<History, HistoryError> {
     let mut is_set = |name: &str| settings.remove(name) == Some(Value::Bool(true));
     let order = if is_set("by-time") { Order::Time } else { Order::Position };
-    let (has_pairs, nil_reads_unknown) = (is_set("independent"), is_set("nil-reads-unknown"));
+    let has_pairs = is_set("independent");
+    let nil_reads_unknown = is_set("nil-reads-unknown");
     let assumed = (is_set("workload-assumed"), is_set("initial-assumed"));
-    let (left_out, has_only_completions) = (is_set("cut"), is_set("completions-only"));
+    let left_out = is_set("cut");
+    let has_only_completions = is_set("completions-only");
     let header: Header = serde_json::from_value(settings.into()).map_err(|error| {
         HistoryError::Event { line: 1, column: 1, problem: format!("in :harness, {error}") }
     })?;
-    let (mut events, mut lines) = (Vec::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut lines = Vec::new();
     jepsen::for_each_map(text, |map, line| {
         if !map.contains_key("initial?") {
             events.push(event(map, line, has_pairs)?);
@@ -87,13 +90,15 @@ fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Even
     }
     let steps = value.as_array_mut().into_iter().flatten();
     for (step, mark) in steps.zip(marks.as_array().into_iter().flatten()) {
-        if let Some(result) = step.get_mut(2).filter(|_| !mark.is_null()) {
+        if let Some(result) = step.get_mut(2)
+            && !mark.is_null()
+        {
             result.clone_from(mark);
         }
     }
     if is_final && kind != Kind::Ok {
         value = FINAL.into();
     }
-    let ((index, time), f) = index.zip(time).zip(f).ok_or_else(missing)?;
+    let (Some(index), Some(time), Some(f)) = (index, time, f) else { return Err(missing()) };
     Ok(Event { index, time, process, kind, f, key, value, node, error })
 }

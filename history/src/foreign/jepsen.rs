@@ -24,7 +24,8 @@ pub(super) fn for_each_map(
     let mut reader = Reader::new(text.as_str(), 0);
     reader.marks_sets = text.marks_sets;
     let refuse = |syntax_error| text.refuse(syntax_error);
-    let (mut enclosed, mut has_begun) = (false, false);
+    let mut enclosed = false;
+    let mut has_begun = false;
     while let Some(byte) = reader.skip_to_next().map_err(refuse)? {
         let close = match byte {
             b'[' => b']',

@@ -148,7 +148,8 @@ pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
     let bytes = to_plain(bytes).ok()?;
     let text = Text::new(&bytes).ok()?;
     let Some(reader) = reader(format) else {
-        let is_event = |line| serde_json::from_str(line).is_ok_and(|one: Event| one.index == index);
+        let is_event =
+            |line| serde_json::from_str(line).is_ok_and(|event: Event| event.index == index);
         return text
             .lines()
             .find(|line| !line.text.is_empty() && is_event(line.text))

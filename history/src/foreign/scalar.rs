@@ -60,8 +60,10 @@ fn number(token: &str) -> Option<Value> {
 fn fraction(token: &str, rest: &str) -> Option<Value> {
     let unmarked = rest.strip_suffix('M').unwrap_or(rest);
     let token = &token[..token.len() - (rest.len() - unmarked.len())];
-    let (digits, exponent) =
-        unmarked.split_once(['e', 'E']).map_or((unmarked, None), |(d, e)| (d, Some(e)));
+    let (digits, exponent) = match unmarked.split_once(['e', 'E']) {
+        Some((digits, exponent)) => (digits, Some(exponent)),
+        None => (unmarked, None),
+    };
     let digits_fit = digits.is_empty()
         || digits.strip_prefix('.').is_some_and(|after| after.is_empty() || is_digits(after));
     let exponent_fits = exponent

@@ -29,11 +29,13 @@ struct Access {
 
 /// Returns the operations of a history in AWDIT's format.
 pub(super) fn read_awdit(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    let (mut session, mut transaction) = (0, 0);
+    let mut session = 0;
+    let mut transaction = 0;
     let parse = |line: &Line<'_>| {
         let words = line.text.trim();
         if is_rule(words, '=') {
-            (session, transaction) = (session + 1, transaction + 1);
+            session += 1;
+            transaction += 1;
             return Ok(None);
         }
         if is_rule(words, '-') {
@@ -61,7 +63,8 @@ pub(super) fn read_isovista(text: &Text<'_>) -> Result<RecordedEvents, HistoryEr
 /// is removed, and its value becomes the initial one. Without it keys start at 0, unless other transactions write 0.
 pub(super) fn state_initial_value(history: &mut History) {
     let setup = setup(&history.operations);
-    let writes_zero = |operation| accesses(operation).any(|one| one[0] == "w" && one[2] == 0);
+    let writes_zero =
+        |operation| accesses(operation).any(|access| access[0] == "w" && access[2] == 0);
     let initial = match &setup {
         Some((_, value)) => value.clone(),
         None if history.operations.iter().any(writes_zero) => return,
@@ -99,9 +102,13 @@ fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
                 && access[2] != 0
         })
     };
-    let is_setup = is_uniform
-        && first.process == Process::Client(0)
-        && (*value == 0 || *value != 1 && keys.len() > 1 && rest.iter().all(follows_setup));
+    if !is_uniform || first.process != Process::Client(0) {
+        return None;
+    }
+    if *value == 0 {
+        return Some((place, value.clone()));
+    }
+    let is_setup = *value != 1 && keys.len() > 1 && rest.iter().all(follows_setup);
     is_setup.then(|| (place, value.clone()))
 }
 
@@ -125,12 +132,14 @@ pub(super) fn looks_like_isovista(line: &str) -> bool {
 }
 
 fn is_rule(line: &str, character: char) -> bool {
-    line.len() >= 3 && line.chars().all(|one| one == character)
+    line.len() >= 3 && line.chars().all(|found| found == character)
 }
 
 fn awdit_access(line: &str) -> Option<Value> {
     let mut words = line.split_ascii_whitespace();
-    let (function, key, value) = (words.next()?, words.next()?, words.next()?);
+    let function = words.next()?;
+    let key = words.next()?;
+    let value = words.next()?;
     let is_access = matches!(function, "r" | "w") && words.next().is_none();
     is_access.then(|| Some(json!([function, number(key)?, number(value)?])))?
 }
@@ -138,8 +147,10 @@ fn awdit_access(line: &str) -> Option<Value> {
 fn isovista_access(line: &str) -> Option<Access> {
     let (function, rest) = line.strip_suffix(')')?.split_once('(')?;
     let mut numbers = rest.split(',').map(|text| number(text.trim()));
-    let (key, value) = (numbers.next()??, numbers.next()??);
-    let (session, transaction) = (numbers.next()??, numbers.next()??);
+    let key = numbers.next()??;
+    let value = numbers.next()??;
+    let session = numbers.next()??;
+    let transaction = numbers.next()??;
     let is_access = matches!(function, "r" | "w") && numbers.next().is_none();
     let is_access = is_access && transaction >= ABORTED;
     // An aborted transaction has no place in the order of its session, so it may have no session.

@@ -78,7 +78,8 @@ impl<'a> Text<'a> {
     /// Returns the number of the line that contains this offset, counted from 1. It takes time in
     /// proportion to the distance from the previous offset.
     pub(super) fn line(&self, at: usize) -> u64 {
-        let (bytes, at) = (self.text.as_bytes(), at.min(self.text.len()));
+        let bytes = self.text.as_bytes();
+        let at = at.min(self.text.len());
         let line = match self.cursor.get() {
             (from, line) if from <= at => line + newlines(&bytes[from..at]),
             (from, line) => line - newlines(&bytes[at..from]),
@@ -100,7 +101,8 @@ impl<'a> Text<'a> {
     /// Iterates over all lines. Text after the last newline is a line only if it is not empty.
     /// Ends early if the caller wants reading to stop.
     pub(super) fn lines(&self) -> impl Iterator<Item = Line<'a>> {
-        let (text, mut at) = (self.text, 0);
+        let text = self.text;
+        let mut at = 0;
         text.split_inclusive('\n').zip(1..).map_while(move |(whole, number)| {
             let line = whole.strip_suffix('\n');
             let bare = line.map_or(whole, |line| line.strip_suffix('\r').unwrap_or(line));

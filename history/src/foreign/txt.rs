@@ -51,7 +51,10 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
 pub(super) fn looks_like(line: &str) -> bool {
     let mut words = line.split_whitespace();
     let mut next = || words.next().unwrap_or_default();
-    let (process, typed, f, value) = (next(), next(), next(), next());
+    let process = next();
+    let typed = next();
+    let f = next();
+    let value = next();
     parse_process(process).is_ok() && is_type(typed) && f.starts_with(':') && !value.is_empty()
 }
 
@@ -60,7 +63,9 @@ pub(super) fn looks_like(line: &str) -> bool {
 pub(super) fn begins_as_operation(line: &str) -> bool {
     let mut words = line.split_whitespace();
     let mut next = || words.next().unwrap_or_default();
-    let (first, second, third) = (next(), next(), next());
+    let first = next();
+    let second = next();
+    let third = next();
     let is_indented = !line.starts_with(first);
     if is_type(first) && second.starts_with(':') || is_type(second) && third.starts_with(':') {
         return true;

@@ -51,8 +51,8 @@ fn adds_rows(events: &[Event]) -> bool {
 
 /// Returns whether single values are written, and every read returns a list of such values.
 fn reads_all_writes(events: &[Event]) -> bool {
-    let (reads, writes) =
-        (|| values(events, Kind::Ok, "read"), || values(events, Kind::Invoke, "write"));
+    let reads = || values(events, Kind::Ok, "read");
+    let writes = || values(events, Kind::Invoke, "write");
     if reads().next().is_none() || !reads().all(Value::is_array) || writes().any(Value::is_array) {
         return false;
     }

@@ -63,7 +63,8 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     let lists = answers().filter(|value| value.is_array()).count();
     let numbers = answers().filter(|value| is_number(value)).count();
     // If every read failed, the verdict is unknown for sets and counters alike.
-    let is_set = lists > numbers || reads().next().is_some() && answers().next().is_none();
+    let every_read_failed = reads().next().is_some() && answers().next().is_none();
+    let is_set = lists > numbers || every_read_failed;
     let writes = |f: &str| {
         let transactions = clients().filter(|event| event.kind == Kind::Invoke);
         transactions.filter_map(|event| event.value.as_array()).flatten().any(|micro| micro[0] == f)
@@ -116,16 +117,17 @@ fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&
     let mut keys = HashSet::new();
     let mut longer = arguments().filter_map(Value::as_array).filter(|steps| steps.len() > 1);
     let writes_alone = longer.all(|steps| steps.iter().all(|step| step[0] != "w"));
-    match (writes().next(), steps().any(|step| step[0] == "append")) {
-        (None, true) => Some("append"),
-        (Some(_), true) => None,
-        (None, false) => steps().next().map(|_| "long-fork"),
-        // The long-fork test writes each key once, in a transaction of one step, and does not promise real-time order.
-        _ if writes_alone && writes().all(|write| keys.insert(value_text(&write[1]))) => {
-            Some("long-fork")
-        }
-        _ => Some("rw-register"),
+    let has_writes = writes().next().is_some();
+    if steps().any(|step| step[0] == "append") {
+        return if has_writes { None } else { Some("append") };
     }
+    if !has_writes {
+        return steps().next().map(|_| "long-fork");
+    }
+    // The long-fork test writes each key once, in a transaction of one step, and does not promise
+    // real-time order.
+    let is_long_fork = writes_alone && writes().all(|write| keys.insert(value_text(&write[1])));
+    Some(if is_long_fork { "long-fork" } else { "rw-register" })
 }
 
 fn has_only_reads(transaction: &Value) -> bool {

@@ -328,7 +328,8 @@ impl<'a> Cursor<'a> {
     #[inline(always)]
     fn natural(&mut self) -> Option<u64> {
         let rest = self.rest()?;
-        let (mut number, mut length) = (0_u64, 0);
+        let mut number = 0_u64;
+        let mut length = 0;
         while length < 20 {
             let (digits, value) = swar::digits(rest.get(length..)?);
             number = number.wrapping_mul(swar::POWERS[digits]).wrapping_add(value);

@@ -171,7 +171,10 @@ fn damage(draw: &mut Random, line: &mut Vec<u8>) {
 #[test]
 fn what_the_scan_accepts_is_what_serde_reads() {
     let mut draw = Random::new(3);
-    let (mut accepted, mut usual, mut damaged, mut refused) = (0, 0, 0, 0);
+    let mut accepted = 0;
+    let mut usual = 0;
+    let mut damaged = 0;
+    let mut refused = 0;
     for number in 0..300_000 {
         let mut line = line(&mut draw);
         let spoil = number % 3 == 0;
@@ -231,7 +234,8 @@ fn plainly(file: &[u8]) -> Result<History, String> {
     let (header, has_initial) =
         parse::header(lines.next().unwrap_or_default()).map_err(|e| e.to_string())?;
     let mut events: Vec<Event> = Vec::new();
-    let (mut malformed, mut torn) = (None, None);
+    let mut malformed = None;
+    let mut torn = None;
     let mut numbers = Vec::new();
     for (number, line) in (2_u64..).zip(lines).filter(|(_, line)| !line.trim_ascii().is_empty()) {
         match parse::event(line) {
@@ -274,7 +278,8 @@ fn file(draw: &mut Random) -> Vec<u8> {
         file.splice(0..0, *b"\xef\xbb\xbf");
     }
     for index in 0..10 + draw.below(60) {
-        let (time, process) = (2 * index + 5, index / 2 % 3);
+        let time = 2 * index + 5;
+        let process = index / 2 % 3;
         let kind = if index % 2 == 0 { "invoke" } else { draw.pick(&["ok", "fail"]) };
         let value = draw.pick(&["null", "3", "[1,2]", "1.5", "\"\\n\"", "{\"a\":[]}"]);
         let node = draw.pick(&["", ",\"node\":\"n1\"", ",\"node\":\"n2\""]);
@@ -301,7 +306,9 @@ fn file(draw: &mut Random) -> Vec<u8> {
 #[test]
 fn blocks_and_threads_change_nothing() {
     let mut draw = Random::new(9);
-    let (mut good, mut bad, mut torn) = (0, 0, 0);
+    let mut good = 0;
+    let mut bad = 0;
+    let mut torn = 0;
     for number in 0..1_500 {
         let file = file(&mut draw);
         let expected = plainly(&file);

@@ -27,7 +27,9 @@ fn events(seed: u64, length: usize) -> Vec<Event> {
     let workers = 1 + draw.below(5);
     let mut open: Vec<Option<Event>> = vec![None; workers as usize];
     let mut processes: Vec<u64> = (0..workers).collect();
-    let (mut index, mut time, mut fresh) = (0, 0, workers);
+    let mut index = 0;
+    let mut time = 0;
+    let mut fresh = workers;
     let mut events = Vec::new();
     while events.len() < length {
         index += 1 + draw.below(3);

@@ -22,12 +22,14 @@ pub(super) const POWERS: [u64; BYTES + 1] =
 #[inline]
 pub(super) fn plain(bytes: &[u8]) -> usize {
     let word = word(bytes);
-    let below = |least: u8| word.wrapping_sub(u64::from(least) * EACH) & !word;
-    let is = |byte: u8| {
-        let other = word ^ (u64::from(byte) * EACH);
-        other.wrapping_sub(EACH) & !other
+    // Each mask has the high bit set in the first byte that matches, and in no earlier byte.
+    let equal_to = |byte: u8| {
+        let difference = word ^ (u64::from(byte) * EACH);
+        difference.wrapping_sub(EACH) & !difference
     };
-    first(below(b' ') | is(b'"') | is(b'\\') | is(0x7f) | word)
+    let below_space = word.wrapping_sub(u64::from(b' ') * EACH) & !word;
+    let non_ascii = word;
+    first(below_space | equal_to(b'"') | equal_to(b'\\') | equal_to(0x7f) | non_ascii)
 }
 
 /// Returns the number of leading digits, at most eight, and their value.

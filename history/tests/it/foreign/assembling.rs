@@ -316,7 +316,8 @@ fn fractions_and_dates_order_the_events() {
             )
         };
         let history = read(Format::Elle, &[line(1, first), line(2, second)].join("\n"));
-        let values: Vec<Value> = history.operations.into_iter().map(|one| one.input).collect();
+        let values: Vec<Value> =
+            history.operations.into_iter().map(|operation| operation.input).collect();
         (json!(values), history.warnings.len())
     };
     for (earlier, later) in [

@@ -43,8 +43,8 @@ fn completions_alone_are_concurrent_and_keep_the_order_of_their_process() {
 
 #[test]
 fn lists_of_micro_operations_are_transactions_under_any_name() {
-    let (once, again) =
-        (("write", "[[:w 1 1]]", "[[:w 1 1]]"), ("write", "[[:w 1 2]]", "[[:w 1 2]]"));
+    let once = ("write", "[[:w 1 1]]", "[[:w 1 1]]");
+    let again = ("write", "[[:w 1 2]]", "[[:w 1 2]]");
     let look = ("read", "[[:r 1 nil]]", "[[:r 1 1]]");
     for (operations, workload) in [
         (&[once, look][..], "long-fork"),
@@ -57,7 +57,9 @@ fn lists_of_micro_operations_are_transactions_under_any_name() {
     ] {
         let history = read(Format::Txt, &txt(operations));
         assert_eq!(history.header.workload, workload, "{operations:?}");
-        assert!(workload != "append" || history.operations.iter().all(|one| one.f == "txn"));
+        assert!(
+            workload != "append" || history.operations.iter().all(|operation| operation.f == "txn")
+        );
     }
 }
 
