@@ -36,13 +36,13 @@ pub fn execute_with(
     model: Option<&'static ExternalModel>,
 ) -> Result<Exit, Failure> {
     match (&args.paths[..], &args.certificate) {
-        ([path], _) => one(path, args, model),
+        ([path], _) => check_single(path, args, model),
         (paths, Some(_)) => Err(Failure::usage(format!(
             "`--certificate` is for one history, and {} were named",
             paths.len()
         ))
         .hint("check each history separately, with its own `--certificate`")),
-        (paths, None) => Ok(several(paths, args, model)),
+        (paths, None) => Ok(check_several(paths, args, model)),
     }
 }
 
@@ -62,7 +62,7 @@ fn check_options(args: &CheckArgs, has_model: bool) -> CheckOptions {
     }
 }
 
-fn one(
+fn check_single(
     path: &Path,
     args: &CheckArgs,
     model: Option<&'static ExternalModel>,
@@ -91,7 +91,11 @@ fn one(
 }
 
 /// Judges several paths in order.
-fn several(paths: &[PathBuf], args: &CheckArgs, model: Option<&'static ExternalModel>) -> Exit {
+fn check_several(
+    paths: &[PathBuf],
+    args: &CheckArgs,
+    model: Option<&'static ExternalModel>,
+) -> Exit {
     let style = Style::stdout();
     let mut endings = Vec::new();
     let mut worst = Exit::Valid;
@@ -240,7 +244,10 @@ fn judge_and_save(
         }
     }
     let inside = |file: PathBuf| {
-        let name = file.file_name().filter(|_| file.is_file())?;
+        let name = file.file_name()?;
+        if !file.is_file() {
+            return None;
+        }
         Some(path.join(name).display().to_string())
     };
     let context = summary::Context {

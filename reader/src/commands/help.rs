@@ -222,7 +222,7 @@ mod tests {
         for path in files.map(|file| file.unwrap().path()) {
             let is_page = path.extension().is_some_and(|extension| extension == "md");
             assert!(
-                !is_page || listed.iter().any(|one| path.ends_with(one)),
+                !is_page || listed.iter().any(|page| path.ends_with(page)),
                 "add {path:?} to `FOLDERS`"
             );
         }

@@ -90,7 +90,8 @@ impl Filter {
                 Failure::usage(format!("the verdict of {} names no violation", inputs.run))
                     .hint("choose a time with `--from` and `--to`")
             })?;
-            (times, key) = (window(&scene), scene.key);
+            times = window(&scene);
+            key = scene.key;
         }
         // Logs need not be UTF-8, so the pattern matches bytes.
         let pattern = args.grep.as_ref().map(|text| RegexBuilder::new(text).unicode(false).build());
@@ -101,7 +102,9 @@ impl Filter {
     }
 
     fn has_source(&self, source: &str) -> bool {
-        source.is_empty() || self.sources.is_empty() || self.sources.iter().any(|one| one == source)
+        source.is_empty()
+            || self.sources.is_empty()
+            || self.sources.iter().any(|wanted| wanted == source)
     }
 
     fn matches(&self, text: &[u8]) -> bool {
@@ -177,7 +180,8 @@ fn log_lines<'a>(log: &'a LogFile, filter: &'a Filter) -> Result<Stream<'a>, Fai
             if line.time.is_none_or(|time| filter.times.contains(&time))
                 && filter.matches(&line.bytes)
             {
-                let (source, text) = (printable(&log.name), text::shown(line, PRINTED_BYTES));
+                let source = printable(&log.name);
+                let text = text::shown(line, PRINTED_BYTES);
                 return Some(Ok(OutputLine { time: line.time, source, kind: None, text }));
             }
         }
@@ -205,13 +209,13 @@ fn operations<'a>(
     let proof: BTreeSet<u64> = proof.map(|operation| operation.index).collect();
     inputs.history.iter().flat_map(move |history| {
         let mut chosen: Vec<_> = history.operations.iter().collect();
-        chosen.retain(|one| {
-            filter.times.contains(&events::last_time(one))
-                && (filter.key.is_none() || one.key.as_deref() == filter.key.as_deref())
-                && !proof.contains(&one.index)
+        chosen.retain(|operation| {
+            filter.times.contains(&events::last_time(operation))
+                && (filter.key.is_none() || operation.key.as_deref() == filter.key.as_deref())
+                && !proof.contains(&operation.index)
         });
-        chosen.sort_by_key(|one| events::last_time(one));
-        chosen.into_iter().map(|one| events::of_operation(history, one))
+        chosen.sort_by_key(|operation| events::last_time(operation));
+        chosen.into_iter().map(|operation| events::of_operation(history, operation))
     })
 }
 
@@ -234,7 +238,9 @@ fn print(
     width: usize,
 ) -> Result<(), Failure> {
     let style = Style::stdout();
-    let (mut batch, mut written, mut has_warned) = (String::new(), Instant::now(), false);
+    let mut batch = String::new();
+    let mut written = Instant::now();
+    let mut has_warned = false;
     for line in lines {
         let line = line?;
         let is_first_unstamped = line.time.is_none() && !std::mem::replace(&mut has_warned, true);

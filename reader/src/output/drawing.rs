@@ -82,22 +82,22 @@ impl Drawing {
             bars.iter().map(|bar| (bar.start, bar.end.unwrap_or(bar.start))).collect();
         spans.sort_unstable();
         let length = spans.iter().map(|(_, end)| *end).max().unwrap_or_default();
-        let unit = match length {
-            _ if rows.iter().all(|row| row.place.is_some()) => Unit::Events,
-            0 => Unit::None,
-            _ => Unit::Time,
+        let unit = if rows.iter().all(|row| row.place.is_some()) {
+            Unit::Events
+        } else if length == 0 {
+            Unit::None
+        } else {
+            Unit::Time
         };
         let faults = if unit == Unit::Time { fault_bars(check, number) } else { Vec::new() };
         let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
-        let since = |start| match start < origin.min(LONGEST_RUN_NANOS) {
-            true => format!(", since {}", duration(start)),
-            false => String::new(),
-        };
-        let bands = faults.into_iter().map(|(caption, start, end)| Band {
-            text: caption + &since(start.0),
-            start: position(start),
-            end: end.map_or(length, position),
-        });
+        let mut bands = Vec::new();
+        for (mut text, start, end) in faults {
+            if start.0 < origin.min(LONGEST_RUN_NANOS) {
+                text += &format!(", since {}", duration(start.0));
+            }
+            bands.push(Band { text, start: position(start), end: end.map_or(length, position) });
+        }
         Self {
             unit,
             origin: if origin > LONGEST_RUN_NANOS { 0 } else { origin },
@@ -105,7 +105,7 @@ impl Drawing {
             gaps: gaps(&spans),
             omitted: needed_rows(check, number).len() - bars.len(),
             bars,
-            bands: bands.collect(),
+            bands,
             noun: if check.is(CheckName::Isolation) { "transaction" } else { "operation" },
         }
     }
@@ -137,7 +137,10 @@ fn span(row: &OperationRow) -> (u64, Option<u64>) {
         Some(place) => (place.start, place.end),
         None => (row.invoked.0, row.completed.map(|time| time.0)),
     };
-    (start, end.filter(|_| row.outcome != OutcomeKind::Info).map(|end| end.max(start)))
+    if row.outcome == OutcomeKind::Info {
+        return (start, None);
+    }
+    (start, end.map(|end| end.max(start)))
 }
 
 fn bar(row: &OperationRow, origin: u64, explanation: &Explanation) -> Bar {
@@ -161,19 +164,28 @@ fn bar(row: &OperationRow, origin: u64, explanation: &Explanation) -> Bar {
 /// Returns up to three gaps between the sorted spans. A gap counts only if it is much longer than the rest of the
 /// axis.
 fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
-    let (mut gaps, mut length) = (Vec::new(), 0);
+    const GAPS_LIMIT: usize = 3;
+    /// How many times longer than the rest of the axis a gap must be.
+    const LEAST_RATIO: u64 = 4;
+    let mut gaps: Vec<(u64, u64)> = Vec::new();
+    let mut length = 0;
     for &(start, end) in spans {
-        gaps.extend((start > length).then_some((length, start)));
+        if start > length {
+            gaps.push((length, start));
+        }
         length = length.max(end);
     }
     gaps.sort_by_key(|(from, to)| std::cmp::Reverse(to - from));
-    let last = gaps.iter().take(3).position(|(from, to)| {
+    let mut longest = Vec::new();
+    for (from, to) in gaps.into_iter().take(GAPS_LIMIT) {
+        longest.push((from, to));
         length -= to - from;
-        length > 0 && (to - from) / 4 > length
-    });
-    gaps.truncate(last.map_or(0, |last| last + 1));
-    gaps.sort_unstable();
-    gaps
+        if length > 0 && (to - from) / LEAST_RATIO > length {
+            longest.sort_unstable();
+            return longest;
+        }
+    }
+    Vec::new()
 }
 
 #[cfg(test)]

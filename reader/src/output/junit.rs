@@ -34,7 +34,8 @@ pub fn suite(kind: &str, name: &str, cases: &[TestCase]) -> String {
     let skipped = cases.iter().filter(|case| case.is_known).count();
     let failures = count(Verdict::Invalid) - skipped;
     let errors = count(Verdict::Error) + count(Verdict::Unknown);
-    let (kind, name) = (escape(kind), escape_whole(name));
+    let kind = escape(kind);
+    let name = escape_whole(name);
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"{name}\" tests=\"{tests}\" \
          failures=\"{failures}\" errors=\"{errors}\" skipped=\"{skipped}\">\n"
@@ -42,7 +43,8 @@ pub fn suite(kind: &str, name: &str, cases: &[TestCase]) -> String {
     let mut taken = BTreeSet::new();
     for case in cases {
         let plain = escape_whole(&case.name);
-        let (mut unique, mut number) = (plain.clone(), 1);
+        let mut unique = plain.clone();
+        let mut number = 1;
         while !taken.insert(unique.clone()) {
             number += 1;
             unique = format!("{plain} ({number})");

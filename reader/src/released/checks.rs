@@ -116,8 +116,8 @@ impl Facts<'_> {
 /// Combines receipts and nemesis events by id. A fault that never took effect is included as ineffective.
 #[must_use]
 pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
-    let released = |one| {
-        let facts::Injection { id, fault, detail, start, end, ineffective, .. } = one;
+    let released = |injection| {
+        let facts::Injection { id, fault, detail, start, end, ineffective, .. } = injection;
         Injection { id, fault, detail, start, end, ineffective }
     };
     verdicts::injection::injections(receipts, nemesis).into_iter().map(released).collect()

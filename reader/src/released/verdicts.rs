@@ -58,7 +58,8 @@ impl Check {
 
 fn reason(check: &Check) -> Option<Reason> {
     use CheckName::{Coverage, Isolation, Linearizable, Power, Recovery, Replicas};
-    let (says, first) = (|phrase| check.message.contains(phrase), check.violations.first());
+    let says = |phrase| check.message.contains(phrase);
+    let first = check.violations.first();
     let has_cycle = first.is_some_and(|first| !first.cycle.is_empty());
     let is_disordered = says("incompatible-order") && !check.facts.contains_key("lost_writes");
     Some(match check.known_name()? {
@@ -84,14 +85,16 @@ impl Violation {
     pub(crate) fn released_preamble(&self) -> usize {
         let openings =
             [" had finished ", "The outcome of ", " legal order ", "Nothing can come first"];
-        let is_proof = |one: &String| openings.iter().any(|words| one.contains(words));
-        self.sentences.iter().take_while(|one| !is_proof(one)).count()
+        let is_proof = |sentence: &String| openings.iter().any(|words| sentence.contains(words));
+        self.sentences.iter().take_while(|sentence| !is_proof(sentence)).count()
     }
 
     /// Implements [`workloads::Culprit::Contradicting`], which no built-in workload uses.
     pub(crate) fn contradicts(&self, row: &OperationRow) -> bool {
         let named = format!("{} ({}", row.text, row.process);
-        self.sentences.iter().any(|one| one.starts_with("But ") && one.contains(&named))
+        self.sentences
+            .iter()
+            .any(|sentence| sentence.starts_with("But ") && sentence.contains(&named))
     }
 }
 
@@ -104,8 +107,10 @@ impl Overlap {
             None if detail.contains('┃') => (&*detail, "", None),
             None => ("", &*detail, detail.split(' ').next()),
         };
-        let shape = PartitionShape::ALL.into_iter().find(|one| Some(one.name()) == shape);
-        let (nodes, all, mut cut) = (named_nodes(nodes), named_nodes(sides), Vec::new());
+        let shape = PartitionShape::ALL.into_iter().find(|known| Some(known.name()) == shape);
+        let nodes = named_nodes(nodes);
+        let all = named_nodes(sides);
+        let mut cut = Vec::new();
         for side in sides.split('┃').map(named_nodes) {
             for to in all.iter().filter(|node| !side.contains(node)) {
                 cut.extend(side.iter().map(|from| Link::new(*from, *to)));

@@ -60,14 +60,18 @@ fn complete_origin(
     document: &mut VerdictDocument,
     Evidence { facts, receipts, plan, .. }: &Evidence<'_>,
 ) -> Option<()> {
-    let scene = scene(document, facts.injections, facts.observations)
-        .filter(|_| !facts.observations.is_empty())?;
+    if facts.observations.is_empty() {
+        return None;
+    }
+    let scene = scene(document, facts.injections, facts.observations)?;
     let invalid = document.checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid);
     let check = invalid.min_by_key(|check| check.violations.is_empty())?;
     let mut origin = Origin::of(check);
-    check.violations.iter_mut().take(1).for_each(|violation| origin.name_deposed(violation));
+    if let Some(violation) = check.violations.first_mut() {
+        origin.name_deposed(violation);
+    }
     origin.name_faults(check, scene.to, facts, receipts);
-    origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|one| &one.kind));
+    origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind));
     origin.store(check);
     let effects = effects(facts.injections, facts.observations);
     let last = effects.iter().rfind(|fault| fault.start <= scene.to)?;

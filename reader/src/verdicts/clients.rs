@@ -21,7 +21,7 @@ pub(crate) fn clients(facts: &Facts<'_>) -> Check {
         _ => None,
     };
     let findings: Vec<String> =
-        facts.observations.iter().filter_map(|one| found(&one.what)).collect();
+        facts.observations.iter().filter_map(|observation| found(&observation.what)).collect();
     let Some(first) = findings.first() else {
         let message = "every client gave one answer per request";
         return Check::of(CheckName::Clients, Verdict::Valid, message);
@@ -80,9 +80,9 @@ mod tests {
             })
         };
         assert_eq!(check(&[]).verdict, Verdict::Valid);
-        let one = check(&[(None, "it wrote `x`")]);
-        assert_eq!(one.verdict, Verdict::Unknown);
-        assert_eq!(one.message, "a client: it wrote `x`");
+        let single = check(&[(None, "it wrote `x`")]);
+        assert_eq!(single.verdict, Verdict::Unknown);
+        assert_eq!(single.message, "a client: it wrote `x`");
         let two = check(&[(Some(NodeId(2)), "it ended"), (None, "x")]);
         assert_eq!(two.message, "a client of n2: it ended (and 1 more)");
         assert_eq!(two.facts["findings"].as_array().unwrap().len(), 2);

@@ -43,9 +43,12 @@ const STORAGE_ERRORS: [&str; 14] = [
 /// ready after a restart, the verdict is invalid too, or unknown if a busy machine explains that.
 #[must_use]
 pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
-    let (mut unexplained, mut doubtful) = (Vec::new(), Vec::new());
-    let (mut ready, mut by_fault) = (0_u64, 0_u64);
-    let (mut permitted, mut errors) = (Vec::new(), Vec::<String>::new());
+    let mut unexplained = Vec::new();
+    let mut doubtful = Vec::new();
+    let mut ready = 0_u64;
+    let mut by_fault = 0_u64;
+    let mut permitted = Vec::new();
+    let mut errors = Vec::<String>::new();
     let mut restarts = 0_u64;
     for observation in facts.observations {
         match &observation.what {
@@ -87,7 +90,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     doubtful.extend(left_down(facts));
     let (mut nodes, unexplained): (Vec<_>, Vec<_>) = unexplained.into_iter().unzip();
     nodes.truncate(1);
-    let (ruling, message) = if let Some(message) = first_of(&unexplained) {
+    let (verdict, message) = if let Some(message) = first_of(&unexplained) {
         (Verdict::Invalid, message)
     } else if let Some(first) = doubtful.first() {
         (Verdict::Unknown, first.clone())
@@ -99,7 +102,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let check = Check {
         hints: Vec::from_iter(restart_hint(facts)),
         warnings: Vec::from_iter(first_of(&errors)),
-        ..Check::of(CheckName::Crashes, ruling, message)
+        ..Check::of(CheckName::Crashes, verdict, message)
     }
     .at_nodes(&nodes)
     .with_symptom(unexplained.first().cloned())
@@ -194,20 +197,24 @@ fn uncaught_error(log: &[String]) -> Option<String> {
 fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool {
     // The source location in parentheses names a file, and not the error.
     let words = error.rsplit_once(" (").map_or(error, |(words, _)| words).to_lowercase();
-    let words = ["async", ": sync: "].iter().fold(words, |words, other| words.replace(other, " "));
+    // These contain "sync", but say nothing about storage.
+    let words = words.replace("async", " ").replace(": sync: ", " ");
     // The built-in etcd logs the error of the disk apart from the panic.
     let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part))
         || facts.own_clients && words.contains("failed to");
-    facts.injections.iter().filter(|one| one.nodes.contains(&node) && one.began <= time).any(
-        |one| {
-            let damages = registry::by_name(&one.fault).is_some_and(Fault::damages_files);
-            // The harness keeps polling a removed member of a built-in system, which no operator would.
-            let removes = facts.own_clients && one.fault == Membership.name();
-            // A node may refuse its files before the fault counts as in effect.
-            (damages || removes) && one.end.is_none_or(|end| time <= end)
-                || is_of_storage && (damages || one.fault == DiskError.name())
-        },
-    )
+    facts.injections.iter().any(|fault| {
+        if !fault.nodes.contains(&node) || fault.began > time {
+            return false;
+        }
+        let damages = registry::by_name(&fault.fault).is_some_and(Fault::damages_files);
+        // The harness keeps polling a removed member of a built-in system, which no operator would.
+        let removes = facts.own_clients && fault.fault == Membership.name();
+        // A node may refuse its files before the fault counts as in effect.
+        let is_unhealed = fault.end.is_none_or(|end| time <= end);
+        let may_end_node = (damages || removes) && is_unhealed;
+        let breaks_storage = damages || fault.fault == DiskError.name();
+        may_end_node || (is_of_storage && breaks_storage)
+    })
 }
 
 /// Returns whether a busy machine explains that a restart was given up at `time`.

@@ -168,7 +168,7 @@ impl<'a> Facts<'a> {
     /// healed.
     #[must_use]
     pub(crate) fn last_heal(&self) -> Option<Nanos> {
-        let ends: Option<Vec<Nanos>> = self.injections.iter().map(|one| one.end).collect();
+        let ends: Option<Vec<Nanos>> = self.injections.iter().map(|fault| fault.end).collect();
         ends?.into_iter().max()
     }
 
@@ -200,12 +200,16 @@ impl<'a> Facts<'a> {
     /// a release named the node of the previous answer in an invocation, and gave a restart only the usual limit.
     pub(super) fn lacks_opening(&self) -> bool {
         let work = self.phase(Phase::Deploy).and(self.phase(Phase::Work));
-        work.is_some_and(|work| self.history.operations.iter().all(|one| one.invoked >= work))
+        work.is_some_and(|work| {
+            self.history.operations.iter().all(|operation| operation.invoked >= work)
+        })
     }
 
     /// Returns whether a node ever claimed to lead. If not, changes of leader cannot be counted.
     pub(super) fn has_leaders(&self) -> bool {
-        self.observations.iter().any(|one| matches!(one.status(), Some((_, Role::Leader, _))))
+        self.observations
+            .iter()
+            .any(|observation| matches!(observation.status(), Some((_, Role::Leader, _))))
     }
 
     /// Returns the observed changes of leader as (time, node, term). Leaders that appear before the work, and the first
@@ -213,7 +217,8 @@ impl<'a> Facts<'a> {
     #[must_use]
     pub(crate) fn leader_changes(&self) -> Vec<(Nanos, NodeId, u64)> {
         let work = self.phase(Phase::Work).unwrap_or_default();
-        let (mut highest, mut claims) = (None, BTreeSet::new());
+        let mut highest = None;
+        let mut claims = BTreeSet::new();
         let mut changes = Vec::new();
         for observation in self.observations {
             let Some((node, role, term)) = &observation.status() else { continue };

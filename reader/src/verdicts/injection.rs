@@ -22,7 +22,7 @@ pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
             (Some("start"), None) => {
                 by_id.insert(id, from_event(id, event));
             }
-            (Some("end"), Some(one)) => one.end = Some(event.time),
+            (Some("end"), Some(injection)) => injection.end = Some(event.time),
             _ => {}
         }
     }
@@ -34,7 +34,7 @@ pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
         by_id.insert(receipt.id, injection);
     }
     let mut all: Vec<Injection> = by_id.into_values().map(Injection::with_detail).collect();
-    all.sort_by_key(|one| (one.start, one.id));
+    all.sort_by_key(|injection| (injection.start, injection.id));
     all
 }
 
@@ -122,8 +122,10 @@ impl Injection {
 
     /// Returns the links that describe the fault. The sides of a pause would not tell which of them was paused.
     fn shown_cut(&self) -> Vec<(NodeId, NodeId)> {
-        let cut = self.cut.iter().filter(|_| self.fault != "pause" || self.nodes.is_empty());
-        cut.map(|Link { from, to }| (*from, *to)).collect()
+        if self.fault == "pause" && !self.nodes.is_empty() {
+            return Vec::new();
+        }
+        self.cut.iter().map(|Link { from, to }| (*from, *to)).collect()
     }
 
     /// Returns the separate sides of a partition, the smallest first. Empty if there are none.
@@ -150,7 +152,8 @@ impl Injection {
 
     /// Describes the fault and its target: `n2 killed`.
     pub(super) fn caption(&self) -> String {
-        let (Self { fault, detail, shape, .. }, nodes) = (self, names(&self.nodes));
+        let Self { fault, detail, shape, .. } = self;
+        let nodes = names(&self.nodes);
         if let Some(form) = self.form {
             return label(&form.caption(&nodes), 90);
         }
@@ -261,7 +264,8 @@ mod tests {
 
     #[test]
     fn a_released_detail_has_the_caption_of_its_values() {
-        let (alone, bridged) = (both(&[2], &[1, 3]), both(&[1], &[3]));
+        let alone = both(&[2], &[1, 3]);
+        let bridged = both(&[1], &[3]);
         for (fault, shape, cut, caption) in [
             ("kill", None, &[][..], "n2 killed"),
             ("pause", None, &alone, "n2 paused"),

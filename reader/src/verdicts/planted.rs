@@ -16,8 +16,11 @@ const GOOD_PERCENT: u64 = 90;
 #[must_use]
 pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOptions<'_>) -> Check {
     let counts = workloads::plant_violations(workload, history, options);
-    let unknown =
-        history.operations.iter().filter(|one| matches!(one.outcome, Outcome::Info { .. })).count();
+    let unknown = history
+        .operations
+        .iter()
+        .filter(|operation| matches!(operation.outcome, Outcome::Info { .. }))
+        .count();
     let advice = match workload.properties().advice_if_weak {
         _ if (options.stop)() => "time ran out; `harness check RUN --prove --budget 10m` allows more".to_owned(),
         _ if history.initial_assumed && history.workload_assumed => {
@@ -33,10 +36,10 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
 }
 
 fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> Check {
-    let planted: u64 = counts.iter().map(|one| one.planted).sum();
-    let caught: u64 = counts.iter().map(|one| one.caught).sum();
-    let (mut message, mut kinds) =
-        (format!("caught {caught} of {planted} planted violations"), Map::new());
+    let planted: u64 = counts.iter().map(|count| count.planted).sum();
+    let caught: u64 = counts.iter().map(|count| count.caught).sum();
+    let mut message = format!("caught {caught} of {planted} planted violations");
+    let mut kinds = Map::new();
     for PlantedCounts { kind, planted, caught } in counts {
         message += &format!(" · {kind} {caught}/{planted}");
         kinds.insert((*kind).to_owned(), json!({ "planted": planted, "caught": caught }));
@@ -53,9 +56,9 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
         check.hints.push(advice);
     } else {
         check.verdict = Verdict::Valid;
-        check
-            .warnings
-            .extend((is_stopped || caught * 100 < planted * GOOD_PERCENT).then_some(advice));
+        if is_stopped || caught * 100 < planted * GOOD_PERCENT {
+            check.warnings.push(advice);
+        }
     }
     check.fact("planted", planted).fact("caught", caught).fact("kinds", kinds)
 }

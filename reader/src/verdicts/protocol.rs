@@ -43,7 +43,7 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
     let unread: Vec<String> =
         nodes.filter(|node| !read.contains(node)).map(|node| node.to_string()).collect();
     let is_complete = unread.is_empty() && lost.killed_lives == 0;
-    let (ruling, message) = match breaking.first() {
+    let (verdict, message) = match breaking.first() {
         Some(first) if broken > 1 => {
             let more = broken - 1;
             (Verdict::Invalid, format!("{first}, and {}{more} more", count_prefix(is_complete)))
@@ -64,7 +64,7 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
         None => (Verdict::Valid, "every line that was read was a message".to_owned()),
     };
     let message = format!("{message}{}", details(&lost, is_complete));
-    let check = Check::of(CheckName::Protocol, ruling, message).fact("broken", broken);
+    let check = Check::of(CheckName::Protocol, verdict, message).fact("broken", broken);
     let check = check.fact("lines", breaking).fact("unread", unread);
     check.fact("killed_lives", lost.killed_lives).fact("dropped", lost.dropped)
 }
@@ -76,13 +76,15 @@ fn count_prefix(is_complete: bool) -> &'static str {
 
 /// Formats the notes on unread output and dropped messages. They do not affect the verdict.
 fn details(lost: &LostOutput, is_complete: bool) -> String {
-    let killed = (lost.killed_lives > 0)
-        .then(|| format!(" ({} killed processes were not read to the end)", lost.killed_lives));
-    let dropped = (lost.dropped > 0).then(|| {
+    let mut text = String::new();
+    if lost.killed_lives > 0 {
+        text += &format!(" ({} killed processes were not read to the end)", lost.killed_lives);
+    }
+    if lost.dropped > 0 {
         let number = format!("{}{}", count_prefix(is_complete), lost.dropped);
-        format!("; {number} messages were dropped because they were not taken in time")
-    });
-    [killed, dropped].into_iter().flatten().collect()
+        text += &format!("; {number} messages were dropped because they were not taken in time");
+    }
+    text
 }
 
 #[cfg(test)]
@@ -140,18 +142,19 @@ mod tests {
         let broken = (3, false, &["it is empty: ``", "it is not a JSON object: `x`"][..]);
         let wrong = "n2: it is empty: ``, and 2 more";
         assert_eq!(judge(&[right, broken]), (Verdict::Invalid, wrong.to_owned()));
-        let one = (1, true, &["it is empty: ``"][..]);
-        assert_eq!(judge(&[one, right]), (Verdict::Invalid, "n1: it is empty: ``".to_owned()));
+        let once = (1, true, &["it is empty: ``"][..]);
+        assert_eq!(judge(&[once, right]), (Verdict::Invalid, "n1: it is empty: ``".to_owned()));
     }
 
     #[test]
     fn what_was_not_read_to_its_end_is_not_called_right() {
-        let (right, cut) = ((0, false, &[][..]), (0, true, &[][..]));
+        let right = (0, false, &[][..]);
+        let cut = (0, true, &[][..]);
         for (nodes, who) in
             [(&[][..], "n1 and n2"), (&[right][..], "n2"), (&[cut, right][..], "n1")]
         {
-            let (ruling, message) = judge(nodes);
-            assert_eq!(ruling, Verdict::Unknown);
+            let (verdict, message) = judge(nodes);
+            assert_eq!(verdict, Verdict::Unknown);
             let said = format!("what {who} wrote was not read to its end");
             assert!(message.starts_with(&said), "{message}");
         }
@@ -164,17 +167,17 @@ mod tests {
             |unread, lines: &[&str], broken| judge_all(&[(broken, unread, lines), (0, none, &[])]);
         let valid = "every line that was read was a message";
         let killed = LostOutput { killed_lives: 2, ..none };
-        let (ruling, message) = said(killed, &[], 0);
-        assert_eq!(ruling, Verdict::Valid);
+        let (verdict, message) = said(killed, &[], 0);
+        assert_eq!(verdict, Verdict::Valid);
         assert_eq!(message, format!("{valid} (2 killed processes were not read to the end)"));
-        let (ruling, message) = said(LostOutput { too_long: 3, ..none }, &[], 0);
-        assert_eq!((ruling, message.as_str()), (Verdict::Unknown, "too long to be read: 3 lines"));
-        let (ruling, message) = said(LostOutput { dropped: 4, ..none }, &[], 0);
-        assert_eq!(ruling, Verdict::Valid);
+        let (verdict, message) = said(LostOutput { too_long: 3, ..none }, &[], 0);
+        assert_eq!((verdict, message.as_str()), (Verdict::Unknown, "too long to be read: 3 lines"));
+        let (verdict, message) = said(LostOutput { dropped: 4, ..none }, &[], 0);
+        assert_eq!(verdict, Verdict::Valid);
         let dropped = "messages were dropped because they were not taken in time";
         assert_eq!(message, format!("{valid}; 4 {dropped}"));
-        let (ruling, message) = said(LostOutput { dropped: 4, ..killed }, &["it is empty: ``"], 3);
-        assert_eq!(ruling, Verdict::Invalid);
+        let (verdict, message) = said(LostOutput { dropped: 4, ..killed }, &["it is empty: ``"], 3);
+        assert_eq!(verdict, Verdict::Invalid);
         let wrong = "n1: it is empty: ``, and at least 2 more (2 killed processes were not read to the end)";
         assert_eq!(message, format!("{wrong}; at least 4 {dropped}"));
     }

@@ -27,9 +27,9 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         .take(MAX_REPORTED)
         .map(|(earlier, later)| describe_contradiction(earlier, later))
         .collect();
-    let highest = revisions.iter().map(|one| one.revision).max().unwrap_or_default();
+    let highest = revisions.iter().map(|answer| answer.revision).max().unwrap_or_default();
     let count = revisions.len();
-    let (ruling, message) = match contradictions.first() {
+    let (verdict, message) = match contradictions.first() {
         Some(first) => (Verdict::Invalid, and_more(first, found.len() - 1)),
         None if count == 0 => {
             (Verdict::Unknown, "no answer carried a revision, so nothing was seen".to_owned())
@@ -41,7 +41,7 @@ pub fn revisions(revisions: &[Revision]) -> Check {
             ),
         ),
     };
-    let mut check = Check::of(CheckName::Revisions, ruling, message);
+    let mut check = Check::of(CheckName::Revisions, verdict, message);
     if let Some((earlier, later)) = found.first() {
         check = check.at_nodes(&[later.node, earlier.node]);
         check.set_moment(later.end);
@@ -60,11 +60,12 @@ pub(crate) fn name_known_bug(
 ) {
     let found = contradictions(revisions);
     let Some((_, first)) = found.first() else { return };
-    let is_pause = |one: &&Injection| {
-        let fault = faults::registry::by_name(&one.fault);
-        one.ineffective.is_none() && fault.is_some_and(|fault| fault.power() == Capability::Pause)
+    let is_pause = |injection: &&Injection| {
+        let fault = faults::registry::by_name(&injection.fault);
+        injection.ineffective.is_none()
+            && fault.is_some_and(|fault| fault.power() == Capability::Pause)
     };
-    let was_paused = injections.iter().filter(is_pause).any(|one| one.start <= first.end);
+    let was_paused = injections.iter().filter(is_pause).any(|pause| pause.start <= first.end);
     if !was_paused
         || found.iter().any(|(_, later)| !Properties::DEFAULT.reads.contains(&later.f.as_str()))
     {
@@ -89,7 +90,8 @@ pub fn name_lease_bug(checks: &mut [Check], bug: &str) {
 
 fn add_known_bug(check: &mut Check, bug: &str) {
     check.message.push_str(&format!("; probably a known bug: {bug}"));
-    if let Some(explanation) = check.violations.first_mut().and_then(|one| one.explanation.as_mut())
+    if let Some(explanation) =
+        check.violations.first_mut().and_then(|violation| violation.explanation.as_mut())
     {
         explanation.circumstances.push(format!("This is probably a known bug: {bug}."));
     }
@@ -107,21 +109,21 @@ fn contradictions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
 /// answer was read, yet its revision is lower, or equal although it changed the store.
 fn decreasing_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
     let mut asked: Vec<&Revision> = revisions.iter().collect();
-    asked.sort_by_key(|one| one.begin);
+    asked.sort_by_key(|answer| answer.begin);
     let mut read = asked.clone();
-    read.sort_by_key(|one| one.end);
+    read.sort_by_key(|answer| answer.end);
     let mut read = read.into_iter().peekable();
     let mut highest: Option<&Revision> = None;
     let mut found = Vec::new();
-    for one in asked {
-        while let Some(before) = read.next_if(|before| before.end < one.begin) {
+    for answer in asked {
+        while let Some(before) = read.next_if(|before| before.end < answer.begin) {
             if highest.is_none_or(|highest| before.revision > highest.revision) {
                 highest = Some(before);
             }
         }
-        let least = |highest: &Revision| highest.revision + u64::from(one.wrote);
-        if let Some(highest) = highest.filter(|highest| one.revision < least(highest)) {
-            found.push((highest, one));
+        let least = |highest: &Revision| highest.revision + u64::from(answer.wrote);
+        if let Some(highest) = highest.filter(|highest| answer.revision < least(highest)) {
+            found.push((highest, answer));
         }
     }
     found
@@ -131,13 +133,13 @@ fn decreasing_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
 fn duplicate_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
     let mut makers: BTreeMap<u64, &Revision> = BTreeMap::new();
     let mut found = Vec::new();
-    for one in revisions.iter().filter(|one| one.wrote) {
-        match makers.get(&one.revision) {
+    for write in revisions.iter().filter(|answer| answer.wrote) {
+        match makers.get(&write.revision) {
             // These two did not overlap, so `decreasing_revisions` reports them.
-            Some(first) if first.end < one.begin || one.end < first.begin => {}
-            Some(first) => found.push((*first, one)),
+            Some(first) if first.end < write.begin || write.end < first.begin => {}
+            Some(first) => found.push((*first, write)),
             None => {
-                makers.insert(one.revision, one);
+                makers.insert(write.revision, write);
             }
         }
     }
@@ -145,8 +147,9 @@ fn duplicate_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
 }
 
 fn describe_contradiction(earlier: &Revision, later: &Revision) -> String {
-    let seconds = |one: &Revision| (one.begin.as_seconds(), one.end.as_seconds());
-    let ((_, read), (asked, _)) = (seconds(earlier), seconds(later));
+    let seconds = |answer: &Revision| (answer.begin.as_seconds(), answer.end.as_seconds());
+    let (_, read) = seconds(earlier);
+    let (asked, _) = seconds(later);
     let did = if later.wrote { "made" } else { "found" };
     format!(
         "{} {} through {}, asked at {asked:.6} s, {did} revision {}; {} {} through {} had {} {}, answered at {read:.6} s",
@@ -169,7 +172,8 @@ mod tests {
 
     fn read(begin: u64, end: u64, revision: u64) -> Revision {
         let (begin, end) = (Nanos(begin), Nanos(end));
-        let (f, key) = ("read".to_owned(), "k1".to_owned());
+        let f = "read".to_owned();
+        let key = "k1".to_owned();
         Revision { begin, end, node: NodeId(1), f, key, revision, wrote: false }
     }
 
@@ -178,7 +182,7 @@ mod tests {
         Revision { f, node: NodeId(2), wrote: true, ..read(begin, end, revision) }
     }
 
-    fn ruling(given: &[Revision]) -> Verdict {
+    fn verdict(given: &[Revision]) -> Verdict {
         let mut turned: Vec<Revision> = given.to_vec();
         turned.reverse();
         let check = revisions(given);
@@ -189,37 +193,37 @@ mod tests {
     #[test]
     fn a_read_after_an_answer_may_not_be_older() {
         let stale = [write(0, 1000, 7), read(2000, 3000, 6)];
-        assert_eq!(ruling(&stale), Verdict::Invalid);
+        assert_eq!(verdict(&stale), Verdict::Invalid);
         let check = revisions(&stale);
         assert_eq!(
             check.message,
             "read k1 through n1, asked at 0.000002 s, found revision 6; write k1 through n2 had made 7, answered at 0.000001 s"
         );
         assert_eq!(check.facts["contradictions"].as_array().unwrap().len(), 1);
-        assert_eq!(ruling(&[write(0, 10, 7), read(20, 30, 7)]), Verdict::Valid);
-        assert_eq!(ruling(&[read(0, 10, 7), read(20, 30, 6)]), Verdict::Invalid, "also of reads");
+        assert_eq!(verdict(&[write(0, 10, 7), read(20, 30, 7)]), Verdict::Valid);
+        assert_eq!(verdict(&[read(0, 10, 7), read(20, 30, 6)]), Verdict::Invalid, "also of reads");
     }
 
     #[test]
     fn answers_that_may_have_met_say_nothing_about_each_other() {
         for begin in [0, 9, 10] {
-            assert_eq!(ruling(&[write(0, 10, 7), read(begin, 30, 6)]), Verdict::Valid, "{begin}");
+            assert_eq!(verdict(&[write(0, 10, 7), read(begin, 30, 6)]), Verdict::Valid, "{begin}");
         }
-        assert_eq!(ruling(&[write(0, 10, 7), read(11, 30, 6)]), Verdict::Invalid);
+        assert_eq!(verdict(&[write(0, 10, 7), read(11, 30, 6)]), Verdict::Invalid);
     }
 
     #[test]
     fn the_highest_answer_counts_and_not_the_last() {
         let given = [write(0, 10, 9), read(0, 20, 5), read(30, 40, 7)];
-        assert_eq!(ruling(&given), Verdict::Invalid);
+        assert_eq!(verdict(&given), Verdict::Invalid);
     }
 
     #[test]
     fn what_makes_a_revision_makes_a_new_one() {
-        assert_eq!(ruling(&[read(0, 10, 7), write(20, 30, 7)]), Verdict::Invalid);
-        assert_eq!(ruling(&[read(0, 10, 7), write(20, 30, 8)]), Verdict::Valid);
-        assert_eq!(ruling(&[write(0, 30, 8), write(10, 40, 8)]), Verdict::Invalid, "two at once");
-        assert_eq!(ruling(&[read(0, 30, 8), write(10, 40, 8)]), Verdict::Valid, "read meanwhile");
+        assert_eq!(verdict(&[read(0, 10, 7), write(20, 30, 7)]), Verdict::Invalid);
+        assert_eq!(verdict(&[read(0, 10, 7), write(20, 30, 8)]), Verdict::Valid);
+        assert_eq!(verdict(&[write(0, 30, 8), write(10, 40, 8)]), Verdict::Invalid, "two at once");
+        assert_eq!(verdict(&[read(0, 30, 8), write(10, 40, 8)]), Verdict::Valid, "read meanwhile");
         let twice = [write(0, 10, 8), write(20, 30, 8)];
         assert_eq!(revisions(&twice).facts["contradictions"].as_array().unwrap().len(), 1, "once");
     }
@@ -246,7 +250,8 @@ mod tests {
     #[test]
     fn stale_reads_after_a_pause_have_a_known_cause_and_lost_writes_have_not() {
         let stale = [write(0, 10, 7), read(20, 30, 6)];
-        let (known, new) = ([true, true, false], [false; 3]);
+        let known = [true, true, false];
+        let new = [false; 3];
         assert_eq!(explained(&stale, "pause", 15), known);
         assert_eq!(explained(&stale, "starve", 30), known);
         assert_eq!(explained(&stale, "pause", 31), new, "the pause came later");
@@ -258,7 +263,7 @@ mod tests {
 
     #[test]
     fn nothing_seen_is_unknown_and_much_found_is_told_in_short() {
-        assert_eq!(ruling(&[]), Verdict::Unknown);
+        assert_eq!(verdict(&[]), Verdict::Unknown);
         let many: Vec<Revision> = (0..40).map(|n| read(100 * n, 100 * n + 50, 100 - n)).collect();
         let check = revisions(&many);
         assert_eq!(check.facts["contradictions"].as_array().unwrap().len(), MAX_REPORTED);

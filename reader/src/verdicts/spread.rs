@@ -48,6 +48,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
 
 /// What the reads have shown of an element. Reads are numbered from the last invocation backwards.
 struct Element {
+    /// When the element was first acknowledged or read, in nanoseconds.
     known: Option<u64>,
     /// How many of the last reads all have the element.
     streak: usize,
@@ -58,28 +59,32 @@ struct Element {
 /// Returns the sorted stable latencies in nanoseconds, and how many known elements are not in the last read of every node.
 fn stable_latencies(operations: &[Operation]) -> (Vec<u64>, usize) {
     let mut elements: HashMap<i64, Element> = HashMap::new();
-    for add in operations.iter().filter(|one| one.f.as_str() != "read") {
-        let known = completed(add).filter(|_| matches!(add.outcome, Outcome::Ok { .. }));
-        let element =
-            Element { known: known.map(|time| time.0), streak: 0, holders: BTreeSet::new() };
-        elements.extend(add.input.as_i64().map(|number| (number, element)));
+    for add in operations.iter().filter(|operation| operation.f.as_str() != "read") {
+        let Some(value) = add.input.as_i64() else { continue };
+        let is_acknowledged = matches!(add.outcome, Outcome::Ok { .. });
+        let known = if is_acknowledged { completed(add).map(|time| time.0) } else { None };
+        elements.insert(value, Element { known, streak: 0, holders: BTreeSet::new() });
     }
     let mut reads: Vec<_> =
-        ok_operations(operations).filter(|(one, _)| one.f.as_str() == "read").collect();
+        ok_operations(operations).filter(|(operation, _)| operation.f.as_str() == "read").collect();
     reads.reverse();
-    let nodes: BTreeSet<NodeId> = operations.iter().filter_map(|one| one.node).collect();
+    let nodes: BTreeSet<NodeId> =
+        operations.iter().filter_map(|operation| operation.node).collect();
     let mut unread = nodes.clone();
     for (number, (read, answered)) in reads.iter().enumerate() {
         let Outcome::Ok { value: Value::Array(values), .. } = &read.outcome else { continue };
+        // Only the last read of a node makes that node a holder.
         let holder = read.node.filter(|node| unread.remove(node));
         for value in values.iter().filter_map(Value::as_i64) {
             let Some(element) = elements.get_mut(&value) else { continue };
             element.known = Some(element.known.map_or(answered.0, |known| known.min(answered.0)));
-            element.streak += usize::from(element.streak == number);
+            let is_in_all_later_reads = element.streak == number;
+            element.streak += usize::from(is_in_all_later_reads);
             element.holders.extend(holder);
         }
     }
-    let (mut latencies, mut unstable) = (Vec::new(), 0);
+    let mut latencies = Vec::new();
+    let mut unstable = 0;
     for Element { known, streak, holders } in elements.into_values() {
         let Some(known) = known else { continue };
         let last_absent = reads.get(streak).map_or(0, |(read, _)| read.invoked.0);

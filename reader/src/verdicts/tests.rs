@@ -78,8 +78,10 @@ fn exit(cause: ExitCause) -> Observed {
 }
 
 fn starved(at: u64) -> Observation {
-    let (stall_p99_ms, stall_max_ms) = (900.0, 2000.0);
-    let (cpu_idle, cpu_steal) = (None, None);
+    let stall_p99_ms = 900.0;
+    let stall_max_ms = 2000.0;
+    let cpu_idle = None;
+    let cpu_steal = None;
     seen(at, Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true })
 }
 
@@ -146,7 +148,8 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
         ("bit-flip", 20, "panic: index out of range".to_owned(), Verdict::Unknown),
         ("bit-flip", 20, "panic: wrong checksum".to_owned(), Verdict::Valid),
     ] {
-        let (node, log) = (NodeId(2), log.lines().map(str::to_owned).collect());
+        let node = NodeId(2);
+        let log = log.lines().map(str::to_owned).collect();
         let exit = Observed::Exit { node, status: String::new(), cause: ExitCause::Permitted, log };
         let observations = [seen(0, Observed::Ready { node }), seen(at, exit)];
         let faults = [Injection {
@@ -161,7 +164,8 @@ fn only_a_related_fault_excuses_an_uncaught_error() {
 
 #[test]
 fn a_node_that_stays_behind_has_not_recovered() {
-    let (served, faults) = (history(&SERVED), [kill(5, Some(10), None)]);
+    let served = history(&SERVED);
+    let faults = [kill(5, Some(10), None)];
     let behind = seen(45, Observed::Behind { node: NodeId(2), index: 7, target: 9 });
     let observations =
         [seen(14, Observed::Phase { phase: Phase::FinalReads }), behind, starved(45)];
@@ -189,8 +193,8 @@ fn a_change_of_members_must_complete_within_the_limit_after_all_other_faults() {
 
 #[test]
 fn watches_alone_are_no_recovery() {
-    let (faults, end) =
-        ([kill(5, Some(10), None)], [seen(60, Observed::Note { text: "end".to_owned() })]);
+    let faults = [kill(5, Some(10), None)];
+    let end = [seen(60, Observed::Note { text: "end".to_owned() })];
     for (write, expected) in [(Kind::Ok, Verdict::Valid), (Kind::Info, Verdict::Invalid)] {
         let mut history = history(&[
             ("watch", 1, 11, 12, Kind::Ok),
@@ -205,8 +209,8 @@ fn watches_alone_are_no_recovery() {
 
 #[test]
 fn the_reads_of_a_users_workload_do_not_count_as_writes() {
-    let (faults, end) =
-        ([kill(5, Some(10), None)], [seen(60, Observed::Note { text: "end".to_owned() })]);
+    let faults = [kill(5, Some(10), None)];
+    let end = [seen(60, Observed::Note { text: "end".to_owned() })];
     let history = history(&[
         ("get", 1, 11, 12, Kind::Ok),
         ("get", 2, 11, 12, Kind::Ok),
@@ -340,7 +344,9 @@ fn a_run_that_was_cut_short_is_not_covered() {
         let check = coverage(&facts(&served, &[], &phases, &[])).0;
         (check.verdict, check.message)
     };
-    let (work, reads, stop) = ((1, Phase::Work), (11, Phase::FinalReads), (20, Phase::Stop));
+    let work = (1, Phase::Work);
+    let reads = (11, Phase::FinalReads);
+    let stop = (20, Phase::Stop);
     assert_eq!(judge(&[work, reads, stop]).0, Verdict::Valid);
     for (phases, said) in [
         (&[work][..], "the run ended before its final reads"),
@@ -360,12 +366,14 @@ fn a_run_that_was_cut_short_is_not_covered() {
 
 #[test]
 fn that_no_leader_changed_is_told_only_where_somebody_says_who_leads() {
-    let (history, requested) = (history(&[]), ["kill".to_owned()]);
+    let history = history(&[]);
+    let requested = ["kill".to_owned()];
     let warnings = |observations: &[Observation]| {
         let (check, _) = coverage(&facts(&history, &[], observations, &requested));
         check.warnings.iter().filter(|text| text.contains("no change of leader")).count()
     };
-    let (node, role) = (NodeId(1), "leader".to_owned());
+    let node = NodeId(1);
+    let role = "leader".to_owned();
     let status =
         Observed::Status { node, role, term: 1, leader: None, commit: 0, last: 0, counters: None };
     assert_eq!((warnings(&[]), warnings(&[seen(1, status)])), (0, 1));
@@ -424,7 +432,8 @@ fn a_system_without_compare_and_set_is_not_weak() {
         operations.push(("cas", 1, 14, 15, Kind::Fail));
         let mut history = history(&operations);
         let refused = history.operations.iter_mut().find(|operation| operation.f == "cas").unwrap();
-        let (index, time) = (u64::MAX, Nanos(15 * SECOND));
+        let index = u64::MAX;
+        let time = Nanos(15 * SECOND);
         refused.outcome = Outcome::Fail { index, time, error: error.map(Into::into) };
         power(&facts(&history, &[], &[], &[]), 0)
     };
@@ -459,7 +468,8 @@ fn rounds_that_stop_early_are_no_pass() {
     for (healed, planned, expected) in
         [(28, 30, Verdict::Valid), (3, 30, Verdict::Unknown), (20, 31, Verdict::Unknown)]
     {
-        let (history, injections) = (history(&[]), [kill(1, Some(healed), None)]);
+        let history = history(&[]);
+        let injections = [kill(1, Some(healed), None)];
         let stall = super::coverage::stalled_rounds(
             &facts(&history, &injections, &phases, &[]),
             &rounds,

@@ -22,13 +22,10 @@ pub(super) fn exhibits(
     let exit = sources.observations.iter().find_map(|observation| {
         let Observed::Exit { node, status, cause, log } = &observation.what else { return None };
         let is_crash = matches!(cause, ExitCause::Unexplained | ExitCause::NotReady);
-        (is_crash && failed.first() == Some(node)).then_some((
-            observation.time,
-            *node,
-            status,
-            cause,
-            log,
-        ))
+        if !is_crash || failed.first() != Some(node) {
+            return None;
+        }
+        Some((observation.time, *node, status, cause, log))
     });
     let Some((time, node, status, cause, log)) = exit else { return Vec::new() };
     let upgrade = check.facts.get("upgrade_step").and_then(|step| step.as_str());

@@ -52,7 +52,11 @@ fn statuses(observations: &[Observation], times: &[Nanos]) -> Exhibit {
     for node in BTreeSet::from_iter(reporting) {
         let (cells, mut roles): (Vec<_>, Vec<_>) =
             times.iter().map(|time| status(observations, node, *time).unwrap_or_default()).unzip();
-        table.push([node.to_string()].into_iter().chain(cells).chain(roles.pop()).collect());
+        let last_role = roles.pop();
+        let mut row = vec![node.to_string()];
+        row.extend(cells);
+        row.extend(last_role);
+        table.push(row);
     }
     Exhibit::of_table("The index or role that each node reported".to_owned(), table)
 }

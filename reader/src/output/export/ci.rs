@@ -20,7 +20,8 @@ fn cases(page: &Page) -> Vec<TestCase> {
 
 fn case(page: &Page, number: usize, check: &Check) -> TestCase {
     // Only the workload's check, which comes first, has counterexamples.
-    let (message, mut lines) = match page.violations.first().filter(|_| number == 0) {
+    let violation = if number == 0 { page.violations.first() } else { None };
+    let (message, mut lines) = match violation {
         Some(violation) => {
             let explanation = &violation.explanation;
             let mut lines = vec![format!("Broken promise: {}", explanation.promise)];
@@ -73,14 +74,17 @@ pub(crate) fn junit(page: &Page, plan: Option<&PlanRecord>) -> String {
 
 /// Renders a GitHub workflow command for each check that decided the verdict. A valid run has none.
 pub(crate) fn annotations(page: &Page) -> String {
-    let data = |text: &str| printable(text).replace('%', "%25").replace("##[", "##\\[");
+    let escape = |text: &str| printable(text).replace('%', "%25").replace("##[", "##\\[");
     let level = if page.verdict == Verdict::Unknown { "warning" } else { "error" };
-    let annotation = |case: &TestCase| {
-        let title = data(&format!("{} is {} in {}", case.name, case.verdict, page.run));
+    let mut annotations = String::new();
+    for case in cases(page) {
+        if case.verdict != page.verdict || case.verdict == Verdict::Valid {
+            continue;
+        }
+        let title = escape(&format!("{} is {} in {}", case.name, case.verdict, page.run));
         let title = title.replace(':', "%3A").replace(',', "%2C");
-        let lines: String = case.lines.iter().map(|line| format!("%0A{}", data(line))).collect();
-        format!("::{level} title={title}::{}{lines}\n", data(&case.message))
-    };
-    let decides = |case: &&TestCase| case.verdict == page.verdict && case.verdict != Verdict::Valid;
-    cases(page).iter().filter(decides).map(annotation).collect()
+        let lines: String = case.lines.iter().map(|line| format!("%0A{}", escape(line))).collect();
+        annotations += &format!("::{level} title={title}::{}{lines}\n", escape(&case.message));
+    }
+    annotations
 }

@@ -29,29 +29,32 @@ struct Trace {
 
 impl Trace {
     fn slice(&mut self, group: Group, track: String, name: &str, span: (u64, u64), args: &Value) {
-        let (pid, next) = (group as u8, FIRST_TRACK + self.tracks.len());
+        let pid = group as u8;
+        let next = FIRST_TRACK + self.tracks.len();
         let tid = *self.tracks.entry((group, track)).or_insert_with_key(|(_, track)| {
+            // Metadata events name a track and its group when the track is first used.
             for (kind, name) in [("process_name", &format!("{group:?}")), ("thread_name", track)] {
                 let event = json!({"ph": "M", "name": kind, "pid": pid, "tid": next, "args": {"name": name}});
                 self.events.push(event.to_string());
             }
             next
         });
-        let (ts, dur) = (span.0, span.1.saturating_sub(span.0));
-        let event = json!({"ph": "X", "name": name, "pid": pid, "tid": tid, "ts": ts, "dur": dur, "args": args});
+        let (start, end) = span;
+        let length = end.saturating_sub(start);
+        let event = json!({"ph": "X", "name": name, "pid": pid, "tid": tid, "ts": start, "dur": length, "args": args});
         self.events.push(event.to_string());
     }
 
     fn violations(&mut self, page: &Page) {
         for (number, violation) in (1..).zip(&page.violations) {
             let args = json!({"violation": violation.explanation.headline});
-            for (one, bar) in violation.operations.iter().zip(&violation.drawing.bars) {
-                let track = format!("violation {number}, {}", one.process);
+            for (operation, bar) in violation.operations.iter().zip(&violation.drawing.bars) {
+                let track = format!("violation {number}, {}", operation.process);
                 self.slice(
                     Group::Violations,
                     track,
                     &bar.text,
-                    (one.start, one.end.unwrap_or(page.end)),
+                    (operation.start, operation.end.unwrap_or(page.end)),
                     &args,
                 );
             }
@@ -82,26 +85,31 @@ pub(crate) fn trace(page: &Page, history: &History, clock: Clock) -> String {
     trace.violations(page);
     trace.faults(page);
     for lane in &page.nodes {
-        for one in &lane.stretches {
+        for stretch in &lane.stretches {
             trace.slice(
                 Group::Nodes,
                 lane.node.to_string(),
-                &one.role,
-                (one.start, one.end),
-                &json!({"term": one.term}),
+                &stretch.role,
+                (stretch.start, stretch.end),
+                &json!({"term": stretch.term}),
             );
         }
     }
-    for operation in history.operations.iter().filter(|one| one.process != Process::Nemesis) {
+    for operation in
+        history.operations.iter().filter(|operation| operation.process != Process::Nemesis)
+    {
         let (outcome, error) = match &operation.outcome {
             Outcome::Ok { .. } => ("ok", None),
             Outcome::Fail { error, .. } => ("fail", error.as_deref()),
             Outcome::Info { error, .. } => ("info", error.as_deref()),
         };
-        let (index, key, node) = (operation.index, operation.key.as_deref(), operation.node);
+        let index = operation.index;
+        let key = operation.key.as_deref();
+        let node = operation.node;
         let args =
             json!({"index": index, "key": key, "node": node, "outcome": outcome, "error": error});
-        let ((start, end), name) = (clock.span(operation), describe(history, operation));
+        let (start, end) = clock.span(operation);
+        let name = describe(history, operation);
         trace.slice(
             Group::Clients,
             operation.process.to_string(),

@@ -13,7 +13,9 @@ const COUNTEREXAMPLE_LIMIT_BYTES: usize = 400_000;
 
 /// Builds the page of a run.
 pub(crate) fn page(inputs: &Inputs) -> Page {
-    let (workload, end, clock) = (inputs.workload(), end(inputs), inputs.clock);
+    let workload = inputs.workload();
+    let end = end(inputs);
+    let clock = inputs.clock;
     let history = inputs.history.as_ref();
     let nemesis = history.map_or(&[][..], |history| &history.nemesis);
     let all = history.map_or(&[][..], |history| &history.operations);
@@ -22,8 +24,11 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let headline = explanation::headline(verdict);
     let broken = verdict.checks.iter().find(|check| check.verdict == Verdict::Invalid);
     let violations = violation::panels(verdict, all, clock);
-    let proofs: BTreeSet<u64> =
-        violations.iter().flat_map(|one| &one.operations).map(|one| one.index).collect();
+    let proofs: BTreeSet<u64> = violations
+        .iter()
+        .flat_map(|violation| &violation.operations)
+        .map(|operation| operation.index)
+        .collect();
     let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
     let mut page = Page {
         page: 1,

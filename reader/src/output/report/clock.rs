@@ -17,9 +17,10 @@ impl Clock {
     /// Chooses the axis for a history from a file. A run always has the default axis.
     pub(super) fn of_file(history: &History) -> Self {
         let operations = &history.operations;
-        let first = operations.iter().map(|one| one.invoked.0).min().unwrap_or(0);
-        let ends =
-            operations.iter().map(|one| completion(one).map_or(one.invoked, |(time, _)| time));
+        let first = operations.iter().map(|operation| operation.invoked.0).min().unwrap_or(0);
+        let ends = operations
+            .iter()
+            .map(|operation| completion(operation).map_or(operation.invoked, |(time, _)| time));
         let length = ends.max().unwrap_or_default().0.saturating_sub(first);
         if length < operations.len() as u64 * LEAST_NANOS_PER_OPERATION {
             return Self { unit: Unit::Events, origin: 0 };

@@ -47,9 +47,14 @@ fn group_row(
 ) -> Markup {
     let kept = last.and_then(|map| map.shards.iter().find(|kept| kept.group == shard.group));
     let seconds = |time: &history::Nanos| format!("{:.2} s", time.as_seconds());
-    let handover = handover.map_or("founded".to_owned(), |one| {
-        let end = one.end.as_ref().map_or("no end seen".to_owned(), seconds);
-        format!("{} from group {}, {} to {end}", one.verb(), one.source, seconds(&one.start))
+    let handover = handover.map_or("founded".to_owned(), |handover| {
+        let end = handover.end.as_ref().map_or("no end seen".to_owned(), seconds);
+        format!(
+            "{} from group {}, {} to {end}",
+            handover.verb(),
+            handover.source,
+            seconds(&handover.start)
+        )
     });
     let leader =
         |(time, node, term): &(_, _, u64)| format!("{node} (term {term}, {})", seconds(time));
@@ -103,11 +108,12 @@ fn counts(page: &Page) -> Markup {
 
 fn moments(inputs: &Inputs) -> Option<Markup> {
     let moments = inputs.verdict.as_ref()?.moments().filter(|moments| moments.seen > 0)?;
-    let (never, named) = (moments.seen.saturating_sub(moments.struck), moments.never_struck.len());
+    let never = moments.seen.saturating_sub(moments.struck);
+    let named = moments.never_struck.len();
     let step = moments.growth.len().div_ceil(GROWTH_ROWS_LIMIT).max(1);
     let growth = html! {
-        @for one in moments.growth.iter().rev().step_by(step).rev() {
-            tr { td { (one.seconds) " s" } td { (one.seen) } td { (one.struck) } }
+        @for sample in moments.growth.iter().rev().step_by(step).rev() {
+            tr { td { (sample.seconds) " s" } td { (sample.seen) } td { (sample.struck) } }
         }
     };
     Some(html! {
@@ -130,14 +136,14 @@ fn moments(inputs: &Inputs) -> Option<Markup> {
 
 fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
     let strikes: BTreeMap<_, _> =
-        receipts.iter().filter_map(|one| Some((one.id, one.strike()?))).collect();
+        receipts.iter().filter_map(|receipt| Some((receipt.id, receipt.strike()?))).collect();
     let rows = html! {
         @for fault in &page.faults {
             @let effect = fault.effective.map_or("unknown", |had| if had { "yes" } else { "no" });
             tr {
                 td {
                     (printable(&format!("{} {}", fault.fault, fault.detail)))
-                    (paragraphs("note", strikes.get(&fault.id).map(|one| format!("struck {} {}", one.node, one.describe()))))
+                    (paragraphs("note", strikes.get(&fault.id).map(|strike| format!("struck {} {}", strike.node, strike.describe()))))
                 }
                 td { (printable(&fault.planned)) }
                 td { (position(fault.start, page.unit)) }

@@ -95,14 +95,14 @@ pub(super) fn checks(page: &Page) -> Markup {
                 h2 { "Checks" }
                 (table(&["check", "verdict", "finding"], rows))
                 (paragraphs("note", skipped.map(|line| line + ".").into_iter().chain(warnings)))
-                @for one in page.checks.iter().filter_map(|check| LevelTable::of(check, &shown)) { (levels(one)) }
+                @for level_table in page.checks.iter().filter_map(|check| LevelTable::of(check, &shown)) { (levels(level_table)) }
             }
         }
     }
 }
 
 fn indexes(violation: &ViolationPanel) -> Vec<u64> {
-    violation.operations.iter().map(|one| one.index).collect()
+    violation.operations.iter().map(|operation| operation.index).collect()
 }
 
 fn levels(LevelTable { title, rows, proof }: LevelTable) -> Markup {
@@ -116,9 +116,14 @@ fn levels(LevelTable { title, rows, proof }: LevelTable) -> Markup {
 
 fn finding(check: &Check) -> Markup {
     let warnings = check.warnings.iter().map(|warning| format!("Warning: {warning}"));
-    let undecided = check.unknown.iter().take(UNDECIDED_LIMIT).map(|one| {
-        let key = one.key.as_ref().map_or_else(String::new, |key| format!("key {key}: "));
-        format!("{key}{}; {} states, {}", one.reason, thousands(one.explored), one.reached)
+    let undecided = check.unknown.iter().take(UNDECIDED_LIMIT).map(|unknown| {
+        let key = unknown.key.as_ref().map_or_else(String::new, |key| format!("key {key}: "));
+        format!(
+            "{key}{}; {} states, {}",
+            unknown.reason,
+            thousands(unknown.explored),
+            unknown.reached
+        )
     });
     let strongest = check.strongest_level();
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
@@ -132,8 +137,8 @@ fn finding(check: &Check) -> Markup {
 pub(super) fn others(page: &Page) -> Markup {
     // Several anomalies may come down to the same wrong answer, for the same reason.
     let mut told = BTreeSet::new();
-    let distinct = page.violations.iter().enumerate().filter(|(_, one)| {
-        let Explanation { culprit, contradicted, .. } = one.explanation;
+    let distinct = page.violations.iter().enumerate().filter(|(_, violation)| {
+        let Explanation { culprit, contradicted, .. } = violation.explanation;
         culprit.zip(contradicted).is_none_or(|pair| told.insert(pair))
     });
     let others = Vec::from_iter(distinct.skip(1));
@@ -228,7 +233,8 @@ fn row(operation: &ProofOperation, unit: Unit) -> Markup {
 }
 
 fn actions(page: &Page) -> Markup {
-    let has_drawing = page.violations.first().is_some_and(|one| !one.operations.is_empty());
+    let has_drawing =
+        page.violations.first().is_some_and(|violation| !violation.operations.is_empty());
     let buttons = [
         (!page.violations.is_empty(), "in-run", "Show in the whole run"),
         (true, "copy-markdown", "Copy as Markdown"),

@@ -67,7 +67,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
 fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
     let mut data = json!(page);
     data["versions"] = timeline::versions(inputs.plan.as_ref(), &inputs.receipts);
-    let kinds = inputs.plan.iter().flat_map(|plan| &plan.kinds).map(|one| &one.kind);
+    let kinds = inputs.plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind);
     data["kinds"] = kinds
         .flat_map(|kind| kind.nodes.iter().map(|node| (node.to_string(), &*kind.name)))
         .collect();

@@ -101,7 +101,8 @@ impl Inputs {
     }
 
     fn with_verdict(mut self, history: History, verdict: VerdictDocument) -> Self {
-        (self.history, self.verdict) = (Some(history), Some(verdict));
+        self.history = Some(history);
+        self.verdict = Some(verdict);
         self.counterexample = self.write_counterexample();
         self.add_exhibits();
         self
@@ -127,11 +128,12 @@ impl Inputs {
 
     /// Returns the first counterexample as a file, if the history has all of its operations.
     fn write_counterexample(&self) -> Option<String> {
-        let (history, verdict) = (self.history.as_ref()?, self.verdict.as_ref()?);
+        let history = self.history.as_ref()?;
+        let verdict = self.verdict.as_ref()?;
         let violation = verdict
             .violations()
             .next()
-            .filter(|one| !one.operations.is_empty() && !self.is_history_cut())?;
+            .filter(|violation| !violation.operations.is_empty() && !self.is_history_cut())?;
         let mut bytes = Vec::new();
         judging::write_counterexample(&mut bytes, history, violation).ok()?;
         String::from_utf8(bytes).ok()

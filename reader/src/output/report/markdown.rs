@@ -68,6 +68,13 @@ pub fn table<const N: usize>(heads: [&str; N], rows: impl Iterator<Item = [Strin
 }
 
 pub fn escape(text: &str) -> String {
-    let escaped = |c| "\\`*_[]<>|&~#$".contains(c).then_some('\\').into_iter().chain([c]);
-    printable(text).chars().flat_map(escaped).collect()
+    const SPECIAL: &str = "\\`*_[]<>|&~#$";
+    let mut escaped = String::new();
+    for c in printable(text).chars() {
+        if SPECIAL.contains(c) {
+            escaped.push('\\');
+        }
+        escaped.push(c);
+    }
+    escaped
 }

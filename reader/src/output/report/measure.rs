@@ -12,7 +12,9 @@ const BUCKETS_LIMIT: u64 = 300;
 pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
     let bucket = end / BUCKETS_LIMIT + 1;
     let length = usize::try_from(end / bucket + 1).unwrap_or(usize::MAX);
-    let (mut ok, mut fail, mut info) = (vec![0; length], vec![0; length], vec![0; length]);
+    let mut ok = vec![0; length];
+    let mut fail = vec![0; length];
+    let mut info = vec![0; length];
     let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); length];
     for operation in operations {
         let (start, Some(completed)) = clock.span(operation) else { continue };

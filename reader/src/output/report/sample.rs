@@ -40,8 +40,9 @@ pub(super) fn choose(
 
 fn neighbours(all: &[Operation], proofs: &BTreeSet<u64>) -> impl Iterator<Item = usize> {
     let reach = NEIGHBOURS / 2 / proofs.len().max(1);
-    let places =
-        proofs.iter().filter_map(|index| all.binary_search_by_key(index, |one| one.index).ok());
+    let places = proofs
+        .iter()
+        .filter_map(|index| all.binary_search_by_key(index, |operation| operation.index).ok());
     places.flat_map(move |place| place.saturating_sub(reach)..all.len().min(place + reach + 1))
 }
 

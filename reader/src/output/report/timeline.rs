@@ -89,7 +89,9 @@ fn planned(receipt: &Receipt, when: Trigger) -> String {
     match when {
         Trigger::At { time } => format!("{target}, {} into its schedule", short(time)),
         Trigger::OnLeaderChange { armed, after, latest } => {
-            let (armed, after, latest) = (short(armed), short(after), short(latest));
+            let armed = short(armed);
+            let after = short(after);
+            let latest = short(latest);
             format!("{target}, {after} after a leader change between {armed} and {latest}")
         }
     }
@@ -125,18 +127,19 @@ pub(super) fn nodes(observations: &[Observation]) -> Vec<NodeLane> {
 
 /// Returns the periods in which each node ran each variant, for the scripts. Empty in a run without an upgrade.
 pub(super) fn versions(plan: Option<&PlanRecord>, receipts: &[Receipt]) -> Value {
-    let Some((plan, upgrade)) = plan.and_then(|plan| Some((plan, plan.upgrade.as_ref()?))) else {
-        return json!([]);
-    };
+    let Some(plan) = plan else { return json!([]) };
+    let Some(upgrade) = &plan.upgrade else { return json!([]) };
     let changes = upgrades::changes(receipts);
     let period = |start: u64, is_upgraded: bool| {
         let version = &upgrade.versions[usize::from(is_upgraded)];
         json!({ "start": start, "version": version, "is_upgraded": is_upgraded })
     };
     let lane = |node: NodeId| {
-        let own = changes.iter().filter(|change| change.node == node);
-        let later = own.map(|change| period(micros(change.time), change.is_upgraded));
-        json!({ "node": node, "periods": Vec::from_iter([period(0, false)].into_iter().chain(later)) })
+        let mut periods = vec![period(0, false)];
+        for change in changes.iter().filter(|change| change.node == node) {
+            periods.push(period(micros(change.time), change.is_upgraded));
+        }
+        json!({ "node": node, "periods": periods })
     };
     (1..=plan.nodes).map(NodeId).map(lane).collect()
 }

@@ -17,7 +17,8 @@ pub(super) fn panels(
     all: &[Operation],
     clock: Clock,
 ) -> Vec<ViolationPanel> {
-    let span = |row: &OperationRow| match all.binary_search_by_key(&row.operation, |one| one.index)
+    let span = |row: &OperationRow| match all
+        .binary_search_by_key(&row.operation, |operation| operation.index)
     {
         Ok(place) => clock.span(&all[place]),
         Err(_) => (micros(row.invoked), row.completed.map(micros)),
@@ -34,7 +35,8 @@ fn panel(
     number: usize,
     span: impl Fn(&OperationRow) -> (u64, Option<u64>),
 ) -> Option<ViolationPanel> {
-    let (violation, moment) = (&check.violations[number], check.moment(number).map(micros));
+    let violation = &check.violations[number];
+    let moment = check.moment(number).map(micros);
     let explains_cycle = !has_shorter_proof(check, number);
     let explanation = violation.explanation.clone()?;
     let rows = drawn_rows(check, number, &explanation).into_iter();
@@ -65,10 +67,9 @@ fn panel(
 /// Returns the arrows of a cycle. Empty if any of its operations is not drawn.
 fn cycle(violation: &Violation, drawn: &[ProofOperation]) -> Vec<Arrow> {
     let row = |index| drawn.iter().position(|row| row.index == index);
-    let arrows = violation
-        .cycle
-        .iter()
-        .map(|one| Some(Arrow { from: row(one.from)?, to: row(one.to)?, why: one.why.clone() }));
+    let arrows = violation.cycle.iter().map(|edge| {
+        Some(Arrow { from: row(edge.from)?, to: row(edge.to)?, why: edge.why.clone() })
+    });
     arrows.collect::<Option<_>>().unwrap_or_default()
 }
 
@@ -91,7 +92,7 @@ fn proof_operation(
             OutcomeKind::Info => "info",
         },
         start,
-        end: end.filter(|_| row.outcome != OutcomeKind::Info),
+        end: if row.outcome == OutcomeKind::Info { None } else { end },
         place: step.map(|at| at + 1),
         states: states.map(|step| (label(&step.before, 100), label(&step.after, 100))),
         blocked: blocked.map(|blocked| blocked.why.clone()),

@@ -30,7 +30,7 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
             None => plan.system.clone(),
         };
         facts.push(fact("system", system + &version.collect::<String>()));
-        facts.extend(plan.upgrade.iter().map(|one| fact("upgraded to", &one.versions[1])));
+        facts.extend(plan.upgrade.iter().map(|upgrade| fact("upgraded to", &upgrade.versions[1])));
         facts.push(fact("nodes", plan.nodes));
         facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
         facts.extend(plan.shards.map(|shards| fact("shards", shards)));
@@ -92,11 +92,17 @@ pub(super) fn paragraph(page: &Page) -> Vec<String> {
     let faults = page
         .fault_coverage
         .iter()
-        .map(|(class, one)| format!("{class} {} of {}", one.effective, one.injected));
+        .map(|(class, counts)| format!("{class} {} of {}", counts.effective, counts.injected));
     let faults = faults.collect::<Vec<_>>().join(", ");
-    let faults = (!faults.is_empty()).then(|| format!("Faults with a proven effect: {faults}."));
-    let recorded = (page.workload != PROGRAMS).then(|| recorded(page));
-    [meaning.to_owned()].into_iter().chain(recorded).chain(faults).chain(hints).collect()
+    let mut sentences = vec![meaning.to_owned()];
+    if page.workload != PROGRAMS {
+        sentences.push(recorded(page));
+    }
+    if !faults.is_empty() {
+        sentences.push(format!("Faults with a proven effect: {faults}."));
+    }
+    sentences.extend(hints);
+    sentences
 }
 
 fn recorded(page: &Page) -> String {

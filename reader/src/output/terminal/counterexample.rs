@@ -18,12 +18,12 @@ const SHOWN_EXCHANGES: usize = 2;
 pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style) -> Vec<String> {
     let failed = || document.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     let first = explanation::first(document);
-    let Some(check) = first.as_ref().map(|(check, _)| *check).or_else(|| failed().next()) else {
-        return exchange_lines(document, style);
+    let (check, headline) = match (&first, failed().next()) {
+        (Some((check, explanation)), _) => (*check, explanation.headline.as_str()),
+        (None, Some(check)) => (check, check.headline()),
+        (None, None) => return exchange_lines(document, style),
     };
     let paragraph = |text: &str| style.hanging("  ", text);
-    let headline =
-        first.as_ref().map_or(check.headline(), |(_, explanation)| explanation.headline.as_str());
     let mut lines = vec![String::new(), summary::row(check, headline, style), String::new()];
     for exhibit in exhibits::stored(&document.checks) {
         lines.push(paragraph(&style.dim(&printable(&exhibit.title))));
@@ -36,15 +36,16 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     }
     let mut promise = explanation::promise(check, None);
     if let Some((_, explanation)) = &first {
-        let (violation, drawing) = (&check.violations[0], Drawing::new(check, 0, explanation));
+        let violation = &check.violations[0];
+        let drawing = Drawing::new(check, 0, explanation);
         if !violation.operations.is_empty() {
             lines.push(paragraph(&style.dim(&caption(check, &drawing, document))));
             lines.extend(timeline::draw(&drawing, explanation, style));
             lines.push(String::new());
         }
         let is_whole = log::is_verbose() || drawing.omitted > 0;
-        let is_new = |one: &&String| {
-            is_whole || !explanation::repeats_objection(one, violation, explanation)
+        let is_new = |sentence: &&String| {
+            is_whole || !explanation::repeats_objection(sentence, violation, explanation)
         };
         let sentences = explanation.reasons.iter().filter(is_new).chain(&explanation.circumstances);
         lines.extend(sentences.map(|sentence| paragraph(sentence)));
@@ -53,13 +54,14 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     }
     lines.extend(exchange_lines(document, style));
     lines.push(paragraph(&format!("Broken promise: {promise}")));
-    let origin = Origin::lines_beside(&document.checks, is_in_view).into_iter();
-    lines.extend(origin.map(|(name, text)| paragraph(&format!("{name}: {}", printable(&text)))));
+    for (name, text) in Origin::lines_beside(&document.checks, is_in_view) {
+        lines.push(paragraph(&format!("{name}: {}", printable(&text))));
+    }
     lines.push(String::new());
     let others = failed().filter(|other| !std::ptr::eq(*other, check));
     lines.extend(others.map(|other| summary::row(other, other.headline(), style)));
     lines.push(String::new());
-    lines.dedup_by(|one, other| one.is_empty() && other.is_empty());
+    lines.dedup_by(|a, b| a.is_empty() && b.is_empty());
     lines
 }
 
@@ -87,7 +89,8 @@ fn exchange_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
 
 fn caption(check: &Check, drawing: &Drawing, document: &VerdictDocument) -> String {
     let violation = &check.violations[0];
-    let keys = BTreeSet::from_iter(check.violations.iter().map(|one| &one.key)).len() as u64;
+    let keys =
+        BTreeSet::from_iter(check.violations.iter().map(|violation| &violation.key)).len() as u64;
     let others = if keys > 1 { format!(" ({} failed)", count(keys, "key")) } else { String::new() };
     let key =
         violation.key.as_ref().map_or(String::new(), |key| format!(", on key {}", label(key, 36)));

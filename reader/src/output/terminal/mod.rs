@@ -78,7 +78,9 @@ impl Terminal {
     fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
         let (shortest, longest) = PROGRESS_INTERVALS;
         let progress = match event {
-            Event::Progress(one) => Some((one.elapsed, (one.total / 4).clamp(shortest, longest))),
+            Event::Progress(progress) => {
+                Some((progress.elapsed, (progress.total / 4).clamp(shortest, longest)))
+            }
             Event::Busy { elapsed, .. } => Some((*elapsed, shortest)),
             Event::Simulated { .. } => Some((at, shortest)),
             Event::Injected { fault, .. } => {
@@ -193,7 +195,8 @@ fn lookalike_hint(failure: &Failure) -> Option<String> {
     let mut lines = std::iter::once(&failure.message).chain(&failure.details);
     let found = Lookalike::quoted_in(&failure.message);
     let found = found.or_else(|| lines.find_map(|line| Lookalike::hidden_in(line)))?;
-    let (name, remedy) = (found.name(), found.remedy());
+    let name = found.name();
+    let remedy = found.remedy();
     Some(format!("the text above has {name}; if it comes from your file or command, {remedy}"))
 }
 

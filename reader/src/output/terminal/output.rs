@@ -45,7 +45,8 @@ pub(super) fn split_colour(text: &str) -> Option<(&'static str, &str)> {
 /// start of a line, and `##[` anywhere.
 fn inert(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    let (mut controls, mut is_line_start) = (Controls::default(), true);
+    let mut controls = Controls::default();
+    let mut is_line_start = true;
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
         if let Some((colour, after)) = split_colour(rest) {
@@ -53,11 +54,14 @@ fn inert(text: &str) -> String {
             rest = after;
             continue;
         }
-        if (controls.is_unsafe(c) && !matches!(c, '\n' | '\t')) || (c == '[' && out.ends_with("##"))
-        {
+        let is_control = controls.is_unsafe(c) && !matches!(c, '\n' | '\t');
+        let opens_ci_command = c == '[' && out.ends_with("##");
+        if is_control || opens_ci_command {
             let _ = write!(out, "\\u{:04x}", u32::from(c));
         } else {
-            out.extend((is_line_start && rest.starts_with("::")).then_some('\\'));
+            if is_line_start && rest.starts_with("::") {
+                out.push('\\');
+            }
             out.push(c);
         }
         // The runner skips white space, and its comparison may ignore invisible characters.

@@ -155,7 +155,8 @@ pub fn live(event: &Event, at: Duration) -> Option<String> {
 }
 
 fn simulated_text(simulated: Duration, total: Duration, clusters: u64) -> String {
-    let (simulated, total) = (thousands(simulated.as_secs()), thousands(total.as_secs()));
+    let simulated = thousands(simulated.as_secs());
+    let total = thousands(total.as_secs());
     format!("{simulated} of {total} simulated seconds, {}", count(clusters, "cluster"))
 }
 

@@ -72,7 +72,8 @@ impl Style {
     /// can be pasted.
     #[doc(hidden)]
     pub fn command(&self, word: &str, command: &str) -> String {
-        let (label, width) = (format!("{word:>12} "), self.width() - 2);
+        let label = format!("{word:>12} ");
+        let width = self.width() - 2;
         let lines = wrap::command_lines(command, width - label.len());
         let lines: Vec<String> = lines.iter().map(|line| self.path(line)).collect();
         wrap::indented(&label, &lines, width).replace('\n', " \\\n")
@@ -110,8 +111,8 @@ impl Style {
 
     /// Returns the text in the colour of a verdict.
     #[must_use]
-    pub fn ruling(&self, ruling: Verdict, text: &str) -> String {
-        match ruling {
+    pub fn ruling(&self, verdict: Verdict, text: &str) -> String {
+        match verdict {
             Verdict::Valid => self.good(text),
             Verdict::Unknown => self.uncertain(text),
             Verdict::Error | Verdict::Invalid => self.bad(text),
@@ -181,7 +182,8 @@ impl Style {
 /// Escapes all control characters but the colours of a [`Style`], so that the text has a known width.
 #[doc(hidden)]
 pub fn escaped(text: &str) -> String {
-    let (mut shown, mut controls) = (String::new(), Controls::default());
+    let mut shown = String::new();
+    let mut controls = Controls::default();
     for (at, c) in text.char_indices() {
         if controls.is_unsafe(c) && split_colour(&text[at..]).is_none() {
             shown.extend(c.escape_default());

@@ -95,19 +95,24 @@ fn checks(document: &VerdictDocument, style: &Style, is_verbose: bool) -> Vec<St
         check.verdict == Verdict::Valid && !has_row(check) && is_relevant
     });
     let names = Vec::from_iter(passed.clone().map(Check::plain_name)).join(", ");
-    lines.extend((!names.is_empty()).then(|| style.labelled(&style.good("      Passed"), &names)));
+    if !names.is_empty() {
+        lines.push(style.labelled(&style.good("      Passed"), &names));
+    }
     for check in passed.filter(|check| is_about_the_test(check) && has_news(check, document)) {
         lines.push(style.labelled("Tested", &printable(&check.message)));
     }
-    lines.extend(shown.rows.iter().filter(has_row).map(|check| {
-        let by = algorithms(check).filter(|_| is_verbose).map(|by| format!(" · by {by}"));
-        row(check, &(check.message.clone() + &by.unwrap_or_default()), style)
-    }));
+    for check in shown.rows.iter().filter(has_row) {
+        let mut text = check.message.clone();
+        if is_verbose && let Some(by) = algorithms(check) {
+            text += &format!(" · by {by}");
+        }
+        lines.push(row(check, &text, style));
+    }
     lines.extend(shown.skipped.iter().map(|line| style.hanging("  ", &style.dim(line))));
     lines.extend(warnings(&shown, style));
-    lines.extend(
-        document.checks.iter().filter(|_| is_verbose).flat_map(|check| levels::table(check, style)),
-    );
+    if is_verbose {
+        lines.extend(document.checks.iter().flat_map(|check| levels::table(check, style)));
+    }
     lines.extend(undecided(document, style));
     lines
 }
@@ -159,7 +164,7 @@ pub fn conclusion(
 /// Joins lines, collapsing consecutive blank lines.
 #[doc(hidden)]
 pub fn joined(mut lines: Vec<String>, style: &Style) -> String {
-    lines.dedup_by(|one, other| one.is_empty() && other.is_empty());
+    lines.dedup_by(|a, b| a.is_empty() && b.is_empty());
     style.plain(&lines.join("\n")) + "\n"
 }
 
@@ -205,7 +210,7 @@ pub fn one_line(
 pub fn series_totals(verdicts: &[Verdict], asked: Option<u64>, style: &Style) -> String {
     let parts: Vec<String> = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown, Verdict::Error]
         .into_iter()
-        .map(|wanted| (wanted, verdicts.iter().filter(|ruling| **ruling == wanted).count()))
+        .map(|wanted| (wanted, verdicts.iter().filter(|verdict| **verdict == wanted).count()))
         .filter(|(_, number)| *number > 0)
         .map(|(wanted, number)| format!("{number} {wanted}"))
         .collect();
@@ -218,7 +223,7 @@ pub fn series_totals(verdicts: &[Verdict], asked: Option<u64>, style: &Style) ->
 /// Reports how many replays of a plan failed.
 #[must_use]
 pub fn recurrence(verdicts: &[Verdict], style: &Style) -> String {
-    let invalid = verdicts.iter().filter(|ruling| **ruling == Verdict::Invalid).count();
+    let invalid = verdicts.iter().filter(|verdict| **verdict == Verdict::Invalid).count();
     let runs = count(verdicts.len() as u64, "run");
     style.plain(&format!("{:>12} {invalid} of {runs} invalid\n", "Recurrence"))
 }
@@ -273,10 +278,10 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
 
 /// Returns the name and the verdict of a check, followed by `text`.
 pub(super) fn row(check: &Check, text: &str, style: &Style) -> String {
-    let ruling = check.verdict.to_string();
-    let ruling = if check.verdict == Verdict::Invalid { ruling.to_uppercase() } else { ruling };
-    let ruling = style.ruling(check.verdict, &format!("{ruling:<7}"));
-    style.hanging(&format!("  {:<12}  {ruling}  ", check.title()), &printable(text))
+    let word = check.verdict.to_string();
+    let word = if check.verdict == Verdict::Invalid { word.to_uppercase() } else { word };
+    let word = style.ruling(check.verdict, &format!("{word:<7}"));
+    style.hanging(&format!("  {:<12}  {word}  ", check.title()), &printable(text))
 }
 
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,
@@ -291,13 +296,13 @@ fn algorithms(check: &Check) -> Option<&str> {
 fn undecided(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let all: Vec<&UnknownKey> = document.checks.iter().flat_map(|check| &check.unknown).collect();
     let mut lines = Vec::new();
-    for one in all.iter().take(MAX_UNDECIDED) {
-        let name = one
+    for unknown in all.iter().take(MAX_UNDECIDED) {
+        let name = unknown
             .key
             .as_ref()
             .map_or("the history".to_owned(), |key| format!("key {}", label(key, 36)));
-        let seen = count(one.explored, "state");
-        let text = format!("{name}: {}; {}; {seen} looked at", one.reason, one.reached);
+        let seen = count(unknown.explored, "state");
+        let text = format!("{name}: {}; {}; {seen} looked at", unknown.reason, unknown.reached);
         lines.push(style.labelled("Undecided:", &printable(&text)));
     }
     if all.len() > MAX_UNDECIDED {
@@ -355,7 +360,7 @@ fn next(
 ) -> Vec<String> {
     let mut lines = Vec::new();
     let has_failed = document.verdict != Verdict::Valid;
-    if let Some(seed) = context.seed.as_ref().filter(|_| is_verbose) {
+    if is_verbose && let Some(seed) = &context.seed {
         let note = style.dim("fixes the plan, not the timing");
         lines.push(style.labelled("Seed", &format!("{}   {note}", style.path(seed))));
     }
@@ -384,14 +389,15 @@ fn next(
 
 /// Replaces the placeholder in a hint's `harness check` with what was checked, so that the command can be pasted.
 fn completed(hint: &str, document: &VerdictDocument, context: &Context) -> String {
-    let run = || context.replay.as_deref().map(|run| shell_path(run) + &model_flag(document));
-    let Some(arguments) = context.report_arguments.clone().or_else(run) else {
-        return hint.to_owned();
+    let arguments = match (&context.report_arguments, context.replay.as_deref()) {
+        (Some(arguments), _) => arguments.clone(),
+        (None, Some(run)) => shell_path(run) + &model_flag(document),
+        (None, None) => return hint.to_owned(),
     };
-    let parts = ["`harness check … ", "`harness check RUN "]
-        .iter()
-        .find_map(|start| hint.split_once(start));
-    parts.map_or(hint.to_owned(), |(before, after)| {
-        format!("{before}`harness check {arguments} {after}")
-    })
+    for placeholder in ["`harness check … ", "`harness check RUN "] {
+        if let Some((before, after)) = hint.split_once(placeholder) {
+            return format!("{before}`harness check {arguments} {after}");
+        }
+    }
+    hint.to_owned()
 }

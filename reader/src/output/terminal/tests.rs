@@ -106,7 +106,8 @@ fn golden_status_lines() {
 fn a_log_sums_up_the_faults_and_a_terminal_keeps_no_line_of_them() {
     let shown = |live, verbose| {
         let terminal = Terminal { style: Style::default(), live, verbose, ..Terminal::new(false) };
-        let (mut state, mut lines) = (ScreenState::default(), Vec::new());
+        let mut state = ScreenState::default();
+        let mut lines = Vec::new();
         for elapsed in (1..=40).map(Duration::from_secs) {
             let fault = Event::Injected { fault: "kill".to_owned(), detail: "n2".to_owned() };
             let events = [fault, Event::Progress(WorkProgress { elapsed, ..beat() })];

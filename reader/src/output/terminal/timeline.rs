@@ -22,7 +22,8 @@ impl Axis<'_> {
         let Drawing { gaps, length, .. } = self.drawing;
         let hidden: u64 = gaps.iter().map(|(from, to)| to - from).sum();
         let scale = (self.width - 1 - gaps.len() * GAP_WIDTH) as f64 / (length - hidden) as f64;
-        let (mut linear, mut compressed) = (at, 0.0);
+        let mut linear = at;
+        let mut compressed = 0.0;
         for &(from, to) in gaps {
             let inside = at.clamp(from, to) - from;
             linear -= inside;
@@ -69,14 +70,12 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     let callers =
         drawing.bars.iter().map(|bar| width(&style.plain(&bar.caller)) + 2).max().unwrap_or(0);
     let has_axis = drawing.unit != Unit::None;
-    // The axis gives way, down to a third of the width, if all texts then fit on one line.
-    let longest =
+    let longest_text =
         drawing.bars.iter().map(|bar| callers + width(&description(bar))).max().unwrap_or(0);
-    let narrow = total.saturating_sub(longest).min(total * 4 / 9);
-    let axis =
-        Axis { drawing, width: if narrow < (total / 3).max(24) { total * 4 / 9 } else { narrow } };
+    let axis = Axis { drawing, width: axis_width(total, longest_text) };
     let left = if has_axis { total - axis.width } else { total };
     let mut out = Vec::new();
+    // Wraps a text in the left column. Only its first line has the caller and the picture.
     let beside = |caller: &str, indent: usize, text: &str, picture: &str| -> Vec<String> {
         let parts = lines(&style.plain(text), left.saturating_sub(indent).max(8), false);
         let rows = parts.iter().enumerate().map(|(number, part)| {
@@ -107,6 +106,15 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     out.extend(drawing.mark_legend().map(|legend| style.hanging("  ", &style.dim(legend))));
     out.extend(gap_legend(drawing).map(|legend| style.hanging("  ", &style.dim(&legend))));
     out
+}
+
+/// Returns the columns of the axis. It shrinks, down to a third of the total, if all texts then fit on one line.
+fn axis_width(total: usize, longest_text: usize) -> usize {
+    const LEAST_COLUMNS: usize = 24;
+    let usual = total * 4 / 9;
+    let least = (total / 3).max(LEAST_COLUMNS);
+    let fitting = total.saturating_sub(longest_text).min(usual);
+    if fitting < least { usual } else { fitting }
 }
 
 fn description(bar: &Bar) -> String {

@@ -77,7 +77,9 @@ pub(super) fn command_lines(command: &str, columns: usize) -> Vec<String> {
     let is_gap =
         |at: &usize| !command[..*at].ends_with('\\') && !command[..*at].ends_with("\"$(printf");
     let ends = command.match_indices(' ').map(|(at, _)| at).filter(is_gap).chain([command.len()]);
-    let (mut lines, mut start, mut last_end) = (Vec::new(), 0, 0);
+    let mut lines = Vec::new();
+    let mut start = 0;
+    let mut last_end = 0;
     for end in ends {
         if last_end > start && width(&command[start..end]) > columns {
             lines.push(command[start..last_end].to_owned());
@@ -127,7 +129,8 @@ fn is_command(text: &str) -> bool {
 /// Splits a text after each unescaped space. A span in backticks stays whole if it fits on one line, and with
 /// `keeps_commands` also if it is a command.
 fn words(text: &str, columns: usize, keeps_commands: bool) -> impl Iterator<Item = &str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let parts = text.split_inclusive(move |c| {
         let was_escaped = is_escaped;
         is_escaped = c == '\\' && !was_escaped;

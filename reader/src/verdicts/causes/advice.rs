@@ -24,14 +24,16 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
     if !facts.observations.is_empty() && facts.phase(Phase::Settle).is_none() {
         return Vec::new();
     }
-    let faults =
-        |class: &String| Vec::from_iter(facts.injections.iter().filter(|one| one.fault == *class));
+    let faults = |class: &String| {
+        Vec::from_iter(facts.injections.iter().filter(|fault| fault.fault == *class))
+    };
     let untested = facts.requested.iter().map(faults);
     let (idle, others): (Vec<_>, Vec<_>) = untested
-        .filter(|class| class.iter().all(|one| one.ineffective.is_some()))
+        .filter(|class| class.iter().all(|fault| fault.ineffective.is_some()))
         .partition(|class| !class.is_empty() && class.iter().copied().all(had_no_traffic));
-    let (failed, others): (Vec<_>, Vec<_>) =
-        others.into_iter().partition(|class| class.iter().any(|one| one.command_failure.is_some()));
+    let (failed, others): (Vec<_>, Vec<_>) = others
+        .into_iter()
+        .partition(|class| class.iter().any(|fault| fault.command_failure.is_some()));
     let effective: u64 = coverage.faults.values().map(|class| class.effective).sum();
     let is_short = others.iter().any(|class| (class.len() as u64) < ENOUGH_FAULTS)
         || coverage.ok_during_faults == 0
@@ -52,8 +54,9 @@ pub(in crate::verdicts) fn drop_useless_time(
     facts: &Facts<'_>,
     is_stalled: bool,
 ) {
-    let is_late = checks.iter().any(|one| one.is(CheckName::Recovery) && one.reason().is_some());
-    let is_healed = facts.injections.iter().all(|one| one.end.is_some());
+    let is_late =
+        checks.iter().any(|check| check.is(CheckName::Recovery) && check.reason().is_some());
+    let is_healed = facts.injections.iter().all(|fault| fault.end.is_some());
     if !is_stalled && !is_late && is_healed && !facts.has_no_work() {
         return;
     }
@@ -76,8 +79,10 @@ pub(in crate::verdicts) fn cannot_matter(
     injections: &[Injection],
     observations: &[Observation],
 ) -> bool {
-    let found_no_traffic = |one: &Injection| one.fault == class && had_no_traffic(one);
-    let is_proof =
-        |one: &Observation| matches!(&one.what, Observed::Note { text } if text == NO_PEER_TRAFFIC);
+    let found_no_traffic = |fault: &Injection| fault.fault == class && had_no_traffic(fault);
+    let is_proof = |observation: &Observation| match &observation.what {
+        Observed::Note { text } => text == NO_PEER_TRAFFIC,
+        _ => false,
+    };
     injections.iter().any(found_no_traffic) && observations.iter().any(is_proof)
 }

@@ -23,7 +23,8 @@ pub(in crate::verdicts) struct ErrorCounts<'a> {
 
 impl<'a> ErrorCounts<'a> {
     pub(in crate::verdicts) fn of(operations: impl Iterator<Item = &'a Operation>) -> Self {
-        let (mut executed, mut errors) = (0, BTreeMap::new());
+        let mut executed = 0;
+        let mut errors = BTreeMap::new();
         for operation in operations {
             match &operation.outcome {
                 Outcome::Ok { .. } => executed += 1,
@@ -64,7 +65,8 @@ impl<'a> ErrorCounts<'a> {
         let shown: Vec<String> = shown
             .map(|(error, count)| format!("`{}` ({count})", label(error, ERROR_LIMIT)))
             .collect();
-        let (failed, all) = (self.failed(), self.failed() + self.executed);
+        let failed = self.failed();
+        let all = self.failed() + self.executed;
         (failed > 0).then(|| {
             format!("{failed} of {all} {what} ended with an error, most often {}", shown.join(", "))
         })

@@ -385,7 +385,8 @@ fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact>
     let end = check.facts.get("period_seconds").and_then(|period| period[1].as_f64());
     let text =
         "a replica asked for a removed part of the WAL, of which the harness keeps only 256 MB";
-    end.is_none_or(|end| logged.as_seconds() <= end).then(|| Contact::at(Nanos(0), text))
+    let is_before_end = end.is_none_or(|end| logged.as_seconds() <= end);
+    is_before_end.then(|| Contact::at(Nanos(0), text))
 }
 
 /// Returns the earliest time at which any log may have got such a line.

@@ -68,8 +68,8 @@ impl<'a> Conditions<'a> {
         is_refuted: bool,
     ) -> Self {
         let model = plan.and_then(|plan| Model::from_name(plan.consistency.as_deref()?));
-        properties.shows_lost_writes &=
-            model.is_none_or(|one| one == Model::ReadAfterWrite || one.implies(Model::Causal));
+        properties.shows_lost_writes &= model
+            .is_none_or(|model| model == Model::ReadAfterWrite || model.implies(Model::Causal));
         let writes = WriteTrace::new(facts, &properties, is_refuted);
         Self { facts, receipts, properties, plan, writes, is_refuted }
     }
@@ -94,14 +94,16 @@ impl<'a> Conditions<'a> {
     pub(super) fn untested_classes(&self) -> Vec<Shortfall> {
         let of_class = |class: &String| {
             let faults = self.facts.injections.iter();
-            self.untested(faults.filter(|one| one.fault == *class && one.ineffective.is_none()))
+            self.untested(
+                faults.filter(|fault| fault.fault == *class && fault.ineffective.is_none()),
+            )
         };
         self.facts.requested.iter().filter_map(of_class).collect()
     }
 
     /// Returns the crashes of all nodes at once. One that lost no bytes counts too, because all data may have been synced.
     pub(super) fn outages(&self) -> impl Iterator<Item = &'a Injection> {
-        self.facts.injections.iter().filter(|one| self.is_outage(one))
+        self.facts.injections.iter().filter(|fault| self.is_outage(fault))
     }
 
     /// The claim `durable`: returns whether this outage would have shown a lost write.
@@ -111,7 +113,7 @@ impl<'a> Conditions<'a> {
 
     /// Returns how many nodes the fault had dead at once.
     pub(super) fn crashed_at_once(&self, fault: &Injection) -> usize {
-        match self.receipts.iter().find(|one| one.id == fault.id) {
+        match self.receipts.iter().find(|receipt| receipt.id == fault.id) {
             _ if !fault.tests_crashes() => 0,
             Some(receipt) if receipt.in_effect.is_none() => 0,
             Some(receipt) if receipt.how["kind"] == "rolling" => fault.nodes.len().min(1),
@@ -122,7 +124,7 @@ impl<'a> Conditions<'a> {
     /// Returns whether the writes survived a power loss of all nodes although no disk was ever synced. The system then
     /// keeps them elsewhere, or has kept them by chance.
     pub(super) fn has_missed_data(&self, fault: &Injection) -> bool {
-        let receipt = self.receipts.iter().find(|one| one.id == fault.id);
+        let receipt = self.receipts.iter().find(|receipt| receipt.id == fault.id);
         self.properties.shows_lost_writes
             && !self.is_refuted
             && self.is_outage(fault)
@@ -136,11 +138,12 @@ impl<'a> Conditions<'a> {
 
     /// Says what the fault lacks to meet its condition.
     pub(super) fn unmet(&self, fault: &Injection) -> Option<String> {
-        let (Injection { fault: class, start, end, .. }, writes) = (fault, &self.writes);
+        let Injection { fault: class, start, end, .. } = fault;
+        let writes = &self.writes;
         let is_outage = self.is_outage(fault);
         let whom = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };
-        let overlaps = |one: &Operation| {
-            fault.overlaps(one.invoked, completed(one).unwrap_or(Nanos(u64::MAX)))
+        let overlaps = |operation: &Operation| {
+            fault.overlaps(operation.invoked, completed(operation).unwrap_or(Nanos(u64::MAX)))
         };
         Some(match if is_outage { Condition::Survivor } else { Condition::of(class) } {
             Condition::Survivor if !writes.has_write(Nanos(0), *start) => {
@@ -175,18 +178,24 @@ impl<'a> Conditions<'a> {
     /// A schedule with an outage asks for a test of durability. Crashes of single nodes cannot stand in for it.
     fn untested_outage(&self) -> Option<Shortfall> {
         let is_written = self.plan?.rounds.iter().all(|round| round.name == Round::WRITTEN);
+        if !is_written {
+            return None;
+        }
         let of_class =
-            |class: &String| self.untested(self.outages().filter(|one| one.fault == *class));
-        self.facts.requested.iter().filter(|_| is_written).find_map(of_class)
+            |class: &String| self.untested(self.outages().filter(|outage| outage.fault == *class));
+        self.facts.requested.iter().find_map(of_class)
     }
 
     /// The claim `survives_downgrade`: the old variant must meet data that the new one has written.
     fn untested_downgrade(&self) -> Option<Shortfall> {
-        let steps = self.receipts.iter().filter(|one| one.fault == Upgrade.name() && one.effective);
+        let steps = self
+            .receipts
+            .iter()
+            .filter(|receipt| receipt.fault == Upgrade.name() && receipt.effective);
         let (back, forth): (Vec<_>, Vec<_>) =
-            steps.partition(|one| Upgrade::is_downgrade(&one.how));
-        let upgraded = forth.iter().filter_map(|one| one.healed).min()?;
-        let downgraded = back.iter().filter_map(|one| one.in_effect).max()?;
+            steps.partition(|step| Upgrade::is_downgrade(&step.how));
+        let upgraded = forth.iter().filter_map(|step| step.healed).min()?;
+        let downgraded = back.iter().filter_map(|step| step.in_effect).max()?;
         let text = "no write was acknowledged between the upgrade and the downgrade".to_owned();
         (!self.writes.has_write(upgraded, downgraded))
             .then_some(Shortfall { text, remedy: Remedy::Patience })

@@ -46,11 +46,12 @@ pub(in crate::verdicts) fn required_classes(
     };
     let counted =
         injections.iter().filter(|fault| fault.ineffective.is_none() || !is_optional(fault));
-    let may_omit = plan.pacing.may_omit && injections.iter().any(|one| one.ineffective.is_none());
+    let may_omit =
+        plan.pacing.may_omit && injections.iter().any(|fault| fault.ineffective.is_none());
     let had_its_turn = |class: &String| {
         let faults = || counted.clone().filter(|fault| fault.fault == *class);
         let is_settled =
-            |one: &Injection| one.ineffective.is_none() || one.command_failure.is_some();
+            |fault: &Injection| fault.ineffective.is_none() || fault.command_failure.is_some();
         !may_omit || faults().count() > 1 || faults().any(is_settled)
     };
     let (required, omitted) = plan.faults.iter().cloned().partition(had_its_turn);
@@ -100,7 +101,8 @@ pub(in crate::verdicts) fn part(
         || receipts
             .iter()
             .any(|receipt| is_partition(&receipt.fault) && measured(receipt).is_some())
-        || partitions(facts).any(|one| changes.iter().any(|(at, ..)| one.overlaps(*at, *at)));
+        || partitions(facts)
+            .any(|partition| changes.iter().any(|(at, ..)| partition.overlaps(*at, *at)));
     if has_failovers && !has_outlasted {
         let time = known.map_or(String::new(), |time| format!(" of {}", short(time)));
         check.verdict = Verdict::Unknown;
@@ -161,7 +163,10 @@ fn is_partition(class: &str) -> bool {
 }
 
 fn partitions<'a>(facts: &Facts<'a>) -> impl Iterator<Item = &'a Injection> + use<'a> {
-    facts.injections.iter().filter(|one| is_partition(&one.fault) && one.ineffective.is_none())
+    facts
+        .injections
+        .iter()
+        .filter(|fault| is_partition(&fault.fault) && fault.ineffective.is_none())
 }
 
 fn length(injection: &Injection) -> Duration {
@@ -211,7 +216,8 @@ mod tests {
 
     #[test]
     fn partitions_must_outlast_a_failover_that_is_stated_or_seen() {
-        let (brief, killed) = (receipt(1, "partition", 2, None), receipt(2, "kill", 9, Some(4000)));
+        let brief = receipt(1, "partition", 2, None);
+        let killed = receipt(2, "kill", 9, Some(4000));
         for (stated, receipts, verdict, part) in [
             (
                 Some(5),
@@ -242,8 +248,8 @@ mod tests {
                 "role": "leader", "term": seconds, "commit": 0, "last": 0});
             serde_json::from_value::<Observation>(status).unwrap()
         };
-        let (leaders, receipts) =
-            ([leads("n1", 1), leads("n2", 5)], [receipt(1, "partition", 2, None)]);
+        let leaders = [leads("n1", 1), leads("n2", 5)];
+        let receipts = [receipt(1, "partition", 2, None)];
         let judged = |is_leaderless, leaders: &[Observation]| {
             let pacing = Pacing { is_leaderless, scales_rounds: true, ..Pacing::default() };
             let check = judged_with(pacing, leaders, &receipts);

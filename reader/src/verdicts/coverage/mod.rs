@@ -96,23 +96,26 @@ fn lacks(
     coverage: &Coverage,
     conditions: Option<&Conditions<'_>>,
 ) -> Vec<Shortfall> {
-    let untested = |class: &String| match coverage.faults.get(class) {
-        Some(one) if one.effective > 0 => None,
-        Some(one) if one.injected > 0 => failed_command(facts, class).or_else(|| {
-            let why = one.ineffective.first().map_or(String::new(), |why| format!(" ({why})"));
-            Some(format!("no {class} had an effect{why}"))
-        }),
-        _ => Some(format!("no {class} was injected")),
-    };
-    let of_class = |class: &String| {
-        Some(Shortfall { text: untested(class)?, remedy: Remedy::Round(Some(class.clone())) })
-    };
-    let mut lacks = Vec::from_iter(facts.requested.iter().filter_map(of_class));
+    let mut lacks = Vec::new();
+    for class in facts.requested {
+        let text = match coverage.faults.get(class) {
+            Some(counts) if counts.effective > 0 => continue,
+            Some(counts) if counts.injected > 0 => {
+                match (failed_command(facts, class), counts.ineffective.first()) {
+                    (Some(failure), _) => failure,
+                    (None, Some(why)) => format!("no {class} had an effect ({why})"),
+                    (None, None) => format!("no {class} had an effect"),
+                }
+            }
+            _ => format!("no {class} was injected"),
+        };
+        lacks.push(Shortfall { text, remedy: Remedy::Round(Some(class.clone())) });
+    }
     let Some(conditions) = conditions else { return lacks };
-    let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
+    let mut effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
     // A single node serves nothing while it is down, and a cluster nothing while a majority is.
     let could_serve =
-        effective.any(|one| conditions.crashed_at_once(one) * 2 <= usize::from(facts.nodes));
+        effective.any(|fault| conditions.crashed_at_once(fault) * 2 <= usize::from(facts.nodes));
     if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
         let text = "no operation succeeded during a fault".to_owned();
         lacks.push(Shortfall { remedy: Remedy::Round(None), text });
@@ -122,15 +125,15 @@ fn lacks(
 
 /// Quotes the first command of a class that failed.
 fn failed_command(facts: &Facts<'_>, class: &str) -> Option<String> {
-    let mut faults = facts.injections.iter().filter(|one| one.fault == class);
-    let failure = faults.find_map(|one| one.command_failure.as_ref())?;
+    let mut faults = facts.injections.iter().filter(|fault| fault.fault == class);
+    let failure = faults.find_map(|fault| fault.command_failure.as_ref())?;
     Some(format!("a command of {class} failed: {failure}"))
 }
 
 /// No fault follows one that could not be healed, so that alone explains what is missing.
 fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
     let Some(Injection { fault, ineffective, .. }) =
-        facts.injections.iter().find(|one| one.end.is_none())
+        facts.injections.iter().find(|fault| fault.end.is_none())
     else {
         return lacks.into_iter().map(|lack| lack.text).collect();
     };
@@ -198,18 +201,18 @@ pub(super) fn warn_of_one_leader(check: &mut Check, facts: &Facts<'_>) {
 }
 
 fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
-    let has_leaders = facts.has_leaders();
-    never_killed(facts)
-        .into_iter()
-        .filter(|_| !has_leaders)
-        .for_each(|one| check.warn_of_time(one));
+    if !facts.has_leaders()
+        && let Some(warning) = never_killed(facts)
+    {
+        check.warn_of_time(warning);
+    }
     let notes = facts.observations.iter().filter_map(|observation| match &observation.what {
         Observed::Note { text } => Some(text.clone()),
         _ => None,
     });
     check.warnings.extend(notes);
-    let effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
-    let classes = BTreeSet::from_iter(effective.map(|one| one.fault.as_str()));
+    let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
+    let classes = BTreeSet::from_iter(effective.map(|fault| fault.fault.as_str()));
     check.warnings.extend(classes.into_iter().filter_map(|class| failed_command(facts, class)));
     check
 }
@@ -252,7 +255,7 @@ pub(super) fn stalled_rounds(
 /// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
 fn never_killed(facts: &Facts<'_>) -> Option<String> {
     let kills = facts.injections.iter().filter(|fault| fault.tests_crashes());
-    let killed: Vec<&NodeId> = kills.flat_map(|one| &one.nodes).collect();
+    let killed: Vec<&NodeId> = kills.flat_map(|kill| &kill.nodes).collect();
     let spared = (1..=facts.nodes).map(NodeId).filter(|node| !killed.contains(&node));
     let spared: Vec<String> = spared.map(|node| node.to_string()).collect();
     (!killed.is_empty() && !spared.is_empty()).then(|| {
@@ -296,10 +299,10 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
             ["election without winner", "elections without winner"],
         ),
     ];
-    let counts = counts.into_iter().filter_map(|(count, [one, many])| match count? {
+    let counts = counts.into_iter().filter_map(|(count, [singular, plural])| match count? {
         0 => None,
-        1 => Some(format!("1 {one}")),
-        n => Some(format!("{n} {many}")),
+        1 => Some(format!("1 {singular}")),
+        n => Some(format!("{n} {plural}")),
     });
     let parts = std::iter::once(classes).chain(changes).chain(counts).chain([work.to_owned()]);
     parts.collect::<Vec<_>>().join(" · ")
@@ -335,8 +338,11 @@ pub(super) fn reads_across_leader_change(facts: &Facts<'_>, reads: &[&str]) -> u
 fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     let operations = &facts.history.operations;
     let during = ok_operations(operations).filter(|(op, time)| {
-        let bit = |one: &Injection| one.ineffective.is_none();
-        facts.injections.iter().any(|one| bit(one) && one.overlaps(op.invoked, *time))
+        let is_effective = |fault: &Injection| fault.ineffective.is_none();
+        facts
+            .injections
+            .iter()
+            .any(|fault| is_effective(fault) && fault.overlaps(op.invoked, *time))
     });
     let after =
         |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
@@ -357,19 +363,19 @@ fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
 fn by_class(facts: &Facts<'_>) -> BTreeMap<String, FaultCoverage> {
     let mut classes: BTreeMap<String, FaultCoverage> =
         facts.requested.iter().map(|class| (class.clone(), FaultCoverage::default())).collect();
-    for one in facts.injections {
-        let class = classes.entry(one.fault.clone()).or_default();
+    for fault in facts.injections {
+        let class = classes.entry(fault.fault.clone()).or_default();
         class.injected += 1;
-        class.healed += u64::from(one.end.is_some());
-        match &one.ineffective {
+        class.healed += u64::from(fault.end.is_some());
+        match &fault.ineffective {
             None => class.effective += 1,
             Some(why) if !class.ineffective.contains(why) => class.ineffective.push(why.clone()),
             Some(_) => {}
         }
     }
     for (name, class) in &mut classes {
-        let bit = |one: &&Injection| one.fault == *name && one.ineffective.is_none();
-        let spans = merged_spans(facts.injections.iter().filter(bit));
+        let is_effective = |fault: &&Injection| fault.fault == *name && fault.ineffective.is_none();
+        let spans = merged_spans(facts.injections.iter().filter(is_effective));
         let overlapped = ok_operations(&facts.history.operations)
             .filter(|(op, time)| overlaps_any(&spans, op.invoked, *time));
         class.overlapped = overlapped.count() as u64;
@@ -380,12 +386,12 @@ fn by_class(facts: &Facts<'_>) -> BTreeMap<String, FaultCoverage> {
 /// Merges the active periods of the injections into sorted, disjoint intervals.
 fn merged_spans<'a>(injections: impl Iterator<Item = &'a Injection>) -> Vec<(Nanos, Nanos)> {
     let mut all: Vec<(Nanos, Nanos)> =
-        injections.map(|one| (one.start, one.end.unwrap_or(Nanos(u64::MAX)))).collect();
+        injections.map(|fault| (fault.start, fault.end.unwrap_or(Nanos(u64::MAX)))).collect();
     all.sort_unstable();
     let mut apart: Vec<(Nanos, Nanos)> = Vec::new();
     for (start, end) in all {
         match apart.last_mut() {
-            Some(last) if start <= last.1 => last.1 = last.1.max(end),
+            Some((_, last_end)) if start <= *last_end => *last_end = end.max(*last_end),
             _ => apart.push((start, end)),
         }
     }
@@ -404,10 +410,10 @@ fn counter_totals(facts: &Facts<'_>) -> Option<Counters> {
     let mut nodes: BTreeMap<NodeId, Counters> = BTreeMap::new();
     let mut sum = Counters::default();
     let mut any = false;
-    let mut add = |one: Counters| {
-        sum.truncations += one.truncations;
-        sum.snapshots_installed += one.snapshots_installed;
-        sum.leaderless_elections += one.leaderless_elections;
+    let mut add = |counters: Counters| {
+        sum.truncations += counters.truncations;
+        sum.snapshots_installed += counters.snapshots_installed;
+        sum.leaderless_elections += counters.leaderless_elections;
     };
     for observation in facts.observations {
         match &observation.what {
@@ -450,5 +456,10 @@ pub(super) fn overlapping(facts: &Facts<'_>, operations: &[u64]) -> Vec<super::O
     let among = || facts.history.operations.iter().filter(|op| operations.contains(&op.index));
     let Some(from) = among().map(|op| op.invoked).min() else { return Vec::new() };
     let to = among().map(|op| completed(op).unwrap_or(op.invoked)).max().unwrap_or(from);
-    facts.injections.iter().filter(|one| one.overlaps(from, to)).map(super::Overlap::from).collect()
+    facts
+        .injections
+        .iter()
+        .filter(|fault| fault.overlaps(from, to))
+        .map(super::Overlap::from)
+        .collect()
 }

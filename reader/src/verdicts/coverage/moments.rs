@@ -31,8 +31,8 @@ impl VerdictDocument {
 /// Returns an unknown part if a moment that the schedule names never came.
 pub(in crate::verdicts) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Option<Check> {
     let has_come = |(entry, wanted): &(&Entry, Aim)| {
-        let is_alike = |one: &&Receipt| {
-            (&one.fault, one.target, one.how["among"].as_str())
+        let is_alike = |receipt: &&Receipt| {
+            (&receipt.fault, receipt.target, receipt.how["among"].as_str())
                 == (&entry.fault, entry.target, entry.kind())
         };
         let mut aims = receipts.iter().filter(is_alike).filter_map(Receipt::aim);

@@ -33,12 +33,12 @@ pub(in crate::verdicts) fn note_durability(
     budget: &Budget,
 ) {
     let Conditions { facts, receipts, properties, .. } = conditions;
-    let is_untested = !conditions.outages().any(|one| conditions.tests_durability(one));
-    let lost_power = conditions.outages().any(|one| {
-        registry::needs(&one.fault, Capability::Disk) && conditions.tests_durability(one)
+    let is_untested = !conditions.outages().any(|outage| conditions.tests_durability(outage));
+    let lost_power = conditions.outages().any(|outage| {
+        registry::needs(&outage.fault, Capability::Disk) && conditions.tests_durability(outage)
     });
     let is_claimed = budget.crash >= usize::from(facts.nodes);
-    let has_missed_data = conditions.outages().any(|one| conditions.has_missed_data(one));
+    let has_missed_data = conditions.outages().any(|outage| conditions.has_missed_data(outage));
     let (tested, warning) = match (lost_power, is_untested) {
         (true, _) => ("power-loss", None),
         (false, _) if has_missed_data => (
@@ -84,13 +84,14 @@ pub(in crate::verdicts) fn note_durability(
 /// Says what would crash all nodes. A plan tells what `powers` allows only by the classes that it has or omits.
 fn never_crashed(plan: Option<&PlanRecord>) -> &'static str {
     let crashes = ["kill", "power-loss"];
-    if crashes.iter().any(|class| plan.iter().flat_map(|plan| &plan.faults).any(|one| one == class))
+    if crashes
+        .iter()
+        .any(|class| plan.iter().flat_map(|plan| &plan.faults).any(|planned| planned == class))
     {
         "durability was not tested: the nodes never crashed all at once; a longer `--time` may do that"
-    } else if crashes
-        .iter()
-        .all(|class| plan.iter().flat_map(|plan| &plan.omitted).any(|one| one.fault == *class))
-    {
+    } else if crashes.iter().all(|class| {
+        plan.iter().flat_map(|plan| &plan.omitted).any(|omitted| omitted.fault == *class)
+    }) {
         "durability was not tested: the faults that crash nodes were omitted"
     } else {
         "durability was not tested: the nodes never crashed all at once; where the system's `powers` allow it, `--faults power-loss` or `kill` does that"
@@ -105,7 +106,8 @@ pub(super) fn has_no_syncs(receipt: &Receipt) -> bool {
 
 /// Names the nodes that had written data and never synced when they last lost power.
 pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> {
-    let reports = receipts.iter().map(|one| Vec::<DiskReport>::deserialize(&one.evidence["lost"]));
+    let reports =
+        receipts.iter().map(|receipt| Vec::<DiskReport>::deserialize(&receipt.evidence["lost"]));
     let mut suspects = BTreeMap::new();
     for report in reports.flatten().flatten() {
         let has_written = report.answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);

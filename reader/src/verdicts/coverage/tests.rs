@@ -37,7 +37,7 @@ fn history(workload: &str, operations: &str) -> History {
 }
 
 fn plan(receipts: &[Receipt]) -> PlanRecord {
-    let mut faults = Vec::from_iter(receipts.iter().map(|one| one.fault.clone()));
+    let mut faults = Vec::from_iter(receipts.iter().map(|receipt| receipt.fault.clone()));
     faults.dedup();
     let plan = serde_json::from_str(include_str!("../../../testdata/report/valid/plan.json"));
     PlanRecord { faults, rounds: Vec::new(), omitted: Vec::new(), ..plan.unwrap() }
@@ -198,7 +198,8 @@ fn a_command_that_failed_is_quoted_and_is_no_lack_of_time() {
     let evidence = json!({ "commands": [{ "node": "n1", "failure": failure }] });
     let failed = Receipt { effective: false, evidence, ..fault("compact", 1, 40) };
     let receipts = [fault("pause", 1, 20), failed, fault("compact", 1, 60)];
-    let (mut plan, history) = (plan(&receipts), history("kv", "15 write 1; 25 read 1; 90 read 1"));
+    let mut plan = plan(&receipts);
+    let history = history("kv", "15 write 1; 25 read 1; 90 read 1");
     plan.pacing.may_omit = true;
     let check = judge_plan(&plan, &history, &receipts[..2]);
     assert!(check.verdict == Verdict::Unknown && check.message.contains(failure), "{check:?}");
@@ -212,7 +213,8 @@ fn a_command_that_failed_is_quoted_and_is_no_lack_of_time() {
 #[test]
 fn a_run_that_left_out_every_class_is_not_valid() {
     let omitted = serde_json::from_value(json!([{ "fault": "kill", "reason": "" }])).unwrap();
-    let (none, history) = (plan(&[]), history("kv", "15 write 1; 90 read 1"));
+    let none = plan(&[]);
+    let history = history("kv", "15 write 1; 90 read 1");
     assert_eq!(judge_plan(&none, &history, &[]).verdict, Verdict::Valid);
     assert_eq!(
         judge_plan(&PlanRecord { omitted, ..none }, &history, &[]).verdict,
@@ -222,7 +224,7 @@ fn a_run_that_left_out_every_class_is_not_valid() {
 
 #[test]
 fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
-    let one = |start: u64, end: Option<u64>| Injection {
+    let span = |start: u64, end: Option<u64>| Injection {
         id: start,
         fault: "kill".to_owned(),
         detail: String::new(),
@@ -230,7 +232,7 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
         end: end.map(Nanos),
         ..Injection::default()
     };
-    let all = [one(30, None), one(5, Some(9)), one(1, Some(6)), one(10, Some(12))];
+    let all = [span(30, None), span(5, Some(9)), span(1, Some(6)), span(10, Some(12))];
     let spans = merged_spans(all.iter());
     let ends = [(1, 9), (10, 12), (30, u64::MAX)].map(|(a, b)| (Nanos(a), Nanos(b)));
     assert_eq!(spans, ends);
@@ -238,7 +240,7 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
         [(0, 0, false), (0, 1, true), (9, 9, true), (13, 29, false), (12, 20, true), (99, 99, true)]
     {
         assert_eq!(overlaps_any(&spans, Nanos(from), Nanos(to)), met, "{from} {to}");
-        let simple = all.iter().any(|one| one.overlaps(Nanos(from), Nanos(to)));
+        let simple = all.iter().any(|fault| fault.overlaps(Nanos(from), Nanos(to)));
         assert_eq!(simple, met, "{from} {to}");
     }
 }
@@ -246,7 +248,8 @@ fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
 #[test]
 fn a_state_is_named_in_one_line_until_it_is_reached() {
     let plan = PlanRecord { system: "my.toml".to_owned(), ..plan(&[]) };
-    let (mut coverage, mut log) = (super::Coverage::default(), faults::MomentLog::default());
+    let mut coverage = super::Coverage::default();
+    let mut log = faults::MomentLog::default();
     let codes = |coverage: &super::Coverage, log: &faults::MomentLog| {
         let (codes, lines): (Vec<_>, Vec<_>) =
             unreached::find(&plan, coverage, log).into_iter().unzip();

@@ -19,7 +19,7 @@ impl Check {
     /// Returns a line for each of the most valuable states that a pass has not reached.
     pub(crate) fn unreached(&self) -> impl Iterator<Item = &str> {
         let all = self.facts.get(FACT).and_then(|all| all.as_array()).into_iter().flatten();
-        all.filter_map(|one| one["text"].as_str()).take(SHOWN_LIMIT)
+        all.filter_map(|gap| gap["text"].as_str()).take(SHOWN_LIMIT)
     }
 }
 
@@ -76,9 +76,9 @@ pub(super) fn find(
 }
 
 fn catch_up(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
-    let lagged = log.exploration.as_ref().filter(|one| one.lags > 0);
+    let lagged = log.exploration.as_ref().filter(|exploration| exploration.lags > 0);
     let is_reached = coverage.snapshots_installed > Some(0)
-        || lagged.is_some_and(|one| one.different_returns > 0)
+        || lagged.is_some_and(|exploration| exploration.different_returns > 0)
         || coverage.snapshots_installed.is_none() && has_logged_catch_up(log);
     let remedy = match lagged {
         _ if is_reached || plan.nodes < 2 => return None,
@@ -105,21 +105,28 @@ fn has_logged_catch_up(log: &MomentLog) -> bool {
 
 fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
     let is_maintenance = |class: &str| {
-        class == Snapshot.name()
-            || class != OwnClass::WIPE && registry::all().iter().all(|one| one.name() != class)
+        let is_own_class = registry::all().iter().all(|fault| fault.name() != class);
+        class == Snapshot.name() || (is_own_class && class != OwnClass::WIPE)
     };
     let has_run =
-        coverage.faults.iter().any(|(class, one)| is_maintenance(class) && one.effective > 0);
-    let remedy = match &log.exploration {
-        Some(one) if !one.maintenance.is_empty() => {
-            let is_unstruck = one.maintenance.values().all(|strikes| *strikes == 0);
-            return is_unstruck.then_some(("a crash during maintenance", more_time(log)));
-        }
-        _ if has_run => return None,
-        _ if plan.faults.iter().any(|class| is_maintenance(class)) => "try a longer `--time`",
-        _ if plan.has_client_program() => "see `harness help own-faults`",
-        _ if plan.pacing.fits_classes && !plan.pacing.may_omit => "try `--faults all`",
-        _ => return None,
+        coverage.faults.iter().any(|(class, counts)| is_maintenance(class) && counts.effective > 0);
+    if let Some(exploration) = &log.exploration
+        && !exploration.maintenance.is_empty()
+    {
+        let is_unstruck = exploration.maintenance.values().all(|strikes| *strikes == 0);
+        return is_unstruck.then_some(("a crash during maintenance", more_time(log)));
+    }
+    if has_run {
+        return None;
+    }
+    let remedy = if plan.faults.iter().any(|class| is_maintenance(class)) {
+        "try a longer `--time`"
+    } else if plan.has_client_program() {
+        "see `harness help own-faults`"
+    } else if plan.pacing.fits_classes && !plan.pacing.may_omit {
+        "try `--faults all`"
+    } else {
+        return None;
     };
     Some(("an admin task, such as a snapshot", remedy))
 }
@@ -131,15 +138,20 @@ fn rotation(log: &MomentLog) -> Gap {
         let Moment::Between(_, operation) = moment else { return false };
         matches!(operation.split_once(' '), Some(("create" | "rename" | "remove", _)))
     };
-    (running().any(Moment::is_on_disk) && !running().any(changes_names))
-        .then_some(("a new or removed data file", "let the server use smaller files"))
+    if !running().any(Moment::is_on_disk) || running().any(changes_names) {
+        return None;
+    }
+    Some(("a new or removed data file", "let the server use smaller files"))
 }
 
 fn membership(plan: &PlanRecord, coverage: &Coverage) -> Gap {
-    let has_run = |class: &str| coverage.faults.get(class).is_some_and(|one| one.effective > 0);
+    let has_run =
+        |class: &str| coverage.faults.get(class).is_some_and(|counts| counts.effective > 0);
     let is_possible = plan.nodes > 2 && plan.has_client_program() && plan.containers.is_none();
-    (is_possible && !has_run(Membership.name()) && !has_run(OwnClass::WIPE))
-        .then_some(("a replaced node", "see `wipe` in `harness help own-faults`"))
+    if !is_possible || has_run(Membership.name()) || has_run(OwnClass::WIPE) {
+        return None;
+    }
+    Some(("a replaced node", "see `wipe` in `harness help own-faults`"))
 }
 
 fn disk_moments(log: &MomentLog) -> Gap {

@@ -27,8 +27,8 @@ fn upgrades(receipts: &[Receipt]) -> impl Iterator<Item = &Receipt> {
 pub(crate) fn changes(receipts: &[Receipt]) -> Vec<VariantChange> {
     let mut changes = Vec::new();
     for receipt in upgrades(receipts).filter(|receipt| receipt.effective) {
-        let (time, is_upgraded) =
-            (receipt.healed.unwrap_or(receipt.injected), !Upgrade::is_downgrade(&receipt.how));
+        let time = receipt.healed.unwrap_or(receipt.injected);
+        let is_upgraded = !Upgrade::is_downgrade(&receipt.how);
         changes.extend(receipt.nodes.iter().map(|&node| VariantChange { time, node, is_upgraded }));
     }
     changes.sort_by_key(|change| change.time);
@@ -48,9 +48,10 @@ pub(in crate::verdicts) fn part(
     }
     let changes = changes(receipts);
     let end = facts.phase(Phase::Heal).unwrap_or_else(|| facts.end());
-    let mut kinds = Vec::from_iter(plan.kinds.iter().map(|one| one.kind.nodes.clone()));
+    let mut kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.nodes.clone()));
     kinds.extend(plan.kinds.is_empty().then(|| (1..=plan.nodes).map(NodeId).collect()));
-    let (mut upgraded, mut mixed_seconds) = (BTreeSet::new(), 0.0);
+    let mut upgraded = BTreeSet::new();
+    let mut mixed_seconds = 0.0;
     for (at, change) in changes.iter().enumerate() {
         if change.is_upgraded {
             upgraded.insert(change.node)
@@ -69,7 +70,7 @@ pub(in crate::verdicts) fn part(
     let goes_back = plan.timed_faults().iter().any(|step| Upgrade::is_downgrade(&step.how));
     for (is_upgraded, what) in [(true, "upgraded"), (false, "downgraded")] {
         let has_changed = |node: &NodeId| {
-            changes.iter().any(|one| (one.node, one.is_upgraded) == (*node, is_upgraded))
+            changes.iter().any(|change| (change.node, change.is_upgraded) == (*node, is_upgraded))
         };
         let left = Vec::from_iter((1..=plan.nodes).map(NodeId).filter(|node| !has_changed(node)));
         if left.is_empty() || !(is_upgraded || goes_back) {
@@ -79,7 +80,8 @@ pub(in crate::verdicts) fn part(
         let text = format!("not every node was {what}; missing: {names}");
         if check.verdict == Verdict::Valid && left.iter().any(|node| plan.is_due_for_upgrade(*node))
         {
-            (check.verdict, check.message) = (Verdict::Unknown, text);
+            check.verdict = Verdict::Unknown;
+            check.message = text;
             check.hints.push(
                 "each step waits until the cluster has recovered; try a longer `--time`".to_owned(),
             );
@@ -168,9 +170,10 @@ mod tests {
             (all.verdict, &*all.message),
             (Verdict::Valid, "faults · 2.0 s of mixed versions")
         );
-        let (some, text) =
-            ([("n2", true), ("n1", false)], "not every node was upgraded; missing: n1 n3");
-        let (drawn, written) = (judged(true, &some), judged(false, &some));
+        let some = [("n2", true), ("n1", false)];
+        let text = "not every node was upgraded; missing: n1 n3";
+        let drawn = judged(true, &some);
+        let written = judged(false, &some);
         assert_eq!((drawn.verdict, &*drawn.message), (Verdict::Unknown, text));
         assert_eq!((written.verdict, written.warnings), (Verdict::Valid, vec![text.to_owned()]));
     }

@@ -32,10 +32,11 @@ pub(super) struct WriteTrace<'a> {
 impl<'a> WriteTrace<'a> {
     /// `is_refuted` says that the history is invalid. Its reads may then lack writes because these were lost.
     pub(super) fn new(facts: &Facts<'a>, properties: &Properties, is_refuted: bool) -> Self {
-        let (mut trace, work) = (Self::default(), facts.phase(Phase::Work));
+        let mut trace = Self::default();
+        let work = facts.phase(Phase::Work);
         let operations =
             if facts.injections.is_empty() { &[][..] } else { &facts.history.operations[..] };
-        for operation in operations.iter().filter(|one| Some(one.invoked) >= work) {
+        for operation in operations.iter().filter(|operation| Some(operation.invoked) >= work) {
             if facts.changed_nothing(operation) {
                 // Its answer may still depend on the state.
                 trace.last_whole_read = Some(operation.invoked);
@@ -74,7 +75,9 @@ impl<'a> WriteTrace<'a> {
         done: Nanos,
         properties: &Properties,
     ) {
-        let (key, input, invoked) = (operation.key.as_deref(), &operation.input, operation.invoked);
+        let key = operation.key.as_deref();
+        let input = &operation.input;
+        let invoked = operation.invoked;
         let register: Slot<'a> = (key, &Value::Null);
         let items = answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice);
         match (properties.object, operation.f.as_str()) {

@@ -132,7 +132,7 @@ pub struct Check {
 impl Check {
     /// Returns the model that the check `linearizable` has judged in place of linearizability.
     pub(crate) fn weaker_promise(&self) -> Option<&str> {
-        self.facts.get("promise")?.as_str().filter(|_| self.is(CheckName::Linearizable))
+        if self.is(CheckName::Linearizable) { self.facts.get("promise")?.as_str() } else { None }
     }
 
     /// Returns the name that people are shown. Programs find the check by `name` under every promise.

@@ -17,9 +17,9 @@ impl ShownChecks {
     pub(crate) fn new(checks: &[Check]) -> Self {
         let failed = || checks.iter().filter(|check| check.verdict == Verdict::Invalid);
         let is_stuck = failed().any(|check| check.is(CheckName::Recovery));
-        let is_cut_short = is_stuck
-            || failed().next().is_some()
-                && checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
+        let has_failed = failed().next().is_some();
+        let has_ended_early = checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
+        let is_cut_short = is_stuck || (has_failed && has_ended_early);
         let cause = if is_stuck { "the system was stuck" } else { "the run ended early" };
         let (skipped, rows): (Vec<&Check>, Vec<&Check>) = checks.iter().partition(|check| {
             is_cut_short && check.verdict == Verdict::Unknown && needs_the_end(check)

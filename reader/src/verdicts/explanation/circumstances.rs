@@ -28,8 +28,10 @@ pub(super) fn describe(
     observations: &[Observation],
 ) -> (Vec<NodeRole>, Vec<String>) {
     // The faults of a run are named by its `Origin`.
-    let mut sentences =
-        Vec::from_iter(faults(violation, injections).filter(|_| observations.is_empty()));
+    let mut sentences: Vec<String> = Vec::new();
+    if observations.is_empty() {
+        sentences.extend(faults(violation, injections));
+    }
     let mut roles = Vec::new();
     for row in &violation.operations[violation.operations.len().saturating_sub(ROLES_LIMIT)..] {
         let Some((text, deposed)) = role(row, observations) else { continue };
@@ -49,7 +51,7 @@ fn election(violation: &Violation, observations: &[Observation], is_told: bool) 
     let end = violation.operations.iter().filter_map(|row| row.completed).max()?;
     let (mut newest, old) = leader_at(start, observations)?;
     let mut leaders = vec![old];
-    let polls = observations.iter().filter(|one| (start..=end).contains(&one.time));
+    let polls = observations.iter().filter(|observation| (start..=end).contains(&observation.time));
     for (node, role, term) in polls.filter_map(Observation::status) {
         if role == Role::Leader && term > newest {
             newest = term;
@@ -67,15 +69,17 @@ fn election(violation: &Violation, observations: &[Observation], is_told: bool) 
 
 /// Returns the newest leader that had been seen by `time`, with its term.
 pub(super) fn leader_at(time: Nanos, observations: &[Observation]) -> Option<(u64, NodeId)> {
-    let polls =
-        observations.iter().take_while(|one| one.time <= time).filter_map(Observation::status);
+    let polls = observations
+        .iter()
+        .take_while(|observation| observation.time <= time)
+        .filter_map(Observation::status);
     let leaders = polls.filter(|(_, role, _)| *role == Role::Leader);
     leaders.map(|(node, _, term)| (term, node)).max_by_key(|(term, _)| *term)
 }
 
 /// Returns the leader at `from`, and every node that was seen to lead until `to`.
 pub(super) fn leaders_between(from: Nanos, to: Nanos, observations: &[Observation]) -> Vec<NodeId> {
-    let polls = observations.iter().filter(|one| (from..=to).contains(&one.time));
+    let polls = observations.iter().filter(|observation| (from..=to).contains(&observation.time));
     let later = polls.filter_map(Observation::status).filter(|(_, role, _)| *role == Role::Leader);
     let first = leader_at(from, observations).map(|(_, node)| node);
     first.into_iter().chain(later.map(|(node, ..)| node)).collect()
@@ -84,17 +88,20 @@ pub(super) fn leaders_between(from: Nanos, to: Nanos, observations: &[Observatio
 /// Returns the leader that the node of an operation followed, and whether that leader was deposed by the time of the
 /// answer. `None` unless the last polls before the invocation and before the answer agree.
 pub(super) fn followed(row: &OperationRow, observations: &[Observation]) -> Option<(NodeId, bool)> {
-    let (asked, answered) = (row.node?, row.completed?);
+    let asked = row.node?;
+    let answered = row.completed?;
     let known_at = |time| {
         role_at(asked, time, observations)?;
-        let mut before =
-            observations[..observations.partition_point(|one| one.time <= time)].iter();
-        let poll = before.rfind(|one| one.status().is_some_and(|(node, ..)| node == asked))?;
+        let end = observations.partition_point(|observation| observation.time <= time);
+        let poll = observations[..end].iter().rfind(|poll| status_of(asked, poll).is_some())?;
         let Observed::Status { leader, .. } = poll.what else { return None };
-        leader.zip(poll.status().filter(|(_, role, _)| *role == Role::Follower))
+        let (role, term) = status_of(asked, poll)?;
+        if role == Role::Follower { Some((leader?, term)) } else { None }
     };
-    let (leader, (.., term)) =
-        known_at(row.invoked).filter(|one| Some(*one) == known_at(answered))?;
+    let (leader, term) = known_at(row.invoked)?;
+    if known_at(answered) != Some((leader, term)) {
+        return None;
+    }
     let newest = leader_at(answered, observations);
     Some((leader, newest.is_some_and(|(newer, other)| newer > term && other != leader)))
 }
@@ -118,18 +125,20 @@ pub(super) fn role_at(
     observations: &[Observation],
 ) -> Option<(String, Option<String>)> {
     let (before, after) =
-        observations.split_at(observations.partition_point(|one| one.time <= time));
-    let is_running = |one: &&Observation| !matches!(one.what, Observed::Exit { node: ended, ref status, .. } if ended == node && status != SURVIVED_PANIC);
-    let own = |one: &Observation| one.status().filter(|(polled, ..)| *polled == node);
-    let text = |(_, role, term): (NodeId, Role, u64)| match term {
-        0 => role.to_string(),
-        _ => format!("{role}, term {term}"),
-    };
-    let soon = after.iter().take_while(|one| one.time.0.saturating_sub(time.0) < NEXT_POLL_NANOS);
-    let next = soon.take_while(is_running).find_map(own);
+        observations.split_at(observations.partition_point(|observation| observation.time <= time));
+    // Polls count only within one life of the node's process.
+    let is_running = |observation: &&Observation| !is_exit_of(node, observation);
+    let next = after
+        .iter()
+        .take_while(|observation| observation.time.0.saturating_sub(time.0) < NEXT_POLL_NANOS)
+        .take_while(is_running)
+        .find_map(|observation| status_of(node, observation));
     let mut earlier = before.iter().rev().take_while(is_running);
-    let last @ (_, role, term) =
-        earlier.clone().find_map(own).filter(|(_, role, _)| *role != Role::Running)?;
+    let last = earlier.clone().find_map(|observation| status_of(node, observation))?;
+    let (role, term) = last;
+    if role == Role::Running {
+        return None;
+    }
     let mut polls = before.iter().rev().filter_map(Observation::status);
     if role == Role::Leader
         && let Some((leader, _, newer)) = polls
@@ -138,25 +147,50 @@ pub(super) fn role_at(
         let sentence = format!(
             "{node} had last reported that it led term {term}, but {leader} already led term {newer}."
         );
-        return Some((format!("deposed {}", text(last)), Some(sentence)));
+        return Some((format!("deposed {}", status_text(last)), Some(sentence)));
     }
+    // A node that has fallen silent keeps its role only if the next poll confirms it.
     let silence = Observed::Silent { node };
-    let latest = earlier.find(|one| {
-        one.status().is_some_and(|(polled, ..)| polled == node) || one.what == silence
+    let latest = earlier.find(|observation| {
+        status_of(node, observation).is_some() || observation.what == silence
     })?;
     if latest.what == silence && next != Some(last) {
         return None;
     }
-    let change = next.filter(|next| *next != last).map(|next| format!(", then {}", text(next)));
-    Some((text(last) + &change.unwrap_or_default(), None))
+    let text = match next {
+        Some(next) if next != last => format!("{}, then {}", status_text(last), status_text(next)),
+        _ => status_text(last),
+    };
+    Some((text, None))
+}
+
+/// Returns the role and the term of a node, if the observation is a poll of that node.
+fn status_of(node: NodeId, observation: &Observation) -> Option<(Role, u64)> {
+    let (polled, role, term) = observation.status()?;
+    (polled == node).then_some((role, term))
+}
+
+fn status_text((role, term): (Role, u64)) -> String {
+    if term == 0 { role.to_string() } else { format!("{role}, term {term}") }
+}
+
+fn is_exit_of(node: NodeId, observation: &Observation) -> bool {
+    let Observed::Exit { node: ended, status, .. } = &observation.what else { return false };
+    *ended == node && status != SURVIVED_PANIC
 }
 
 /// Names the faults during a violation, which the drawing of a history without a clock cannot show.
 fn faults(violation: &Violation, injections: &[Injection]) -> Option<String> {
-    let (count, mut named) = (violation.faults.len(), captions(violation, injections));
+    let count = violation.faults.len();
+    if count == 0 {
+        return None;
+    }
+    let mut named = captions(violation, injections);
     named.dedup();
-    named.extend((count > FAULTS_LIMIT).then(|| format!("{} earlier", count - FAULTS_LIMIT)));
-    (count > 0).then(|| format!("Faults during these operations: {}.", named.join("; ")))
+    if count > FAULTS_LIMIT {
+        named.push(format!("{} earlier", count - FAULTS_LIMIT));
+    }
+    Some(format!("Faults during these operations: {}.", named.join("; ")))
 }
 
 /// Names the faults at the moment of the next violation of `check`, or else the last one before it. Returns `None` for
@@ -192,7 +226,7 @@ pub(in crate::verdicts) fn role_sentence(
 fn captions(violation: &Violation, injections: &[Injection]) -> Vec<String> {
     let caption = |overlap: &Overlap| {
         let is_same =
-            |one: &&Injection| one.start == overlap.start && Overlap::from(*one) == *overlap;
+            |fault: &&Injection| fault.start == overlap.start && Overlap::from(*fault) == *overlap;
         let found = injections.iter().find(is_same).cloned();
         found.unwrap_or_else(|| overlap.released_injection()).summary()
     };

@@ -29,9 +29,12 @@ fn enqueues(operation: &Operation, item: &Value) -> bool {
 /// Recognises an item whose enqueue had failed.
 fn refused(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
     let [enqueue] = proof.others[..] else { return None };
+    if !enqueues(enqueue, item) || !has_failed(enqueue) {
+        return None;
+    }
     let did =
         format!("{} handed out item {} of the queue{}", proof.node(), shown(item), proof.key(" "));
-    (enqueues(enqueue, item) && has_failed(enqueue)).then(|| Diagnosis {
+    Some(Diagnosis {
         contradicted: precedes(enqueue, proof.culprit).then_some(enqueue.index),
         objection: Some("a failed enqueue must have no effect".to_owned()),
         ..Diagnosis::new(format!("{did}, although its enqueue had failed"))
@@ -39,24 +42,30 @@ fn refused(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
 }
 
 fn repeated(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
-    let first = proof.others.iter().find(|one| dequeues(one, item))?;
-    let is_unique = proof.others.iter().filter(|one| enqueues(one, item)).count() == 1;
-    let (item, one, other) = (shown(item), first.process, proof.culprit.process);
+    let first = proof.others.iter().find(|other| dequeues(other, item))?;
+    let is_unique = proof.others.iter().filter(|other| enqueues(other, item)).count() == 1;
+    let item = shown(item);
+    let receiver = first.process;
+    let other = proof.culprit.process;
     is_unique.then(|| Diagnosis {
-        objection: Some(format!("{one} received {item} too")),
-        reasons: vec![format!("Item {item} was enqueued once, but {one} and {other} dequeued it.")],
+        objection: Some(format!("{receiver} received {item} too")),
+        reasons: vec![format!(
+            "Item {item} was enqueued once, but {receiver} and {other} dequeued it."
+        )],
         ..Diagnosis::new(format!("The queue{} handed out item {item} twice", proof.key(" ")))
     })
 }
 
 /// Recognises a dequeue that skipped a waiting item, returning either nothing or a later item.
 fn skipped(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
-    let own = proof.others.iter().find(|one| enqueues(one, seen));
-    let is_earlier = |one| seen.is_null() || own.is_some_and(|own| precedes(one, own));
+    let own = proof.others.iter().find(|other| enqueues(other, seen));
+    let is_earlier = |other| seen.is_null() || own.is_some_and(|own| precedes(other, own));
     let waiting = proof
         .before()
-        .find(|one| one.f == "enqueue" && is_earlier(one) && stays(proof, &one.input))?;
-    let (node, key, item) = (proof.node(), proof.key(" "), shown(&waiting.input));
+        .find(|other| other.f == "enqueue" && is_earlier(other) && stays(proof, &other.input))?;
+    let node = proof.node();
+    let key = proof.key(" ");
+    let item = shown(&waiting.input);
     if seen.is_null() {
         let did = format!("{node} said that the queue{key} was empty");
         return Some(absence(proof, waiting, format!("{did} after item {item} had been enqueued")));
@@ -69,9 +78,11 @@ fn skipped(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
 /// Recognises a read of the whole collection that lacks an acknowledged item.
 fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
     let mut adds =
-        proof.before().filter(|one| matches!(one.f.as_str(), "add" | "broadcast" | "enqueue"));
-    let lost = adds.find(|one| !items.contains(&one.input) && stays(proof, &one.input))?;
-    let (node, key, item) = (proof.node(), proof.key(" "), shown(&lost.input));
+        proof.before().filter(|other| matches!(other.f.as_str(), "add" | "broadcast" | "enqueue"));
+    let lost = adds.find(|add| !items.contains(&add.input) && stays(proof, &add.input))?;
+    let node = proof.node();
+    let key = proof.key(" ");
+    let item = shown(&lost.input);
     let headline = match lost.f.as_str() {
         "broadcast" => format!(
             "{node} lacked message {item} at the end, although its broadcast had been acknowledged"
@@ -89,10 +100,10 @@ fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
 /// Returns whether `item` must still be present: no operation of the counterexample can have removed it before the
 /// culprit ended.
 fn stays(proof: &Proof<'_>, item: &Value) -> bool {
-    let mut in_time = proof.others.iter().filter(|one| !precedes(proof.culprit, one));
-    !in_time.any(|one| match one.f.as_str() {
-        "remove" => one.input == *item,
-        "dequeue" => answer(one).is_none_or(|taken| taken == item),
+    let mut in_time = proof.others.iter().filter(|other| !precedes(proof.culprit, other));
+    !in_time.any(|other| match other.f.as_str() {
+        "remove" => other.input == *item,
+        "dequeue" => answer(other).is_none_or(|taken| taken == item),
         f => f == "drain",
     })
 }

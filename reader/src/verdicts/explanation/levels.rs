@@ -41,11 +41,17 @@ pub(crate) struct LevelTable {
 impl LevelTable {
     /// `shown` holds the operations of the counterexample that the reader sees, whose proof is not repeated.
     pub(crate) fn of(check: &Check, shown: &[u64]) -> Option<Self> {
-        let levels = check.facts.get("levels").filter(|_| check.verdict != Verdict::Valid)?;
+        if check.verdict == Verdict::Valid {
+            return None;
+        }
+        let levels = check.facts.get("levels")?;
         let mut rows: Vec<LevelRow> = Vec::new();
         for row in Vec::<LevelRow>::deserialize(levels).ok()? {
             let reason = workloads::anomaly_in_words(&row.reason);
-            match rows.iter_mut().find(|one| one.verdict == row.verdict && one.reason == reason) {
+            match rows
+                .iter_mut()
+                .find(|known| known.verdict == row.verdict && known.reason == reason)
+            {
                 Some(same) => same.names += &format!(", {}", row.names),
                 None => rows.push(LevelRow { reason, ..row }),
             }
@@ -53,15 +59,17 @@ impl LevelTable {
         let weakest = check
             .facts
             .get("weakest_violated")
-            .and_then(|one| ModelViolation::deserialize(one).ok());
-        let proof = weakest.filter(|one| check.weaker_promise() != Some(&one.level)).map(|one| {
-            let is_shown = one.operations.iter().all(|index| shown.contains(index));
-            let proof = match is_shown && !may_rest_on_real_time(check) {
-                true => "the counterexample shows that too.".to_owned(),
-                false => format!("{}. {}", one.headline, one.sentences.join(" ")),
-            };
-            format!("The weakest violated model is {}: {proof}", one.level)
-        });
+            .and_then(|fact| ModelViolation::deserialize(fact).ok());
+        let proof = weakest
+            .filter(|violation| check.weaker_promise() != Some(&violation.level))
+            .map(|violation| {
+                let is_shown = violation.operations.iter().all(|index| shown.contains(index));
+                let proof = match is_shown && !may_rest_on_real_time(check) {
+                    true => "the counterexample shows that too.".to_owned(),
+                    false => format!("{}. {}", violation.headline, violation.sentences.join(" ")),
+                };
+                format!("The weakest violated model is {}: {proof}", violation.level)
+            });
         rows.sort_by_key(|row| row.verdict != Verdict::Invalid);
         let title =
             if check.is(CheckName::Isolation) { "Isolation levels" } else { "Consistency models" };
@@ -73,7 +81,7 @@ impl LevelTable {
 fn may_rest_on_real_time(check: &Check) -> bool {
     let Some(first) = check.violations.first() else { return false };
     super::has_shorter_proof(check, 0)
-        || first.explanation.as_ref().is_some_and(|one| one.contradicted.is_some())
+        || first.explanation.as_ref().is_some_and(|explanation| explanation.contradicted.is_some())
         || check.weaker_promise().is_none() && first.operations.len() > 1
 }
 
@@ -89,8 +97,8 @@ pub(super) fn staleness(check: &Check) -> Option<String> {
             if found.worst_ns > 0 { format!("{} and ", duration(ns)) } else { String::new() };
         format!("{time}{versions} version{}", if versions == 1 { "" } else { "s" })
     };
-    let (median, worst) =
-        (lag(found.median_ns, found.median_versions), lag(found.worst_ns, found.worst_versions));
+    let median = lag(found.median_ns, found.median_versions);
+    let worst = lag(found.worst_ns, found.worst_versions);
     let by =
         if median == worst { worst } else { format!("a median of {median}, and at worst {worst}") };
     Some(format!("stale reads: {} of {}, by {by}", found.stale, found.reads))

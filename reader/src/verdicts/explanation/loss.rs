@@ -77,61 +77,62 @@ fn evidence(
     old: Option<&Value>,
     Recording { operations, injections, observations, .. }: &Recording<'_>,
 ) -> Option<Loss> {
-    let (culprit, acknowledged) = (proof.culprit, completed(change)?);
-    let later = operations[operations.partition_point(|one| one.index <= change.index)..].iter();
-    let mut rest = later.filter(|one| {
-        one.key == culprit.key
-            && (!has_failed(one) || one.index == culprit.index || refutes(one, old))
+    let culprit = proof.culprit;
+    let acknowledged = completed(change)?;
+    let after_change = operations.partition_point(|operation| operation.index <= change.index);
+    let mut rest = operations[after_change..].iter().filter(|operation| {
+        operation.key == culprit.key
+            && (!has_failed(operation)
+                || operation.index == culprit.index
+                || refutes(operation, old))
     });
     let later = Vec::from_iter(rest.by_ref().take(EXAMINED));
     // A value that was written again proves nothing, if a read can have it from there.
     let is_written = |since: &Operation, read: &Operation, is_wanted: &dyn Fn(&Value) -> bool| {
-        let mut between = later.iter().filter(|one| !precedes(one, since) && !precedes(read, one));
-        between.any(|one| !has_failed(one) && written(one).is_some_and(is_wanted))
+        let mut between = later
+            .iter()
+            .filter(|operation| !precedes(operation, since) && !precedes(read, operation));
+        between.any(|operation| !has_failed(operation) && written(operation).is_some_and(is_wanted))
     };
     let finds = |read: &Operation, value: &Value, since: &Operation| {
         observed(read) == Some(value) && !is_written(since, read, &|other| other == value)
     };
     let (before, afterwards): (Vec<&Operation>, Vec<_>) =
-        later.iter().copied().partition(|one| precedes(one, culprit));
-    let newer = before.iter().filter(|one| !has_failed(one)).filter_map(|one| written(one));
+        later.iter().copied().partition(|operation| precedes(operation, culprit));
+    let newer = before
+        .iter()
+        .filter(|operation| !has_failed(operation))
+        .filter_map(|operation| written(operation));
     let newer = Vec::from_iter(newer.chain([new]).filter(|value| Some(*value) != old));
-    let is_back = afterwards.iter().any(|one| match observed(one) {
-        Some(value) => newer.contains(&value) && finds(one, value, culprit),
-        None => refutes(one, old) && !is_written(culprit, one, &|value| Some(value) != old),
+    // The change is not lost if its value, or a newer one, shows again after the culprit.
+    let is_back = afterwards.iter().any(|operation| match observed(operation) {
+        Some(value) => newer.contains(&value) && finds(operation, value, culprit),
+        None => {
+            refutes(operation, old) && !is_written(culprit, operation, &|value| Some(value) != old)
+        }
     });
-    if is_back || later.iter().all(|one| one.index != culprit.index) {
+    if is_back || later.iter().all(|operation| operation.index != culprit.index) {
         return None;
     }
     // The change existed until it was last seen, so earlier misses and crashes prove nothing.
-    let seen =
-        before.iter().filter(|one| observed(one).is_some_and(|value| newer.contains(&value)));
-    let last = seen.copied().chain([change]).max_by_key(|one| one.end)?;
-    let misses = later
+    let seen = before
         .iter()
-        .filter(|one| precedes(last, one) && old.is_some_and(|old| finds(one, old, change)));
-    let misses = Vec::from_iter(misses.copied().chain([culprit]));
-    let answering = operations.iter().filter(|one| answer(one).is_some());
-    let nodes = BTreeSet::from_iter(answering.map(|one| one.node));
-    let has_missed =
-        |node: Option<NodeId>| node.is_some() && misses.iter().any(|one| one.node == node);
-    let is_retested = misses.iter().any(|one| precedes(culprit, one));
-    let was_deposed =
-        change.node.and_then(|node| role_at(node, acknowledged, observations)?.1).is_some();
-    let successor = leader_at(culprit.invoked, observations).filter(|new| {
-        was_deposed
-            || leader_at(change.invoked, observations)
-                .is_some_and(|old| old.1 != new.1 && change.node != Some(new.1))
+        .filter(|operation| observed(operation).is_some_and(|value| newer.contains(&value)));
+    let last = seen.copied().chain([change]).max_by_key(|operation| operation.end)?;
+    let misses = later.iter().filter(|operation| {
+        precedes(last, operation) && old.is_some_and(|old| finds(operation, old, change))
     });
+    let misses = Vec::from_iter(misses.copied().chain([culprit]));
+    let answering = operations.iter().filter(|operation| answer(operation).is_some());
+    let nodes = BTreeSet::from_iter(answering.map(|operation| operation.node));
+    let has_missed =
+        |node: Option<NodeId>| node.is_some() && misses.iter().any(|miss| miss.node == node);
+    let is_retested = misses.iter().any(|miss| precedes(culprit, miss));
+    let successor = new_leader(change, acknowledged, culprit.invoked, observations);
     let old = old.filter(|old| !old.is_null()).map_or("no value".to_owned(), shown);
     let all = started_nodes(observations);
     let effects = effects(injections, observations);
-    let outage_of = |nodes| outage(nodes, last, culprit.invoked, &effects);
-    let total = outage_of(&all).map(|verb| format!("Every node had {verb} in between"));
-    let names = effects::listed(nodes.iter().flatten());
-    let partial =
-        |verb| format!("Clients were served only by {names}, which had {verb} in between");
-    if let Some(evidence) = total.or_else(|| outage_of(&nodes).map(partial)) {
+    if let Some(evidence) = describe_outage(&all, &nodes, last, culprit.invoked, &effects) {
         return Some(Loss::new(&evidence, true, rest.next().is_some()));
     }
     let (evidence, is_proof) = match successor {
@@ -139,16 +140,48 @@ fn evidence(
             let place = if nodes.len() > 1 && nodes == all { ", on every node" } else { "" };
             (format!("Further reads found {old} too{place}"), true)
         }
-        Some((_, leader)) if is_retested && has_missed(Some(leader)) => {
+        Some(leader) if is_retested && has_missed(Some(leader)) => {
             (format!("Further reads found {old} too, and so did the new leader {leader}"), true)
         }
-        Some((_, leader)) if has_missed(Some(leader)) => {
-            ("The leader had changed".to_owned(), false)
-        }
+        Some(leader) if has_missed(Some(leader)) => ("The leader had changed".to_owned(), false),
         Some(_) => return Some(Loss::Unknown),
         None => return None,
     };
     Some(Loss::new(&evidence, is_proof, rest.next().is_some()))
+}
+
+/// Returns the leader at `time`, if the leadership has moved since a change.
+fn new_leader(
+    change: &Operation,
+    acknowledged: Nanos,
+    time: Nanos,
+    observations: &[Observation],
+) -> Option<NodeId> {
+    let (_, leader) = leader_at(time, observations)?;
+    let role = change.node.and_then(|node| role_at(node, acknowledged, observations));
+    let was_deposed = role.is_some_and(|(_, succession)| succession.is_some());
+    if was_deposed {
+        return Some(leader);
+    }
+    let (_, former) = leader_at(change.invoked, observations)?;
+    let has_moved = former != leader && change.node != Some(leader);
+    has_moved.then_some(leader)
+}
+
+/// Describes an [`outage`] of all nodes, or else of the nodes that served clients.
+fn describe_outage(
+    all: &BTreeSet<Option<NodeId>>,
+    serving: &BTreeSet<Option<NodeId>>,
+    last: &Operation,
+    until: Nanos,
+    faults: &[Injection],
+) -> Option<String> {
+    if let Some(verb) = outage(all, last, until, faults) {
+        return Some(format!("Every node had {verb} in between"));
+    }
+    let verb = outage(serving, last, until, faults)?;
+    let names = effects::listed(serving.iter().flatten());
+    Some(format!("Clients were served only by {names}, which had {verb} in between"))
 }
 
 fn started_nodes(observations: &[Observation]) -> BTreeSet<Option<NodeId>> {
@@ -183,7 +216,9 @@ fn outage(
     let are_down = |time| nodes.iter().all(|node| node.is_some_and(|node| is_down(node, time)));
     let answered = completed(last)?;
     let has_outage = crashes.clone().any(|fault| are_down(fault.start.max(answered)));
-    let verb =
-        if crashes.clone().all(|fault| fault.form.is_none()) { "crashed" } else { "been down" };
-    (has_outage && !nodes.is_empty()).then_some(verb)
+    if !has_outage || nodes.is_empty() {
+        return None;
+    }
+    let are_plain_crashes = crashes.clone().all(|fault| fault.form.is_none());
+    Some(if are_plain_crashes { "crashed" } else { "been down" })
 }

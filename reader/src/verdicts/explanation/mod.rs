@@ -89,7 +89,8 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
         losses.push(diagnosis.is_loss);
     }
     let summaries = recording.summaries.iter().take(EXPLAINED).enumerate();
-    let shorter = summaries.filter(|(_, one)| one.is_some_and(|one| !one.reasons.is_empty()));
+    let shorter =
+        summaries.filter(|(_, summary)| summary.is_some_and(|summary| !summary.reasons.is_empty()));
     let shorter: Vec<usize> = shorter.map(|(number, _)| number).collect();
     if is_new && !shorter.is_empty() {
         check.facts.insert(SHORTER_PROOFS.to_owned(), serde_json::json!(shorter));
@@ -97,11 +98,13 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     // A stall is explained only for the report, when it has its origin already.
     if is_new && !recording.observations.is_empty() && !check.facts.contains_key("origin") {
         let first = &check.violations[0];
-        let is_register =
-            recording.workload.is_some_and(|one| one.properties().object == Object::Register);
+        let is_register = recording
+            .workload
+            .is_some_and(|workload| workload.properties().object == Object::Register);
         let keys = match recording.summaries.first() {
             Some(Some(summary)) => summary.keys.clone(),
-            _ => Vec::from_iter(first.key.clone().filter(|_| is_register)),
+            _ if is_register => Vec::from_iter(first.key.clone()),
+            _ => Vec::new(),
         };
         let mut origin = Origin::new(first, keys, recording.observations);
         origin.is_loss = losses[0] || check.facts.contains_key("lost_writes");
@@ -113,15 +116,15 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
 /// Returns whether the explanation of a violation tells a missed write in place of the checker's proof.
 pub(crate) fn has_shorter_proof(check: &Check, number: usize) -> bool {
     let numbers = check.facts.get(SHORTER_PROOFS).and_then(|fact| fact.as_array());
-    numbers.is_some_and(|numbers| numbers.iter().any(|one| *one == number))
+    numbers.is_some_and(|numbers| numbers.iter().any(|listed| *listed == number))
 }
 
 /// Returns the operations that the explanation of a violation needs. The checker also needs those that made their inputs.
 pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
     let unneeded =
         check.facts.get(UNNEEDED).and_then(|all| Vec::<(usize, u64)>::deserialize(all).ok());
-    let (unneeded, rows) =
-        (unneeded.unwrap_or_default(), check.violations[number].operations.iter());
+    let unneeded = unneeded.unwrap_or_default();
+    let rows = check.violations[number].operations.iter();
     rows.filter(|row| !unneeded.contains(&(number, row.operation))).collect()
 }
 
@@ -143,6 +146,27 @@ pub fn headline(document: &VerdictDocument) -> String {
     }
 }
 
+/// Tries the diagnoses that apply to a kind of object, and returns the first that fits.
+fn diagnose_object(
+    check: &Check,
+    number: usize,
+    proof: &Proof<'_>,
+    object: Object,
+    recording: &Recording<'_>,
+) -> Option<Diagnosis> {
+    match object {
+        Object::Register => other_key::diagnose(proof, recording.operations)
+            .or_else(|| register::diagnose(proof, recording)),
+        Object::Set | Object::GrowingSet | Object::Queue | Object::UnorderedQueue => {
+            other_key::diagnose(proof, recording.operations)
+                .or_else(|| collections::diagnose(proof, object))
+        }
+        Object::Other => collections::diagnose(proof, object)
+            .or_else(|| proof.diagnose_pair(general(check, number, Some(proof)))),
+        _ => collections::diagnose(proof, object),
+    }
+}
+
 /// Returns the explanation of a violation, and the diagnosis behind it if it is new.
 fn explanation(
     check: &Check,
@@ -155,30 +179,23 @@ fn explanation(
     }
     let properties = recording.workload.map_or(Properties::DEFAULT, Workload::properties);
     let summary = recording.summaries.get(number).copied().flatten();
-    let culprit = summary
-        .map_or_else(|| culprit(violation, properties.culprit, recording), |one| one.culprit);
+    let culprit = match summary {
+        Some(summary) => summary.culprit,
+        None => culprit(violation, properties.culprit, recording),
+    };
     let proof = culprit.and_then(|index| Proof::new(violation, index, recording.operations));
     let is_register = properties.object == Object::Register;
-    let diagnosis = transactions::diagnose(violation, summary).or_else(|| {
-        let proof = proof.as_ref()?;
-        match properties.object {
-            Object::Register => other_key::diagnose(proof, recording.operations)
-                .or_else(|| register::diagnose(proof, recording)),
-            object
-            @ (Object::Set | Object::GrowingSet | Object::Queue | Object::UnorderedQueue) => {
-                other_key::diagnose(proof, recording.operations)
-                    .or_else(|| collections::diagnose(proof, object))
-            }
-            Object::Other => collections::diagnose(proof, Object::Other)
-                .or_else(|| proof.diagnose_pair(general(check, number, Some(proof)))),
-            object => collections::diagnose(proof, object),
-        }
-    });
-    let diagnosis = diagnosis.unwrap_or_else(|| general(check, number, proof.as_ref()));
-    let mut reasons =
-        reasons(violation, &diagnosis, summary.map_or(recording.advice.get(number), |_| Some(&0)));
-    let register = proof.filter(|_| is_register && summary.is_none());
-    reasons.extend(register.and_then(|proof| register::latest_value(&proof, recording.operations)));
+    let diagnosis = transactions::diagnose(violation, summary)
+        .or_else(|| diagnose_object(check, number, proof.as_ref()?, properties.object, recording))
+        .unwrap_or_else(|| general(check, number, proof.as_ref()));
+    let advice = if summary.is_some() { Some(&0) } else { recording.advice.get(number) };
+    let mut reasons = reasons(violation, &diagnosis, advice);
+    if is_register
+        && summary.is_none()
+        && let Some(proof) = &proof
+    {
+        reasons.extend(register::latest_value(proof, recording.operations));
+    }
     let (roles, circumstances) =
         circumstances::describe(violation, recording.injections, recording.observations);
     let explanation = Explanation {
@@ -202,16 +219,17 @@ fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> O
     let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
     let blocked = &violation.blocked;
     let all = recording.operations;
-    let recorded = |index: u64| all.get(all.binary_search_by_key(&index, |one| one.index).ok()?);
+    let recorded =
+        |index: u64| all.get(all.binary_search_by_key(&index, |operation| operation.index).ok()?);
     let row = match rule {
         _ if !violation.cycle.is_empty() => None,
         _ if !blocked.is_empty() => {
-            answered.find(|row| blocked.iter().any(|one| one.operation == row.operation))
+            answered.find(|row| blocked.iter().any(|blocked| blocked.operation == row.operation))
         }
         Culprit::Contradicting => answered.rfind(|row| violation.contradicts(row)),
-        Culprit::LastOf(f) => {
-            answered.rfind(|row| recorded(row.operation).is_some_and(|one| one.f.as_str() == f))
-        }
+        Culprit::LastOf(f) => answered.rfind(|row| {
+            recorded(row.operation).is_some_and(|operation| operation.f.as_str() == f)
+        }),
         Culprit::Last => answered.next_back(),
         _ => {
             let shown = violation.operations.iter().filter_map(|row| recorded(row.operation));
@@ -262,13 +280,22 @@ pub(crate) fn repeats_objection(
 /// Returns the sentences of the proof: those of the diagnosis, or the checker's if the diagnosis has none.
 fn reasons(violation: &Violation, diagnosis: &Diagnosis, advice: Option<&usize>) -> Vec<String> {
     let headline = diagnosis.headline.trim_end_matches('.');
-    let sentences =
-        violation.sentences.iter().filter(|one| one.trim_end_matches('.') != headline).cloned();
+    let sentences = violation
+        .sentences
+        .iter()
+        .filter(|sentence| sentence.trim_end_matches('.') != headline)
+        .cloned();
     if diagnosis.reasons.is_empty() {
-        return sentences.chain((!violation.steps.is_empty()).then(|| SCOPE.to_owned())).collect();
+        let mut reasons: Vec<String> = sentences.collect();
+        if !violation.steps.is_empty() {
+            reasons.push(SCOPE.to_owned());
+        }
+        return reasons;
     }
     // The advice stays, and so does the checker's first sentence if it says which operations are left out.
-    let kept = advice.map(|advice| advice + usize::from(violation.earlier.is_some()));
-    let kept = sentences.take(kept.unwrap_or_else(|| violation.released_preamble()));
-    kept.chain(diagnosis.reasons.iter().cloned()).collect()
+    let kept = match advice {
+        Some(advice) => advice + usize::from(violation.earlier.is_some()),
+        None => violation.released_preamble(),
+    };
+    sentences.take(kept).chain(diagnosis.reasons.iter().cloned()).collect()
 }

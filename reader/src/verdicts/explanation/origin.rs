@@ -7,7 +7,9 @@ use super::circumstances::{followed, leaders_between};
 use super::effects::{effects, listed};
 use super::proof::answer;
 use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::{Check, CheckName, OperationRow, OutcomeKind, Verdict, Violation};
+use crate::verdicts::{
+    Check, CheckName, Explanation, OperationRow, OutcomeKind, Verdict, Violation,
+};
 use faults::{NodeKind, Receipt};
 use history::{Nanos, NodeId};
 use records::Observation;
@@ -63,7 +65,7 @@ impl Origin {
         // Only that failure is given a fault.
         let failed = checks.iter().filter(|check| check.verdict == Verdict::Invalid);
         let origin =
-            failed.map(Self::of).min_by_key(|one| one.fault.is_empty()).unwrap_or_default();
+            failed.map(Self::of).min_by_key(|origin| origin.fault.is_empty()).unwrap_or_default();
         let node = if has_drawing && !origin.is_forwarded { String::new() } else { origin.node };
         let lines = [
             ("Node", node),
@@ -110,46 +112,60 @@ impl Origin {
         let failed = rows.iter().rfind(|row| {
             row.outcome == OutcomeKind::Fail && Some(row.operation) != explanation.culprit
         });
-        let conflict = row_of(explanation.contradicted).or(failed);
-        origin.conflict = conflict.and_then(|row| Some((row.outcome, row.invoked, row.completed?)));
-        let mut name = |index: Option<u64>| {
-            let row = row_of(index)?;
-            let (node, leader) = (row.node?, followed(row, observations));
-            origin.nodes.extend([node].into_iter().chain(leader.map(|(leader, _)| leader)));
-            origin.is_forwarded |= leader.is_some() && index == explanation.culprit;
-            if index == explanation.culprit {
-                origin.deposed =
-                    leader.and_then(|(leader, is_deposed)| is_deposed.then_some(leader));
-            }
-            let role = explanation.roles.iter().find(|role| role.operation == row.operation);
-            Some(match (leader, role) {
-                (Some((leader, is_deposed)), _) => {
-                    let deposed = if is_deposed { "deposed " } else { "" };
-                    format!(
-                        "{node}, a follower that may have passed the request to its {deposed}leader {leader}"
-                    )
-                }
-                (None, Some(role)) => format!("{node} ({})", role.text),
-                (None, None) => node.to_string(),
-            })
-        };
-        let unknown =
-            || explanation.culprit.map(|_| "a node that the client did not record".to_owned());
-        let Some(wrong) = name(explanation.culprit).or_else(unknown) else {
+        let culprit = row_of(explanation.culprit);
+        let contradicted = row_of(explanation.contradicted);
+        if let Some(row) = contradicted.or(failed)
+            && let Some(completed) = row.completed
+        {
+            origin.conflict = Some((row.outcome, row.invoked, completed));
+        }
+        if explanation.culprit.is_none() {
             let nodes = BTreeSet::from_iter(rows.iter().filter_map(|row| row.node));
             if !nodes.is_empty() {
                 origin.node = format!("The answers came from {}.", listed(nodes));
             }
             return origin;
-        };
-        let node_of = |index: Option<u64>| row_of(index).and_then(|row| row.node);
-        let is_same = node_of(explanation.culprit) == node_of(explanation.contradicted);
-        let earlier = name(explanation.contradicted).map(|node| match is_same {
-            true => " It contradicts its own earlier answer.".to_owned(),
-            false => format!(" It contradicts an answer from {node}."),
-        });
-        origin.node = format!("The wrong answer came from {wrong}.{}", earlier.unwrap_or_default());
+        }
+
+        let wrong = culprit.and_then(|row| origin.add_node(row, explanation, observations));
+        let wrong = wrong.as_deref().unwrap_or("a node that the client did not record");
+        origin.node = format!("The wrong answer came from {wrong}.");
+        if let Some(row) = contradicted
+            && let Some(name) = origin.add_node(row, explanation, observations)
+        {
+            if culprit.is_some_and(|culprit| culprit.node == row.node) {
+                origin.node += " It contradicts its own earlier answer.";
+            } else {
+                origin.node += &format!(" It contradicts an answer from {name}.");
+            }
+        }
         origin
+    }
+
+    /// Records the node of an operation and the leader that it followed. Returns a description of the node.
+    fn add_node(
+        &mut self,
+        row: &OperationRow,
+        explanation: &Explanation,
+        observations: &[Observation],
+    ) -> Option<String> {
+        let node = row.node?;
+        self.nodes.push(node);
+        let Some((leader, is_deposed)) = followed(row, observations) else {
+            return match explanation.roles.iter().find(|role| role.operation == row.operation) {
+                Some(role) => Some(format!("{node} ({})", role.text)),
+                None => Some(node.to_string()),
+            };
+        };
+        self.nodes.push(leader);
+        if explanation.culprit == Some(row.operation) {
+            self.is_forwarded = true;
+            self.deposed = is_deposed.then_some(leader);
+        }
+        let deposed = if is_deposed { "deposed " } else { "" };
+        Some(format!(
+            "{node}, a follower that may have passed the request to its {deposed}leader {leader}"
+        ))
     }
 
     /// Adds to the headline that the wrong answer came through a follower of a deposed leader.
@@ -231,14 +247,12 @@ impl Origin {
         let near = [self.nodes.as_slice(), leaders].concat();
         let moves_key = |fault: &Injection| self.moves_key(receipt_of(fault, receipts)?);
         let is_near = |fault: &&Injection| {
-            moves_key(fault).unwrap_or_else(|| {
-                self.nodes.is_empty()
-                    || hits(fault, &near)
-                    || fault
-                        .cut
-                        .iter()
-                        .any(|link| near.contains(&link.from) && near.contains(&link.to))
-            })
+            if let Some(has_moved_key) = moves_key(fault) {
+                return has_moved_key;
+            }
+            let cuts_near_link =
+                fault.cut.iter().any(|link| near.contains(&link.from) && near.contains(&link.to));
+            self.nodes.is_empty() || hits(fault, &near) || cuts_near_link
         };
         if faults.iter().any(is_near) {
             faults.retain(is_near);
@@ -250,7 +264,8 @@ impl Origin {
                 fault.is_crash() && conflict.is_some_and(|row| row.invoked <= fault.start);
             let is_severe = !matches!(fault.fault.as_str(), "slow" | "disk-slow");
             let nearness = (hits(fault, &suspects), may_lose, is_severe, fault.start);
-            std::cmp::Reverse((moves_key(fault), self.is_loss && may_lose, nearness))
+            let explains_loss = self.is_loss && may_lose;
+            std::cmp::Reverse((moves_key(fault), explains_loss, nearness))
         });
         self.promote_writer(faults, conflict.and_then(|row| row.node));
     }

@@ -9,10 +9,14 @@ use std::collections::HashMap;
 /// Applies if the answer is wrong by itself, whatever the other operations on its key did.
 pub(super) fn diagnose(proof: &Proof<'_>, all: &[Operation]) -> Option<Diagnosis> {
     let Proof { culprit, violation, others } = proof;
-    let is_alone = others.iter().all(|one| one.key != culprit.key) && violation.earlier.is_none();
-    let seen =
-        answer(culprit).filter(|_| is_alone && matches!(culprit.f.as_str(), "read" | "dequeue"))?;
+    let is_alone =
+        others.iter().all(|other| other.key != culprit.key) && violation.earlier.is_none();
+    if !is_alone || !matches!(culprit.f.as_str(), "read" | "dequeue") {
+        return None;
+    }
+    let seen = answer(culprit)?;
     let values = seen.as_array().map_or(std::slice::from_ref(seen), Vec::as_slice);
+    // For each value that was seen, the keys in which clients stored it.
     let mut keys: HashMap<&Value, Vec<&str>> =
         values.iter().map(|value| (value, Vec::new())).collect();
     for operation in all {
@@ -26,7 +30,8 @@ pub(super) fn diagnose(proof: &Proof<'_>, all: &[Operation]) -> Option<Diagnosis
             Some(*home) != culprit.key.as_deref() && rest.iter().all(|key| key == home);
         is_foreign.then(|| (shown(value), label(home, 36)))
     })?;
-    let (node, key) = (proof.node(), proof.key("key "));
+    let node = proof.node();
+    let key = proof.key("key ");
     Some(Diagnosis {
         objection: Some(format!("{value} belongs to key {home}")),
         reasons: vec![format!("Clients stored {value} only in key {home}, and never in {key}.")],

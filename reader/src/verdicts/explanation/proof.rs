@@ -49,7 +49,8 @@ impl<'a> Proof<'a> {
         if violation.operations.len() > OPERATIONS_LIMIT {
             return None;
         }
-        let find = |index| Some(&all[all.binary_search_by_key(&index, |one| one.index).ok()?]);
+        let find =
+            |index| Some(&all[all.binary_search_by_key(&index, |operation| operation.index).ok()?]);
         let indexes = violation.operations.iter().map(|row| row.operation);
         let others = indexes.filter(|index| *index != culprit).map(find).collect::<Option<_>>()?;
         Some(Self { violation, culprit: find(culprit)?, others })
@@ -69,7 +70,7 @@ impl<'a> Proof<'a> {
     /// Returns the successful operations that had ended before the culprit began, the latest first.
     pub(super) fn before(&self) -> impl Iterator<Item = &'a Operation> {
         let others = self.others.iter().rev().copied();
-        others.filter(|one| answer(one).is_some() && precedes(one, self.culprit))
+        others.filter(|other| answer(other).is_some() && precedes(other, self.culprit))
     }
 
     /// Names an operation with its client: `c5's write 3`.
@@ -81,9 +82,12 @@ impl<'a> Proof<'a> {
     /// Says that `earlier` had ended before the culprit began.
     pub(super) fn precedence(&self, earlier: &Operation) -> String {
         let has_clock = self.violation.operations.iter().all(|row| row.place.is_none());
-        let gap =
-            earlier.end.filter(|_| has_clock).map(|end| self.culprit.start.saturating_sub(end));
-        let gap = gap.map_or(String::new(), |gap| format!(" {}", duration(gap)));
+        let gap = match earlier.end {
+            Some(end) if has_clock => {
+                format!(" {}", duration(self.culprit.start.saturating_sub(end)))
+            }
+            _ => String::new(),
+        };
         let Operation { process, f, .. } = self.culprit;
         format!("{} had finished{gap} before {process}'s {f} began.", self.name(earlier))
     }

@@ -11,15 +11,16 @@ const SEARCHED: usize = 50_000;
 
 pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
     let Some(seen) = observed(proof.culprit) else { return refusal(proof, recording) };
-    let (node, value) = (proof.node(), shown(seen));
+    let node = proof.node();
+    let value = shown(seen);
     let did = match proof.culprit.f.as_str() {
         "read" if seen.is_null() => format!("{node} returned no value{}", proof.key(" for ")),
         "read" => format!("{node} returned {value}{}", proof.key(" for ")),
         _ => format!("{node} accepted a compare-and-set{} from {value}", proof.key(" of ")),
     };
-    let on_key = proof.others.iter().copied().filter(|one| one.key == proof.culprit.key);
-    let writers = on_key.filter(|one| written(one) == Some(seen));
-    let (failed, sources): (Vec<_>, Vec<_>) = writers.partition(|one| has_failed(one));
+    let on_key = proof.others.iter().copied().filter(|other| other.key == proof.culprit.key);
+    let writers = on_key.filter(|other| written(other) == Some(seen));
+    let (failed, sources): (Vec<_>, Vec<_>) = writers.partition(|writer| has_failed(writer));
     let initial = proof.violation.steps.first().map(|step| step.before.as_str());
     let is_initial = seen.is_null() || initial == Some(&history::value_text(seen));
     let origins = sources.len() + usize::from(is_initial);
@@ -42,9 +43,9 @@ fn stale(
     did: &str,
     recording: &Recording<'_>,
 ) -> Option<Diagnosis> {
-    let (newer, new) = proof.before().find_map(|one| {
-        let value = written(one).or_else(|| observed(one)).filter(|value| *value != seen)?;
-        Some((one, value))
+    let (newer, new) = proof.before().find_map(|other| {
+        let value = written(other).or_else(|| observed(other)).filter(|value| *value != seen)?;
+        Some((other, value))
     })?;
     let value = if new.is_null() { "no value".to_owned() } else { shown(new) };
     let headline = match newer.f.as_str() {
@@ -68,11 +69,15 @@ fn stale(
         let last = format!("Nothing {restored} in between, so the {f} must not find {old}.");
         diagnosis.objection = Some(objection);
         diagnosis.reasons = first.into_iter().chain([proof.precedence(newer), last]).collect();
-        let is_needed = |one: &&&Operation| {
-            one.index == newer.index || sources.iter().any(|source| source.index == one.index)
+        let is_needed = |other: &&&Operation| {
+            other.index == newer.index || sources.iter().any(|source| source.index == other.index)
         };
-        diagnosis.unneeded =
-            proof.others.iter().filter(|one| !is_needed(one)).map(|one| one.index).collect();
+        diagnosis.unneeded = proof
+            .others
+            .iter()
+            .filter(|other| !is_needed(other))
+            .map(|other| other.index)
+            .collect();
         loss::tell(&mut diagnosis, proof, newer, did, recording);
     }
     Some(diagnosis)
@@ -80,8 +85,12 @@ fn stale(
 
 /// Recognises a compare-and-set that was refused, although it expected the value of the only other operation.
 fn refusal(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
-    let (culprit, [write]) = (proof.culprit, &proof.others[..]) else { return None };
-    let expected = culprit.input.get(0).filter(|_| culprit.f == "cas" && has_failed(culprit))?;
+    let culprit = proof.culprit;
+    let [write] = &proof.others[..] else { return None };
+    if culprit.f != "cas" || !has_failed(culprit) {
+        return None;
+    }
+    let expected = culprit.input.get(0)?;
     let applies =
         written(write) == Some(expected) && !expected.is_null() && proof.before().next().is_some();
     let value = shown(expected);
@@ -100,11 +109,12 @@ fn refusal(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
 
 /// Recognises two successful compare-and-sets that both expected a value that the key held only once.
 fn conflict(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
-    let replaces = |one: &Operation| {
-        observed(one) == Some(seen) && written(one).is_some_and(|new| new != seen)
+    let replaces = |operation: &Operation| {
+        observed(operation) == Some(seen) && written(operation).is_some_and(|new| new != seen)
     };
-    let rival = proof.others.iter().find(|one| replaces(one) && replaces(proof.culprit))?;
-    let (old, key) = (shown(seen), proof.key(" of "));
+    let rival = proof.others.iter().find(|other| replaces(other) && replaces(proof.culprit))?;
+    let old = shown(seen);
+    let key = proof.key(" of ");
     Some(Diagnosis {
         objection: Some(format!("only one of the two can have found {old}")),
         reasons: vec![
@@ -119,12 +129,14 @@ fn conflict(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
 /// Names the last change acknowledged before the culprit began, if the counterexample omits that change.
 pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<String> {
     let culprit = proof.culprit;
-    let earlier = &all[..all.partition_point(|one| one.index < culprit.index)];
-    let on_key = earlier.iter().rev().take(SEARCHED).filter(|one| one.key == culprit.key);
-    let acknowledged = on_key.filter(|one| answer(one).is_some() && precedes(one, culprit));
-    let changes = acknowledged.filter_map(|one| Some((one, written(one)?)));
-    let (latest, value) = changes.max_by_key(|(one, _)| one.end)?;
-    proof.others.iter().all(|one| one.index != latest.index).then(|| {
+    let earlier = &all[..all.partition_point(|operation| operation.index < culprit.index)];
+    let on_key =
+        earlier.iter().rev().take(SEARCHED).filter(|operation| operation.key == culprit.key);
+    let acknowledged =
+        on_key.filter(|operation| answer(operation).is_some() && precedes(operation, culprit));
+    let changes = acknowledged.filter_map(|operation| Some((operation, written(operation)?)));
+    let (latest, value) = changes.max_by_key(|(change, _)| change.end)?;
+    proof.others.iter().all(|other| other.index != latest.index).then(|| {
         let change = if value.is_null() {
             "a delete".to_owned()
         } else {

@@ -30,6 +30,18 @@ pub struct Scene {
     pub(crate) key: Option<String>,
 }
 
+/// Moves `from` back to the last fault before the failure, and keeps the scene from being empty or too long.
+fn scene_start(from: Nanos, failure: Nanos, injections: &[Injection]) -> Nanos {
+    let starts = injections.iter().map(|fault| fault.start);
+    let last_fault = starts.filter(|start| *start <= failure).max();
+    let from = last_fault.map_or(from, |start| start.min(from));
+    if from == failure {
+        return Nanos(failure.0.saturating_sub(DEFAULT_NANOS));
+    }
+    let earliest = Nanos(failure.0.saturating_sub(LONGEST_NANOS));
+    from.max(earliest)
+}
+
 /// Returns the scene of the failure that the headline names. `None` if nothing failed, or if its time is unknown.
 pub fn scene(
     document: &VerdictDocument,
@@ -42,20 +54,21 @@ pub fn scene(
         of_operations(check).or_else(|| of_moment(check, observations))?;
     let is_divergence = check.reason() == Some(Reason::DifferentStates);
     let agreement = if is_divergence { last_agreement(observations) } else { None };
-    let from = if is_divergence { agreement.map_or(Nanos(0), |(time, _)| time) } else { from };
-    let fault = injections.iter().map(|one| one.start).filter(|start| *start <= to).max();
-    let from = match fault.map_or(from, |fault| fault.min(from)) {
-        from if from == to => Nanos(to.0.saturating_sub(DEFAULT_NANOS)),
-        from => from.max(Nanos(to.0.saturating_sub(LONGEST_NANOS))),
+    let from = match agreement {
+        Some((agreed, _)) => agreed,
+        None if is_divergence => Nanos(0),
+        None => from,
     };
+    let from = scene_start(from, to, injections);
     nodes.extend(leaders_between(from, to, observations));
     nodes.extend(
-        injections.iter().filter(|one| one.overlaps(from, to)).flat_map(Injection::targets),
+        injections.iter().filter(|fault| fault.overlaps(from, to)).flat_map(Injection::targets),
     );
     let mut seen = BTreeSet::new();
     nodes.retain(|node| seen.insert(*node));
     let limit = check.facts.get("limit_seconds").and_then(|limit| limit.as_f64());
-    let until = Nanos(to.0.saturating_add((limit.unwrap_or(0.0) * 1e9) as u64));
+    let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;
+    let until = Nanos(to.0.saturating_add(limit_nanos));
     Some(Scene { from, to, until, agreement, nodes, key })
 }
 
@@ -99,7 +112,7 @@ fn of_operations(check: &Check) -> Option<Scene> {
 
 /// Returns the moment of a failure that has no operations, with its nodes.
 fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
-    let shows_failure = |one: &&Observation| match &one.what {
+    let shows_failure = |observation: &&Observation| match &observation.what {
         Observed::Exit { cause: ExitCause::Unexplained | ExitCause::NotReady, .. } => {
             check.is(CheckName::Crashes)
         }
@@ -108,6 +121,6 @@ fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
         _ => false,
     };
     let observed = observations.iter().find(shows_failure);
-    let time = check.moment(0).or(observed.map(|one| one.time))?;
+    let time = check.moment(0).or(observed.map(|observation| observation.time))?;
     Some(Scene { from: time, to: time, nodes: check.failed_nodes(), ..Scene::default() })
 }

@@ -29,8 +29,9 @@ pub(in crate::verdicts) fn add_shards(checks: &mut [Check], records: &[ShardReco
         let keys = origin.keys.iter().take(NAMED_LIMIT);
         let (holders, homes): (Vec<_>, Vec<_>) =
             keys.filter_map(|key| home(key, &groups, answer_time(first)?)).unzip();
-        (origin.groups, origin.shard) = (holders, homes.join(" "));
-        let culprit = first.explanation.as_ref().and_then(|one| one.culprit);
+        origin.groups = holders;
+        origin.shard = homes.join(" ");
+        let culprit = first.explanation.as_ref().and_then(|explanation| explanation.culprit);
         let row = first.operations.iter().find(|row| Some(row.operation) == culprit);
         if let Some(asked) = row.and_then(|row| row.node) {
             origin.is_forwarded = true;
@@ -50,12 +51,12 @@ fn answer_time(violation: &Violation) -> Option<Nanos> {
 
 /// Returns the group that held a key at a time, and a sentence that also says from which group the key had come.
 fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)> {
-    let (stored, key) =
-        (String::from_utf8_lossy(&stored_key(key.as_bytes())).into_owned(), printable(key));
-    let since = |group: &GroupHistory| group.handover.map(|one| one.start);
+    let stored = String::from_utf8_lossy(&stored_key(key.as_bytes())).into_owned();
+    let key = printable(key);
+    let since = |group: &GroupHistory| group.handover.map(|handover| handover.start);
     let holders =
-        groups.iter().filter(|one| one.shard.contains(&stored) && since(one) <= Some(time));
-    let holder = holders.max_by_key(|one| since(one))?;
+        groups.iter().filter(|group| group.shard.contains(&stored) && since(group) <= Some(time));
+    let holder = holders.max_by_key(|group| since(group))?;
     let name = |group: &GroupHistory, time| {
         let leader = group.leaders.iter().rfind(|(seen, ..)| *seen <= time);
         let leader = leader.map(|(_, node, _)| format!(" (leader {node})"));
@@ -66,9 +67,12 @@ fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)
         return Some((holder.shard.group, format!("Key {key} was in {to}.")));
     };
     let end = handover.end.filter(|end| *end <= time);
-    let from =
-        name(groups.iter().find(|one| one.shard.group == handover.source)?, end.unwrap_or(time));
-    let (verb, start) = (handover.verb(), handover.start.as_seconds());
+    let from = name(
+        groups.iter().find(|group| group.shard.group == handover.source)?,
+        end.unwrap_or(time),
+    );
+    let verb = handover.verb();
+    let start = handover.start.as_seconds();
     let sentence = match end.map(|end| end.as_seconds()) {
         Some(end) => {
             format!("Key {key} was {verb} from {from} to {to} between {start:.2} s and {end:.2} s.")
@@ -79,28 +83,41 @@ fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)
 }
 
 fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
-    let (mut handovers, mut leaders) = (Vec::new(), Vec::new());
+    let mut handovers = Vec::new();
+    let mut leaders = Vec::new();
     for GroupHistory { shard, handover, leaders: terms } in groups {
-        let overlaps =
-            handover.filter(|one| one.start <= to && one.end.is_none_or(|end| end >= from));
-        handovers.extend(overlaps.map(|one| {
-            let (verb, source) = (one.verb(), one.source);
-            (one.start, format!("keys {verb} from group {source} to {shard}"))
-        }));
+        if let Some(handover) = handover
+            && handover.start <= to
+            && handover.end.is_none_or(|end| end >= from)
+        {
+            let verb = handover.verb();
+            let source = handover.source;
+            handovers.push((handover.start, format!("keys {verb} from group {source} to {shard}")));
+        }
         for ((_, old, _), (time, new, _)) in terms.iter().zip(terms.iter().skip(1)) {
             if old != new && (from..=to).contains(time) {
                 leaders.push((*time, format!("{new} followed {old} in group {}", shard.group)));
             }
         }
     }
-    let sentence = |(opening, mut events): (&str, Vec<(Nanos, String)>)| {
-        events.sort();
-        let earlier = events.len().saturating_sub(NAMED_LIMIT);
-        let mut named: Vec<String> = events.drain(earlier..).map(|(_, text)| text).collect();
-        named.extend((earlier > 0).then(|| format!("{earlier} earlier")));
-        (!named.is_empty()).then(|| format!("{opening} meanwhile: {}.", named.join("; ")))
-    };
-    [("Handovers", handovers), ("New leaders", leaders)].into_iter().filter_map(sentence).collect()
+    let mut sentences = Vec::new();
+    sentences.extend(latest_events("Handovers", handovers));
+    sentences.extend(latest_events("New leaders", leaders));
+    sentences
+}
+
+/// Returns a sentence that names the latest events and counts the others. `None` without events.
+fn latest_events(opening: &str, mut events: Vec<(Nanos, String)>) -> Option<String> {
+    if events.is_empty() {
+        return None;
+    }
+    events.sort();
+    let earlier = events.len().saturating_sub(NAMED_LIMIT);
+    let mut named: Vec<String> = events.drain(earlier..).map(|(_, text)| text).collect();
+    if earlier > 0 {
+        named.push(format!("{earlier} earlier"));
+    }
+    Some(format!("{opening} meanwhile: {}.", named.join("; ")))
 }
 
 #[cfg(test)]

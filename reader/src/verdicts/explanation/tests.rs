@@ -27,7 +27,8 @@ fn input(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> 
         for (index, (kind, value)) in
             (2 * process..).zip([("invoke", words[1]), (end, words[words.len() - 1])])
         {
-            let (value, time) = (serde_json::from_str::<Value>(value).unwrap(), index * 5_000_000);
+            let value = serde_json::from_str::<Value>(value).unwrap();
+            let time = index * 5_000_000;
             let mut event = json!({"index": index, "time": time, "process": process, "type": kind, "f": f, "value": value, "node": node});
             if kind == "fail" {
                 event["error"] = "mismatch".into();
@@ -42,7 +43,8 @@ fn input(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> 
         let status = json!({"time": ms * 1_000_000, "type": if *role == "silent" { "silent" } else { "status" }, "node": node, "role": role, "term": term, "leader": "n3", "commit": 0, "last": 0});
         serde_json::from_value(status).unwrap()
     };
-    let (file, options) = (tempfile::NamedTempFile::new().unwrap(), CheckOptions::default());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let options = CheckOptions::default();
     std::fs::write(&file, text).unwrap();
     let mut input = CheckInput::from_file(file.path(), &options).unwrap();
     input.observations = polls.iter().map(poll).collect();
@@ -170,7 +172,8 @@ fn partition(start_ms: u64) -> Injection {
 fn a_scene_lasts_from_the_last_fault_to_the_wrong_answer() {
     let document = judged("kv", "read null; write 41; read null", &[]);
     let found = scene(&document, &[partition(1), partition(2), partition(26)], &[]);
-    let (nodes, key) = ([2, 1, 5].map(NodeId).to_vec(), Some("k7".to_owned()));
+    let nodes = [2, 1, 5].map(NodeId).to_vec();
+    let key = Some("k7".to_owned());
     let to = Nanos(25_000_000);
     assert_eq!(
         found,
@@ -243,10 +246,8 @@ fn times_replace_the_cases_of_a_proof() {
 
 #[test]
 fn a_write_is_lost_only_if_it_never_shows_again_and_no_node_has_it() {
-    let (lost, stale) = (
-        "The acknowledged write of 2 is lost: n2 returned 1 for k7",
-        "n2 returned 1 for k7 after 2 had been acknowledged",
-    );
+    let lost = "The acknowledged write of 2 is lost: n2 returned 1 for k7";
+    let stale = "n2 returned 1 for k7 after 2 had been acknowledged";
     for (later, headline) in [
         ("; n1:read null 1", lost),
         ("; n1:read null 1; write 3; read null 3", lost),
@@ -294,7 +295,8 @@ fn a_delete_is_not_called_null() {
 }
 
 fn kill(node: u16, start_ms: u64, end_ms: u64) -> Injection {
-    let (fault, nodes) = ("kill".to_owned(), vec![NodeId(node)]);
+    let fault = "kill".to_owned();
+    let nodes = vec![NodeId(node)];
     Injection {
         fault,
         nodes,
@@ -308,7 +310,8 @@ fn kill(node: u16, start_ms: u64, end_ms: u64) -> Injection {
 fn origin(injections: &[Injection], receipts: &[faults::Receipt]) -> Origin {
     let document = judged("kv", "read null; write 41; read null", &[(0, "n2", "leader", 1)]);
     let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
-    let (check, facts) = (&document.checks[0], Facts { injections, ..Facts::of(&history) });
+    let check = &document.checks[0];
+    let facts = Facts { injections, ..Facts::of(&history) };
     let mut origin = Origin::of(check);
     origin.name_faults(check, Nanos(25_000_000), &facts, receipts);
     origin
@@ -348,7 +351,8 @@ fn if_two_nodes_disagree_a_crash_of_either_is_named() {
     let starts = |name, nodes: &[u16], injections| {
         let nodes = Vec::from_iter(nodes.iter().copied().map(NodeId));
         let check = Check::of(name, Verdict::Invalid, "").at_nodes(&nodes);
-        let (mut origin, facts) = (Origin::default(), Facts { injections, ..Facts::of(&history) });
+        let mut origin = Origin::default();
+        let facts = Facts { injections, ..Facts::of(&history) };
         origin.name_faults(&check, Nanos(25_000_000), &facts, &[]);
         json!(origin)["starts"].clone()
     };
@@ -366,7 +370,8 @@ fn a_lost_write_is_blamed_on_the_first_fault_of_its_node() {
     let document = judged("kv", "read null; write 41; read null; n1:read null", &polls);
     let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
     let injections = &[kill(1, 16, 17), kill(1, 18, 19), kill(2, 19, 20), kill(2, 21, 22)];
-    let (check, facts) = (&document.checks[0], Facts { injections, ..Facts::of(&history) });
+    let check = &document.checks[0];
+    let facts = Facts { injections, ..Facts::of(&history) };
     let mut origin = Origin::of(check);
     origin.name_faults(check, Nanos(25_000_000), &facts, &[]);
     assert_eq!(json!(origin)["starts"], json!([16_000_000, 21_000_000]));
@@ -430,7 +435,8 @@ fn crashes_prove_a_loss_only_if_all_nodes_were_down_at_once_after_the_value_was_
     idle.effective = false;
     let mut rolling = receipt("crash", "n2", 17, 19);
     rolling.how = json!({"kind": "rolling"});
-    let (unseen, seen) = ("write@other 7", "n1:read null 2");
+    let unseen = "write@other 7";
+    let seen = "n1:read null 2";
     for (case, between, second, expected) in [
         ("an outage", unseen, kill("n2", 17, 19), true),
         ("seen afterwards", seen, kill("n2", 17, 19), false),
@@ -450,7 +456,7 @@ fn reads_prove_no_loss_if_their_nodes_are_unknown_or_the_history_is_cut() {
     let reads =
         |count| input("kv", &format!("write 1; write 2{}", "; n1:read null 1".repeat(count)), &[]);
     let mut unknown = reads(2);
-    unknown.history.operations.iter_mut().for_each(|one| one.node = None);
+    unknown.history.operations.iter_mut().for_each(|operation| operation.node = None);
     assert_eq!([reads(2), unknown, reads(2_001)].each_ref().map(is_lost), [true, false, false]);
 }
 
@@ -459,7 +465,8 @@ fn an_old_fault_is_named_only_if_it_hit_the_failing_node() {
     let input = input("kv", "read null", &[(0, "n1", "leader", 1), (9_000, "n2", "leader", 2)]);
     let check = Check::new("recovery", Verdict::Invalid, "n3 is behind").at_nodes(&[NodeId(3)]);
     for (node, text) in [(1, "None had"), (2, "None had"), (3, "n3 killed")] {
-        let (injections, observations) = (&[kill(node, 4_000, 5_000)], &input.observations);
+        let injections = &[kill(node, 4_000, 5_000)];
+        let observations = &input.observations;
         let facts = Facts { injections, observations, ..Facts::of(&input.history) };
         let mut origin = Origin::default();
         origin.name_faults(&check, Nanos(300_000_000_000), &facts, &[]);
@@ -509,7 +516,8 @@ fn one_line_says_what_holds_in_a_foreign_history_and_what_does_not() {
 #[test]
 fn the_terminal_does_not_repeat_the_objection_of_the_drawing() {
     let document = judged("kv", "read null; read null 5", &[]);
-    let (text, violation) = (told(&document), document.violations().next().unwrap());
+    let text = told(&document);
+    let violation = document.violations().next().unwrap();
     let why = &violation.blocked[0].why;
     assert_eq!(text.matches(why).count(), 1, "{text}");
     assert!(!text.contains("These states count"), "{text}");

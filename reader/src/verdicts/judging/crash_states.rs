@@ -30,8 +30,8 @@ pub fn judge_answers(
     file: &Confined,
     cancelled: &Arc<AtomicBool>,
 ) -> TrialResult {
-    let (input, functions) =
-        (CheckInput::of_history(String::new(), history), plan.functions(workload));
+    let input = CheckInput::of_history(String::new(), history);
+    let functions = plan.functions(workload);
     let own_clients = !plan.has_client_program();
     let facts = Facts { nodes: 1, own_clients, ..input.facts(&[], &functions, &[]) };
     let options = CheckOptions {
@@ -52,7 +52,7 @@ pub fn judge_answers(
     });
     let proof = check.violations.into_iter().find_map(|violation| violation.explanation);
     let (what, mut details) =
-        proof.map_or((check.message, Vec::new()), |one| (one.headline, one.reasons));
+        proof.map_or((check.message, Vec::new()), |proof| (proof.headline, proof.reasons));
     details.extend(written.err().map(|error| format!("The history was not written: {error}.")));
     TrialResult::Invalid(StateFailure { kind: StateFailureKind::WrongAnswer, what, details })
 }
@@ -73,8 +73,13 @@ pub(in crate::verdicts) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
 
 /// Returns the check, or the reasons why no state was judged.
 fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
-    let (mut started, mut read, mut failed, mut unconfirmed) = (0_u64, 0_u64, Vec::new(), None);
-    let (mut moments, mut unknown, mut given_up) = (BTreeSet::new(), Vec::new(), None);
+    let mut started = 0_u64;
+    let mut read = 0_u64;
+    let mut failed = Vec::new();
+    let mut unconfirmed = None;
+    let mut moments = BTreeSet::new();
+    let mut unknown = Vec::new();
+    let mut given_up = None;
     for record in records {
         match record {
             StateRecord::GivenUp { why } => given_up = given_up.or(Some(why.as_str())),
@@ -98,12 +103,11 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
     if started == 0 && failed.is_empty() {
         let why = given_up.unwrap_or("no trial had a result before the run ended");
-        return Err([format!(
+        let mut warnings = vec![format!(
             "no crash states (copies of a disk as a power loss would leave it) were judged: {why}"
-        )]
-        .into_iter()
-        .chain(doubts)
-        .collect());
+        )];
+        warnings.extend(doubts);
+        return Err(warnings);
     }
     let data = match read {
         0 => "their data was not judged, which takes one node and final reads that do not depend on the time".to_owned(),
@@ -115,6 +119,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         .fact("started", started)
         .fact("read", read)
         .fact("undecided", unknown.len());
+    // Wrong answers come last if the model that judged them is not available here.
     failed.sort_by_key(|(.., why)| why.kind == StateFailureKind::WrongAnswer && !has_own_model);
     if let [(folder, state, failure), further @ ..] = &failed[..] {
         check.message = format!("on the files in {folder}/, {}", failure.what);
@@ -125,7 +130,8 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
         if is_answer && !has_own_model {
             let hint =
                 format!("the run judged that by its own model; check {folder}/trial.jsonl too");
-            (check.verdict, check.hints) = (Verdict::Unknown, vec![hint]);
+            check.verdict = Verdict::Unknown;
+            check.hints = vec![hint];
         } else {
             check.verdict = Verdict::Invalid;
             check.set_reason(is_answer.then_some(Reason::WrongData));
@@ -134,7 +140,8 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
             explain(&mut check, folder, state, failure);
         }
     } else if let Some(why) = unconfirmed {
-        (check.verdict, check.message) = (Verdict::Unknown, format!("on a crash state, {why}"));
+        check.verdict = Verdict::Unknown;
+        check.message = format!("on a crash state, {why}");
     } else {
         check.warnings.extend(doubts);
     }
@@ -145,7 +152,8 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
 fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateFailure) {
     let promise = explanation::promise(check, None);
     check.violations.push(violation(folder, state, failure, promise));
-    let (node, moment) = (state.node, state.moment.describe());
+    let node = state.node;
+    let moment = state.moment.describe();
     let mut fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
     if state.form == CrashState::WHOLE && matches!(state.moment, Moment::Between(..)) {
         fault += " No write was lost, so a plain kill at that moment is likely to do the same.";
@@ -190,7 +198,8 @@ mod tests {
     use history::{Nanos, NodeId};
 
     fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
-        let (moment, survived) = (Moment::DuringWrite("a".to_owned()), String::new());
+        let moment = Moment::DuringWrite("a".to_owned());
+        let survived = String::new();
         let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form: 0, survived };
         let records =
             results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
@@ -228,9 +237,12 @@ mod tests {
     #[test]
     fn a_kill_is_suspected_only_if_no_write_was_lost_or_torn() {
         let suspects_kill = |moment: &str, form| {
-            let (moment, survived) = (moment.to_owned().try_into().unwrap(), String::new());
+            let moment = moment.to_owned().try_into().unwrap();
+            let survived = String::new();
             let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form, survived };
-            let (kind, what, details) = (StateFailureKind::Exit, String::new(), Vec::new());
+            let kind = StateFailureKind::Exit;
+            let what = String::new();
+            let details = Vec::new();
             let mut check = Check::of(CheckName::States, Verdict::Invalid, "");
             explain(&mut check, "", &state, &StateFailure { kind, what, details });
             explanation::Origin::lines(&[check])[0].1.contains("a plain kill")

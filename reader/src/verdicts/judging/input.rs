@@ -38,7 +38,8 @@ pub(crate) fn name(path: &Path) -> String {
 /// # Errors
 /// When the file cannot be read or is not a history, or when a limit is reached. [`ReadLimits::halt`] says which.
 pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Failure> {
-    let (options, stop) = (limits.options, || limits.is_reached());
+    let options = limits.options;
+    let stop = || limits.is_reached();
     let mut input = Input::open(path, limits).map_err(|e| unreadable(path, &e))?;
     if input.beginning.is_empty() {
         return Err(malformed(path, &HistoryError::Empty));

@@ -66,13 +66,17 @@ impl<'a> CalmPeriod<'a> {
         for (operation, time) in ok_operations(operations) {
             first_answers.entry((operation.node, operation.f.as_str())).or_insert(time);
         }
-        let from = Nanos(first_answers.into_values().max()?.0 + GRACE_NANOS);
-        (from.0 + CALM_NANOS <= to.0).then_some(Self { from, to, operations })
+        let all_serving = first_answers.into_values().max()?;
+        let from = Nanos(all_serving.0 + GRACE_NANOS);
+        let is_long_enough = from.0 + CALM_NANOS <= to.0;
+        is_long_enough.then_some(Self { from, to, operations })
     }
 
+    /// Returns whether each of the [`PARTS`] equal parts of the period contains one of the times.
     fn is_filled_by(&self, times: impl Iterator<Item = Nanos>) -> bool {
         let inside = times.filter(|time| (self.from..self.to).contains(time));
-        let parts = inside.map(|time| (time.0 - self.from.0) * PARTS / (self.to.0 - self.from.0));
+        let length = self.to.0 - self.from.0;
+        let parts = inside.map(|time| (time.0 - self.from.0) * PARTS / length);
         BTreeSet::from_iter(parts).len() as u64 == PARTS
     }
 

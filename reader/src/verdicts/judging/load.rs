@@ -3,7 +3,7 @@
 use super::CheckOptions;
 use super::input::{self, malformed};
 use super::limited::{LimitedReader, ReadLimits};
-use super::stocktaking::{Stock, history_entries};
+use super::stocktaking::{LoadedRecords, history_entries};
 use crate::verdicts::damage::{Damage, Dependents};
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::facts::{Facts, Injection};
@@ -172,43 +172,43 @@ impl CheckInput {
         } else {
             Record::Absent
         };
-        let mut stock = Stock::default();
-        let history = stock.take(folder.history(), Dependents::All, history, history_entries);
+        let mut loaded = LoadedRecords::default();
+        let history = loaded.take(folder.history(), Dependents::All, history, history_entries);
         let mut recorded = Self::of_history(folder.name(), history.map_or_else(nothing, Ok)?);
         recorded.notes.splice(..0, plan.warning.clone());
-        recorded.read_records(folder, &plan, &mut stock);
+        recorded.read_records(folder, &plan, &mut loaded);
         recorded.read_figures(folder);
         recorded.plan = Some(plan);
-        recorded.compare_with_verdict(folder, stock);
+        recorded.compare_with_verdict(folder, loaded);
         Ok(recorded)
     }
 
     /// Reads the records that can change a verdict. A record that can excuse any failure has all checks as dependents.
-    fn read_records(&mut self, folder: &RunFolder, plan: &PlanRecord, stock: &mut Stock) {
+    fn read_records(&mut self, folder: &RunFolder, plan: &PlanRecord, loaded: &mut LoadedRecords) {
         use CheckName::{
             Assertions, Coverage, Crashes, Programs, Recovery, Revisions, Shards, States,
         };
         use Dependents::{All, Only};
-        self.receipts = lines(stock, folder.faults(), All).unwrap_or_default();
+        self.receipts = lines(loaded, folder.faults(), All).unwrap_or_default();
         let observations = read_json_lines(&folder.cluster(), "cluster", 1).map(until_check);
         self.observations =
-            stock.take(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
-        self.waits = lines(stock, folder.waits(), Only(&[Crashes, Recovery, Coverage]));
+            loaded.take(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
+        self.waits = lines(loaded, folder.waits(), Only(&[Crashes, Recovery, Coverage]));
         self.statements =
-            lines(stock, folder.assertions(), Only(&[Assertions, Programs, Coverage]))
+            lines(loaded, folder.assertions(), Only(&[Assertions, Programs, Coverage]))
                 .unwrap_or_default();
-        self.revisions = lines(stock, folder.revisions(), Only(&[Revisions]));
+        self.revisions = lines(loaded, folder.revisions(), Only(&[Revisions]));
         if built_in::find(plan.adapter()).is_some_and(|system| system.has_revisions) {
             self.revisions.get_or_insert_default();
         }
         let further = &mut self.further;
-        further.states = lines(stock, folder.states(), Only(&[States, Coverage]));
+        further.states = lines(loaded, folder.states(), Only(&[States, Coverage]));
         if plan.shards.is_some() {
             further.shards =
-                Some(lines(stock, folder.shards(), Only(&[Shards, Recovery])).unwrap_or_default());
+                Some(lines(loaded, folder.shards(), Only(&[Shards, Recovery])).unwrap_or_default());
         }
-        further.limits = lines(stock, folder.limits(), All).unwrap_or_default();
-        let disks = stock.take(folder.disks(), All, records::disks::read(folder), Vec::len);
+        further.limits = lines(loaded, folder.limits(), All).unwrap_or_default();
+        let disks = loaded.take(folder.disks(), All, records::disks::read(folder), Vec::len);
         further.has_simulated_disks = disks.is_some();
         further.limits.extend(disks.into_iter().flatten().map(LimitNote::from));
     }
@@ -227,15 +227,15 @@ impl CheckInput {
     }
 
     /// Finds the errors that the run has stored, and the records that were damaged since its verdict.
-    fn compare_with_verdict(&mut self, folder: &RunFolder, mut stock: Stock) {
-        self.further.inventory = stock.inventory();
+    fn compare_with_verdict(&mut self, folder: &RunFolder, mut loaded: LoadedRecords) {
+        self.further.inventory = loaded.inventory();
         let verdict =
             read_json::<VerdictDocument>(&folder.verdict(), "format", VerdictDocument::FORMAT);
-        let verdict = stock.take(folder.verdict(), Dependents::Only(&[]), verdict, |_| 1);
+        let verdict = loaded.take(folder.verdict(), Dependents::Only(&[]), verdict, |_| 1);
         let expected =
-            stock.take(folder.inventory(), Dependents::Only(&[]), inventory::read(folder), |_| 1);
-        let expected = expected.unwrap_or_else(|| stock.implied(folder, self, verdict.as_ref()));
-        self.further.damage = stock.damage(&expected);
+            loaded.take(folder.inventory(), Dependents::Only(&[]), inventory::read(folder), |_| 1);
+        let expected = expected.unwrap_or_else(|| loaded.implied(folder, self, verdict.as_ref()));
+        self.further.damage = loaded.damage(&expected);
         let stored = verdict.into_iter().flat_map(|verdict| verdict.checks);
         self.further.run_errors = stored
             .filter(|check| check.is(CheckName::Run) && check.verdict == Verdict::Error)
@@ -302,7 +302,8 @@ fn find_history_file(path: PathBuf) -> Result<PathBuf, Failure> {
 /// When the plan is missing, malformed, or of a format version that would give a different run.
 pub fn read_plan(folder: &RunFolder) -> Result<PlanRecord, Failure> {
     let (version, value) = plan_value(folder)?;
-    let (oldest, newest) = (PlanRecord::OLDEST_REPLAYABLE_VERSION, PlanRecord::FORMAT);
+    let oldest = PlanRecord::OLDEST_REPLAYABLE_VERSION;
+    let newest = PlanRecord::FORMAT;
     if !(u64::from(oldest)..=u64::from(newest)).contains(&version) {
         let message = format!(
             "its format version is {version}, and this version of harness plays versions {oldest} to {newest}"
@@ -333,7 +334,8 @@ pub(crate) fn recorded_directory(folder: &RunFolder) -> Option<PathBuf> {
 fn read_plan_to_judge(folder: &RunFolder) -> Result<PlanRecord, Failure> {
     let (version, mut value) = plan_value(folder)?;
     if version == 1 {
-        let (down, nodes) = (value["fault_budget"].take(), value["nodes"].clone());
+        let down = value["fault_budget"].take();
+        let nodes = value["nodes"].clone();
         value["fault_budget"] = serde_json::json!({"down": down, "crash": nodes});
     } else if !(1..=u64::from(PlanRecord::FORMAT)).contains(&version) {
         let known = PlanRecord::FORMAT;
@@ -370,10 +372,10 @@ fn open_history(
 
 /// Reads a record whose header states the version 1 under the name of its file.
 fn lines<T: DeserializeOwned>(
-    stock: &mut Stock,
+    loaded: &mut LoadedRecords,
     path: PathBuf,
     dependents: Dependents,
 ) -> Option<Vec<T>> {
     let record = read_json_lines(&path, &path.file_stem().unwrap_or_default().to_string_lossy(), 1);
-    stock.take(path, dependents, record, Vec::len)
+    loaded.take(path, dependents, record, Vec::len)
 }

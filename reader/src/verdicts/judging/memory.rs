@@ -42,7 +42,8 @@ pub fn resident() -> Option<u64> {
     let size = size_of::<libc::proc_taskinfo>() as libc::c_int;
     // SAFETY: the call writes at most `size` bytes, and the struct is valid with any bytes.
     unsafe {
-        let (pid, buffer) = (libc::getpid(), task.as_mut_ptr().cast());
+        let pid = libc::getpid();
+        let buffer = task.as_mut_ptr().cast();
         let written = libc::proc_pidinfo(pid, libc::PROC_PIDTASKINFO, 0, buffer, size);
         (written == size).then(|| task.assume_init().pti_resident_size)
     }

@@ -242,13 +242,14 @@ pub fn save(
     document: &VerdictDocument,
 ) -> Result<(), Failure> {
     let path = folder.counterexample();
-    let written = match document.violations().next().filter(|one| !one.operations.is_empty()) {
-        Some(violation) => Confined::entry(&path).create().and_then(|file| {
-            let workload = own_workload(recorded);
-            write_counterexample_of(file, workload, &recorded.history, violation)
-        }),
-        None => Confined::entry(&path).remove(),
-    };
+    let written =
+        match document.violations().next().filter(|violation| !violation.operations.is_empty()) {
+            Some(violation) => Confined::entry(&path).create().and_then(|file| {
+                let workload = own_workload(recorded);
+                write_counterexample_of(file, workload, &recorded.history, violation)
+            }),
+            None => Confined::entry(&path).remove(),
+        };
     written.map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
     if recorded.further.damage.is_empty() && !recorded.further.inventory.is_empty() {
         records::inventory::write(folder, recorded.further.inventory.clone())?;
@@ -321,20 +322,24 @@ fn judge_since(
     let main_kind = recorded.plan.as_ref().and_then(|plan| plan.main_kind());
     let observations = &records::Observation::of_kind(facts.observations, main_kind);
     let of_main = Facts { observations, ..facts };
-    let judged = || {
+    let search = || {
         has_operations.then(|| check_workload(workload, &of_main, options, since, &recorded.name))
     };
-    let counted = || (counts(&facts.history.operations), seconds(&facts));
+    let count = || (counts(&facts.history.operations), seconds(&facts));
     let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
-        (judged(), counted())
+        (search(), count())
     } else {
         std::thread::scope(|scope| {
-            let counted = scope.spawn(counted);
-            (judged(), counted.join().expect("to count cannot panic"))
+            let counting = scope.spawn(count);
+            (search(), counting.join().expect("to count cannot panic"))
         })
     };
+
+    // The workload's own check is absent if the run had only programs.
     let (mut own, orders) = judged.transpose()?.unzip();
-    own.iter_mut().for_each(|check| model::review(check, recorded, options));
+    if let Some(check) = &mut own {
+        model::review(check, recorded, options);
+    }
     let is_valid = own.as_ref().is_some_and(|check| check.verdict == Verdict::Valid);
     let planted = (options.prove && is_valid).then(|| {
         let stop = stop(options, Instant::now());
@@ -357,12 +362,12 @@ fn judge_since(
         ..recorded.evidence(facts)
     };
     let checks = checks::judge(&evidence);
-    let check = if has_operations { started.elapsed().as_secs_f64() } else { 0.0 };
+    let check_seconds = if has_operations { started.elapsed().as_secs_f64() } else { 0.0 };
     let mut document = VerdictDocument {
         counts,
         coverage: coverage::figures(&evidence),
         harness: harness_facts(&facts),
-        seconds: Seconds { check, ..seconds },
+        seconds: Seconds { check: check_seconds, ..seconds },
         ..VerdictDocument::of(&recorded.name, checks)
     };
     document.checks[0].warnings.extend(recorded.notes.iter().cloned());
@@ -386,7 +391,11 @@ fn requested_classes(recorded: &CheckInput, injections: &[Injection]) -> Vec<Str
 fn own_workload(recorded: &CheckInput) -> Option<&'static dyn Workload> {
     let plan = recorded.plan.as_ref()?;
     let is_unlisted = workloads::by_name(&plan.workload).is_none();
-    plan.own_workload.of_test.or_else(|| plan.workload().filter(|_| is_unlisted))
+    match plan.own_workload.of_test {
+        Some(workload) => Some(workload),
+        None if is_unlisted => plan.workload(),
+        None => None,
+    }
 }
 
 fn find_workload(

@@ -19,7 +19,8 @@ impl CheckInput {
     /// Lets a model judge the history. The model states what is correct, so nothing is assumed any longer.
     pub(crate) fn with_model(mut self, model: Option<&'static ExternalModel>) -> Self {
         if model.is_some() {
-            (self.history.workload_assumed, self.history.initial_assumed) = (false, false);
+            self.history.workload_assumed = false;
+            self.history.initial_assumed = false;
         }
         Self { model, ..self }
     }
@@ -88,7 +89,8 @@ pub fn model_flag(document: &VerdictDocument) -> String {
 /// # Errors
 /// When the model does not accept all of it.
 pub fn try_model(model: &ExternalModel, folder: &RunFolder) -> Result<(), Failure> {
-    let (history, options) = (CheckInput::from_folder(folder)?.history, CheckOptions::default());
+    let history = CheckInput::from_folder(folder)?.history;
+    let options = CheckOptions::default();
     let stop = stop(&options, Instant::now());
     let why = match model.judge(&history, &judge_options(&options, &stop)) {
         Ok(result) if result.ruling == checker::Verdict::Valid => return Ok(()),

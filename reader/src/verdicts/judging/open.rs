@@ -49,7 +49,8 @@ impl<'a> Input<'a> {
         size: u64,
         limits: &'a ReadLimits<'a>,
     ) -> io::Result<Self> {
-        let (mut rest, mut beginning) = (LimitedReader::new(input, limits), Vec::new());
+        let mut rest = LimitedReader::new(input, limits);
+        let mut beginning = Vec::new();
         rest.by_ref().take(BEGINNING_BYTES).read_to_end(&mut beginning)?;
         Ok(Self { beginning, rest: Box::new(rest), size })
     }

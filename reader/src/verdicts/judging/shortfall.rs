@@ -40,15 +40,20 @@ pub fn find(
     are_links_unused: bool,
 ) -> Vec<Shortfall> {
     let Ok(mut recorded) = CheckInput::from_folder(folder) else { return Vec::new() };
-    recorded.plan.iter_mut().for_each(|plan| plan.own_workload = own);
+    if let Some(plan) = &mut recorded.plan {
+        plan.own_workload = own;
+    }
     if are_links_unused {
         let what = Observed::Note { text: NO_PEER_TRAFFIC.to_owned() };
         recorded.observations.insert(0, Observation { time: Nanos(0), what });
     }
     let workload = find_workload(&recorded, &CheckOptions::default());
-    let (Some(plan), Ok(workload)) = (&recorded.plan, workload) else { return Vec::new() };
-    let (receipts, ended) = (&recorded.receipts, injections(&recorded.receipts, &[]));
-    let (requested, functions) = (requested_classes(&recorded, &ended), plan.functions(workload));
+    let Ok(workload) = workload else { return Vec::new() };
+    let Some(plan) = &recorded.plan else { return Vec::new() };
+    let receipts = &recorded.receipts;
+    let ended = injections(&recorded.receipts, &[]);
+    let requested = requested_classes(&recorded, &ended);
+    let functions = plan.functions(workload);
     let observations = &Observation::of_kind(&recorded.observations, plan.watched_kind());
     let options = CheckOptions::default();
     let effects = own.model.map(|model| model::brief_effects(model, &recorded.history, &options));
@@ -56,8 +61,8 @@ pub fn find(
     let facts = &Facts { observations, effects, ..recorded.facts(&requested, &functions, &ended) };
     let stated = promises::checks(&recorded.statements, facts);
     let has_failed =
-        stated.iter().chain([&crashes(facts)]).any(|one| one.verdict == Verdict::Invalid);
-    if has_failed || ended.iter().any(|one| one.end.is_none()) {
+        stated.iter().chain([&crashes(facts)]).any(|check| check.verdict == Verdict::Invalid);
+    if has_failed || ended.iter().any(|fault| fault.end.is_none()) {
         return Vec::new();
     }
 

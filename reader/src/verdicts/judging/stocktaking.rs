@@ -16,9 +16,9 @@ use std::path::{Path, PathBuf};
 
 /// The records that have been read, each with its number of entries.
 #[derive(Default)]
-pub(super) struct Stock(Vec<(PathBuf, Dependents, Record<u64>)>);
+pub(super) struct LoadedRecords(Vec<(PathBuf, Dependents, Record<u64>)>);
 
-impl Stock {
+impl LoadedRecords {
     /// Notes the state of a record, and returns its content if it is present.
     pub(super) fn take<T>(
         &mut self,

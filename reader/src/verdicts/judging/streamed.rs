@@ -40,7 +40,8 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     else {
         return unread(path, CheckName::Isolation, limits);
     };
-    let (started, stop) = (Instant::now(), super::stop(options, limits.started));
+    let started = Instant::now();
+    let stop = super::stop(options, limits.started);
     // A violation that was found gets its proof, however late. This pass keeps only a few lines.
     let unlimited = CheckOptions { format: Some(format), ..CheckOptions::unlimited() };
     let unlimited = ReadLimits::new(&unlimited);

@@ -64,30 +64,32 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     if !power.unsupported.is_empty() {
         message.push_str(&format!(" · no {} here", power.unsupported.join(" and no ")));
     }
-    let senseless = meaningless_answers(facts);
+    let unmatched = meaningless_answers(facts);
     let work = operations_of_work(facts);
     let weakness = weakness(facts, &work, &power.never_ok);
-    let mut ruling = Verdict::Unknown;
-    if senseless > 0 {
-        message = format!("{senseless} answers did not match their requests");
+    let mut verdict = Verdict::Unknown;
+    if unmatched > 0 {
+        message = format!("{unmatched} answers did not match their requests");
     } else if let Some(weakness) = &weakness {
         message.clone_from(&weakness.message);
     } else {
-        ruling = Verdict::Valid;
+        verdict = Verdict::Valid;
     }
-    let mut check = Check::of(CheckName::Power, ruling, message)
+    let mut check = Check::of(CheckName::Power, verdict, message)
         .fact("concurrency_max", power.concurrency.max)
         .fact("concurrency_mean", power.concurrency.mean)
         .fact("reads_across_leader_change", reads_across_leader_change);
-    check.set_reason((senseless > 0).then_some(Reason::UnmatchedAnswers));
+    check.set_reason((unmatched > 0).then_some(Reason::UnmatchedAnswers));
     if !power.unsupported.is_empty() {
         check = check.fact("unsupported", power.unsupported.clone());
     }
     if let Some(cas) = &power.cas {
         check = check.fact("cas_success_rate", cas.success_rate);
     }
-    let (operations, what) =
-        weakness.as_ref().map_or((&work, WORK), |one| (&one.operations, one.what));
+    let (operations, what) = match &weakness {
+        Some(weakness) => (&weakness.operations, weakness.what),
+        None => (&work, WORK),
+    };
     let errors = ErrorCounts::of(operations.iter().copied());
     if let Some(text) = errors.describe(what)
         && (weakness.is_some() || errors.are_mostly_errors())
@@ -95,28 +97,36 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
         check.warnings.push(text);
         check = check.fact("errors", errors.to_json());
     }
-    if let Some(weakness) = weakness.filter(|_| senseless == 0) {
+    if unmatched == 0
+        && let Some(weakness) = weakness
+    {
         let is_short = weakness.hint.is_none() && errors.failed() < ENOUGH_ERRORS;
         let usual = if is_short { TIME_HINT } else { ERRORS_HINT };
         check.hints.push(weakness.hint.unwrap_or(usual).to_owned());
-        check.facts.extend(is_short.then(|| (TOO_SHORT.to_owned(), true.into())));
+        if is_short {
+            check.facts.insert(TOO_SHORT.to_owned(), true.into());
+        }
     }
     // Some functions are only invoked in the final reads, which a run that ends early does not reach.
     let has_ended_early =
         facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none();
-    for f in power.never_issued.iter().filter(|_| !has_ended_early) {
-        check.warn_of_time(format!("no {f} was issued; try a longer `--time`"));
+    if !has_ended_early {
+        for f in &power.never_issued {
+            check.warn_of_time(format!("no {f} was issued; try a longer `--time`"));
+        }
     }
     check
 }
 
 /// Returns what the clients of a run in progress have yet to see.
 pub(super) fn shortfall(facts: &Facts<'_>) -> Option<Shortfall> {
-    let (power, work) =
-        (workloads::workload_coverage(facts.history, facts.functions), operations_of_work(facts));
-    let unissued = power.never_issued.first().filter(|_| work.len() < ENOUGH_OPERATIONS);
-    let weakness = weakness(facts, &work, &power.never_ok).map(|weakness| weakness.message);
-    let text = weakness.or_else(|| Some(format!("no {} was issued", unissued?)))?;
+    let power = workloads::workload_coverage(facts.history, facts.functions);
+    let work = operations_of_work(facts);
+    let text = match (weakness(facts, &work, &power.never_ok), power.never_issued.first()) {
+        (Some(weakness), _) => weakness.message,
+        (None, Some(f)) if work.len() < ENOUGH_OPERATIONS => format!("no {f} was issued"),
+        (None, _) => return None,
+    };
     let needs_fault = work.iter().copied().any(is_ok) && is_idle_until_last_heal(facts, &work);
     Some(Shortfall {
         remedy: if needs_fault { Remedy::Round(None) } else { Remedy::Operations },
@@ -127,13 +137,16 @@ pub(super) fn shortfall(facts: &Facts<'_>) -> Option<Shortfall> {
 /// Returns the operations that were invoked while clients worked. Those before the work, and those of the recovery and
 /// the final reads, meet neither faults nor each other.
 fn operations_of_work<'a>(facts: &Facts<'a>) -> Vec<&'a Operation> {
-    let (start, end) = (facts.phase(Phase::Work), facts.phase(Phase::Heal));
-    let has_begun = !facts.has_no_work();
+    if facts.has_no_work() {
+        return Vec::new();
+    }
+    let start = facts.phase(Phase::Work);
+    let end = facts.phase(Phase::Heal);
     let is_of_work = |operation: &&Operation| {
         start.is_none_or(|start| operation.invoked >= start)
             && end.is_none_or(|end| operation.invoked < end)
     };
-    facts.history.operations.iter().filter(|_| has_begun).filter(is_of_work).collect()
+    facts.history.operations.iter().filter(is_of_work).collect()
 }
 
 fn is_ok(operation: &Operation) -> bool {
@@ -167,8 +180,10 @@ fn weakness<'a>(
     }
     if let Some(message) = unanswered::describe(facts) {
         let settle = facts.phase(Phase::Settle);
-        let operations = facts.history.operations.iter().filter(|one| Some(one.invoked) >= settle);
-        let (what, hint) = ("operations after the work", Some(unanswered::HINT));
+        let operations =
+            facts.history.operations.iter().filter(|operation| Some(operation.invoked) >= settle);
+        let what = "operations after the work";
+        let hint = Some(unanswered::HINT);
         return Some(Weakness { message, operations: operations.collect(), what, hint });
     }
     let of_functions = |message: String, operations| {
@@ -179,7 +194,7 @@ fn weakness<'a>(
             .history
             .operations
             .iter()
-            .filter(|one| never_ok.iter().any(|f| one.f == f.as_str()));
+            .filter(|operation| never_ok.iter().any(|f| operation.f == f.as_str()));
         return of_functions(
             format!("no {} ever succeeded", never_ok.join(" and no ")),
             failed.collect(),
@@ -187,7 +202,10 @@ fn weakness<'a>(
     }
     let reads = facts.properties().reads;
     [("write", false), ("read", true)].into_iter().find_map(|(kind, is_read)| {
-        let tried = work.iter().copied().filter(|one| reads.contains(&one.f.as_str()) == is_read);
+        let tried = work
+            .iter()
+            .copied()
+            .filter(|operation| reads.contains(&operation.f.as_str()) == is_read);
         let tried: Vec<&Operation> = tried.collect();
         if tried.is_empty() || tried.iter().copied().any(is_ok) {
             return None;
@@ -198,9 +216,10 @@ fn weakness<'a>(
 
 /// Returns whether all faults were over before the first operation of the work succeeded.
 fn is_idle_until_last_heal(facts: &Facts<'_>, work: &[&Operation]) -> bool {
-    let Some(healed) = facts.last_heal().filter(|_| !facts.injections.is_empty()) else {
+    if facts.injections.is_empty() {
         return false;
-    };
+    }
+    let Some(healed) = facts.last_heal() else { return false };
     let is_in_time =
         |outcome: &Outcome| matches!(outcome, Outcome::Ok { time, .. } if *time <= healed);
     !work.iter().any(|operation| is_in_time(&operation.outcome))
@@ -220,7 +239,7 @@ pub(crate) fn unsuccessful(
     let stated = facts.history.header.operations.as_ref();
     let is_expected = |f: &String| stated.is_none_or(|functions| functions.contains(f));
     let found = workloads::unsuccessful_functions(facts.history);
-    found.iter().filter(|one| is_expected(&one.f)).map(ToString::to_string).collect()
+    found.iter().filter(|function| is_expected(&function.f)).map(ToString::to_string).collect()
 }
 
 /// Warns of each needed answer that a valid history lacks.

@@ -60,7 +60,10 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
         // A client that names another node has followed a redirect, whatever that node said.
         let is_from_node = facts.own_clients || operation.node != Some(node);
         let is_answered = is_answer(&operation.outcome, is_from_node);
-        heard.extend([Some(node), operation.node].into_iter().flatten().filter(|_| is_answered));
+        if is_answered {
+            heard.insert(node);
+            heard.extend(operation.node);
+        }
         let is_of_recovery =
             operation.key.as_deref().is_some_and(|key| key.starts_with("recovery-"));
         if operation.invoked >= settle && (is_of_recovery || !facts.may_wait(&operation.f)) {

@@ -13,9 +13,10 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     let mut gaps = Vec::new();
     for statement in statements {
         match &statement.what {
-            Stated::Assertion(one) => {
-                by_id.entry((&one.id, one.kind)).or_default().push((statement, one))
-            }
+            Stated::Assertion(assertion) => by_id
+                .entry((&assertion.id, assertion.kind))
+                .or_default()
+                .push((statement, assertion)),
             Stated::Gap { text } => gaps.push(format!("{}: {text}", source(statement))),
             Stated::Program(_) | Stated::Quiet { .. } => {}
         }
@@ -25,15 +26,17 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
     }
     let mut broken: Vec<_> = by_id
         .values()
-        .filter_map(|all| all.iter().find(|(_, one)| one.is_broken()).copied())
+        .filter_map(|all| all.iter().find(|(_, assertion)| assertion.is_broken()).copied())
         .collect();
     broken.sort_by_key(|(statement, _)| statement.time);
     let unseen = by_id.values().filter(|all| {
         all[0].1.kind.must_be_seen()
-            && !all.iter().any(|(_, one)| one.holds == Some(true) || one.is_broken())
+            && !all
+                .iter()
+                .any(|(_, assertion)| assertion.holds == Some(true) || assertion.is_broken())
     });
     let unseen: Vec<String> = unseen.map(|all| never_seen(all[0].1)).collect();
-    let texts: Vec<String> = broken.iter().map(|(_, one)| what_broke(one)).collect();
+    let texts: Vec<String> = broken.iter().map(|(_, assertion)| what_broke(assertion)).collect();
     let check = if let Some(message) = first_of(&texts) {
         invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)
             .with_symptoms(texts)
@@ -70,7 +73,8 @@ fn never_seen(assertion: &Assertion) -> String {
 }
 
 fn breach<'a>((statement, assertion): (&'a Statement, &Assertion)) -> Breach<'a> {
-    let (source, seconds) = (source(statement), statement.time.as_seconds());
+    let source = source(statement);
+    let seconds = statement.time.as_seconds();
     let place = match assertion.location.as_str() {
         "" => String::new(),
         location => format!(", in {location}"),

@@ -33,28 +33,30 @@ pub(super) fn has_unseen_case(check: &Check) -> bool {
 /// Judges how much a run tested in which only programs worked.
 pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, Coverage) {
     let drivers = || programs::runs(statements).filter(|(_, run)| run.role.works());
-    let effective = || facts.injections.iter().filter(|one| one.ineffective.is_none());
+    let effective = || facts.injections.iter().filter(|fault| fault.ineffective.is_none());
     let during = drivers()
         .filter(|(ended, run)| effective().any(|fault| fault.overlaps(run.began, ended.time)))
         .count();
-    let can_fail = |one: &Statement| match &one.what {
+    let can_fail = |statement: &Statement| match &statement.what {
         Stated::Assertion(assertion) => assertion.kind.must_hold(),
         Stated::Program(run) => {
             run.role != records::ProgramRole::First && programs::has_result(run)
         }
         Stated::Quiet { .. } | Stated::Gap { .. } => false,
     };
-    let has_ended_early = facts.phase(Phase::FinalReads).and(facts.phase(Phase::Stop)).is_none();
-    let missing = [
-        (has_ended_early, "the run ended before its final checks"),
-        (!facts.injections.is_empty() && during == 0, "no program ran during a fault"),
-        (
-            !statements.iter().any(can_fail),
-            "no `always` was stated and no program ended by itself, so nothing could fail",
-        ),
-    ];
-    let missing: Vec<&str> =
-        missing.iter().filter(|(applies, _)| *applies).map(|(_, text)| *text).collect();
+    let has_ended_early =
+        facts.phase(Phase::FinalReads).is_none() || facts.phase(Phase::Stop).is_none();
+    let mut missing = Vec::new();
+    if has_ended_early {
+        missing.push("the run ended before its final checks");
+    }
+    if !facts.injections.is_empty() && during == 0 {
+        missing.push("no program ran during a fault");
+    }
+    if !statements.iter().any(can_fail) {
+        missing
+            .push("no `always` was stated and no program ended by itself, so nothing could fail");
+    }
     let runs = if during == 1 { "run" } else { "runs" };
     let work = format!("{during} {runs} of programs during faults");
     let (mut check, coverage) = super::coverage::coverage_of_faults(facts, &missing, &work);
@@ -114,7 +116,7 @@ fn invalid(
 }
 
 fn faults_at(time: Nanos, facts: &Facts<'_>) -> Vec<Overlap> {
-    facts.injections.iter().filter(|one| one.overlaps(time, time)).map(Overlap::from).collect()
+    facts.injections.iter().filter(|fault| fault.overlaps(time, time)).map(Overlap::from).collect()
 }
 
 /// Names the source of a statement, with its node if it runs in the container of one.

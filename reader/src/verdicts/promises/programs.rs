@@ -25,8 +25,11 @@ pub(super) fn has_result(run: &ProgramRun) -> bool {
 
 pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
     runs(statements).next()?;
-    let (mut breaches, mut doubts) = (Vec::new(), Vec::new());
-    let (mut drivers, mut checks, mut has_failed_driver) = (0, 0, false);
+    let mut breaches = Vec::new();
+    let mut doubts = Vec::new();
+    let mut drivers = 0;
+    let mut checks = 0;
+    let mut has_failed_driver = false;
     for (statement, run) in runs(statements) {
         drivers += usize::from(run.role.works());
         checks += usize::from(run.role.checks());
@@ -42,7 +45,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             }
         }
     }
-    let failed: Vec<String> = breaches.iter().map(|one| one.headline.clone()).collect();
+    let failed: Vec<String> = breaches.iter().map(|breach| breach.headline.clone()).collect();
     let check = if let Some(message) = first_of(&failed) {
         invalid(CheckName::Programs, message, breaches, facts).with_symptoms(failed)
     } else if let Some(message) = first_of(&doubts) {
@@ -62,15 +65,16 @@ fn stops(fault: &Injection, statement: &Statement, run: &ProgramRun) -> bool {
     /// A fault is in effect only once the engine has confirmed it, and a program notices it earlier.
     const CONFIRMATION_NANOS: u64 = 2_000_000_000;
     let until = history::Nanos(statement.time.0.saturating_add(CONFIRMATION_NANOS));
-    let powers = [Capability::Kill, Capability::Pause, Capability::Disk];
+    let capabilities = [Capability::Kill, Capability::Pause, Capability::Disk];
     // An unknown class is one of the system's own, whose commands may stop a node.
-    registry::by_name(&fault.fault).is_none_or(|class| powers.contains(&class.power()))
+    registry::by_name(&fault.fault).is_none_or(|class| capabilities.contains(&class.power()))
         && statement.node.is_some_and(|node| fault.nodes.contains(&node))
         && fault.overlaps(run.began, until)
 }
 
 fn breach<'a>(statement: &'a Statement, run: &ProgramRun) -> Breach<'a> {
-    let (source, began) = (source(statement), run.began.as_seconds());
+    let source = source(statement);
+    let began = run.began.as_seconds();
     let reasons =
         vec![format!("It began at {began:.2} s, after all faults had ended, and {}", run.ending)];
     Breach { statement, headline: format!("the check {source} failed"), reasons }

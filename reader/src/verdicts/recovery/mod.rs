@@ -38,7 +38,8 @@ pub(super) fn recovery_of(
     let machine = replay::replay(facts, claim(facts, properties, kinds), shards);
     let required = required(facts, properties, &machine);
     // After the work, a node is asked until its limit has passed, even if its client then hangs.
-    let (settle, end) = (facts.phase(Phase::Settle), facts.end());
+    let settle = facts.phase(Phase::Settle);
+    let end = facts.end();
     let asked_since = settle.or(facts.phase(Phase::Work).map(|_| end)).unwrap_or_default();
     let given_up = machine.services().filter(|(_, streak)| {
         streak.took().is_none()
@@ -84,15 +85,19 @@ fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> C
 
 /// Returns what must be seen to succeed after the last heal. A workload may be read-only or write-only.
 fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> Vec<Service> {
-    let has = |access: &Access| {
-        facts.functions.iter().any(|f| match access {
-            Access::Read => properties.reads.contains(f) && !facts.may_wait(f),
-            Access::Write => !properties.reads.contains(f),
-        })
-    };
-    let accesses = || [Access::Write, Access::Read].into_iter().filter(has);
-    let nodes = (1..=facts.nodes).map(NodeId).filter(|node| machine.must_serve(*node));
-    nodes.flat_map(|node| accesses().map(move |access| Service::Through(node, access))).collect()
+    let has_writes = facts.functions.iter().any(|f| !properties.reads.contains(f));
+    let has_reads =
+        facts.functions.iter().any(|f| properties.reads.contains(f) && !facts.may_wait(f));
+    let mut services = Vec::new();
+    for node in (1..=facts.nodes).map(NodeId).filter(|node| machine.must_serve(*node)) {
+        if has_writes {
+            services.push(Service::Through(node, Access::Write));
+        }
+        if has_reads {
+            services.push(Service::Through(node, Access::Read));
+        }
+    }
+    services
 }
 
 /// Judges a run without delays.
@@ -105,26 +110,33 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
         return check(Verdict::Valid, "nothing was broken, so nothing had to recover".to_owned());
     }
     let Some(healed) = facts.last_heal() else { return check(Verdict::Unknown, unhealed(facts)) };
-    let (streaks, limit) = (BTreeMap::from_iter(machine.services()), facts.recovery_limit);
+    let streaks = BTreeMap::from_iter(machine.services());
+    let limit = facts.recovery_limit;
     let find = |applies: &dyn Fn(&Streak) -> bool| {
-        Vec::from_iter(streaks.iter().filter(|(_, streak)| applies(streak)).map(|(one, _)| *one))
+        Vec::from_iter(
+            streaks.iter().filter(|(_, streak)| applies(streak)).map(|(service, _)| *service),
+        )
     };
     // A client program may take long to start, also because it waits for the node.
-    let settle = facts.phase(Phase::Settle).filter(|_| !facts.own_clients);
+    let settle = if facts.own_clients { None } else { facts.phase(Phase::Settle) };
     let unseen = find(&|streak| {
-        streak.took().max(settle.map(|settle| time_between(settle, streak.from))) > Some(limit)
+        let began_late = settle.is_some_and(|settle| time_between(settle, streak.from) > limit);
+        began_late || streak.took().is_some_and(|took| took > limit)
     });
     let open = find(&|streak| streak.took().is_none());
-    let change = streaks.get(&Service::Anywhere(Access::Write)).map(|_| Service::Change);
-    let untried = required.iter().copied().chain(change).filter(|one| !streaks.contains_key(one));
-    let untried = Vec::from_iter(untried);
+    let mut untried = required.to_vec();
+    if streaks.contains_key(&Service::Anywhere(Access::Write)) {
+        untried.push(Service::Change);
+    }
+    untried.retain(|service| !streaks.contains_key(service));
     let down = Vec::from_iter(machine.left_down().map(|node| node.to_string()));
     let limit = short(limit);
     let is_unproven = !open.is_empty() || !untried.is_empty();
     let message = if is_unproven && super::coverage::has_ended_in_work(facts) {
         "the run was stopped early, before a recovery could be seen".to_owned()
     } else if !open.is_empty() {
-        let (watched, open) = (short(time_between(healed, facts.end())), proof::list("no", &open));
+        let watched = short(time_between(healed, facts.end()));
+        let open = proof::list("no", &open);
         format!("too soon to tell, the run ended {watched} after the last heal ({open})")
     } else if !untried.is_empty() {
         format!("{} was tried after the last heal", proof::list("no", &untried))
@@ -149,10 +161,10 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
 
 /// Returns a sentence about the faults that were not healed: `kill n2 at 5.0 s was never healed`.
 fn unhealed(facts: &Facts<'_>) -> String {
-    let open = facts.injections.iter().filter(|one| one.end.is_none());
-    let open = open.map(|one| {
-        let at = one.start.as_seconds();
-        format!("{} {} at {at:.1} s was never healed", one.fault, one.detail)
+    let open = facts.injections.iter().filter(|fault| fault.end.is_none());
+    let open = open.map(|fault| {
+        let at = fault.start.as_seconds();
+        format!("{} {} at {at:.1} s was never healed", fault.fault, fault.detail)
     });
     open.collect::<Vec<_>>().join(", ")
 }

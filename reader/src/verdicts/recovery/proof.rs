@@ -4,6 +4,7 @@ use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::facts::Facts;
 use crate::verdicts::replicas::rejoin;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+use history::NodeId;
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
 use records::values::duration::short;
 use records::values::text::{capitalized, label, printable};
@@ -19,20 +20,28 @@ pub(super) fn judge(
     delays: &[Delay],
     required: &[Service],
 ) -> Option<Check> {
-    let (limit, lost) = (facts.recovery_limit, facts.lost_time());
+    let limit = facts.recovery_limit;
+    let lost = facts.lost_time();
     let is_doubtful = |delay: &&Delay| delay.is_doubtful() || rejoin::doubt(facts, delay).is_some();
+    // Of the delays that a starved machine does not explain, prefer one that is beyond doubt.
     let unexcused =
         delays.iter().filter(|delay| !lost.explains(delay.wait, limit)).min_by_key(is_doubtful);
     let delay = unexcused.or(delays.first())?;
-    let excuse = match (unexcused, facts.recovery_claimed) {
-        (None, _) => "; but a machine of the run was starved",
-        (_, false) => "; but the system claims no limit",
-        _ => rejoin::doubt(facts, delay).or(delay.doubt()).unwrap_or_default(),
+    let excuse = if unexcused.is_none() {
+        "; but a machine of the run was starved"
+    } else if !facts.recovery_claimed {
+        "; but the system claims no limit"
+    } else {
+        rejoin::doubt(facts, delay).or(delay.doubt()).unwrap_or_default()
     };
     let is_proven = excuse.is_empty() && !delay.is_doubtful();
     let verdict = if is_proven { Verdict::Invalid } else { Verdict::Unknown };
-    let (from, limit) = (period.from.as_seconds(), short(limit));
-    let heal = period.to.map_or("the last heal".to_owned(), |_| format!("the heal at {from:.1} s"));
+    let from = period.from.as_seconds();
+    let limit = short(limit);
+    let heal = match period.to {
+        Some(_) => format!("the heal at {from:.1} s"),
+        None => "the last heal".to_owned(),
+    };
     let (reason, message, evidence) =
         describe(facts, delay, delays, required, &format!("within {limit} of {heal}"));
     let span = vec![from, period.to.unwrap_or_else(|| facts.end()).as_seconds()];
@@ -52,6 +61,11 @@ pub(super) fn judge(
     let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
     let violation = Violation { exact: true, sentences, ..Violation::default() };
     check.add_violation_at(delay.wait.from, violation);
+    Some(check.at_nodes(&delayed_nodes(delays)))
+}
+
+/// Returns the nodes of the delays in order, without repetitions.
+fn delayed_nodes(delays: &[Delay]) -> Vec<NodeId> {
     let node = |delay: &Delay| match delay.duty {
         Duty::Serve(Service::Through(node, _))
         | Duty::CatchUp { node, .. }
@@ -63,7 +77,7 @@ pub(super) fn judge(
     let mut nodes = Vec::from_iter(delays.iter().filter_map(node));
     let mut named = BTreeSet::new();
     nodes.retain(|node| named.insert(*node));
-    Some(check.at_nodes(&nodes))
+    nodes
 }
 
 /// Records the reason of each delay that is a violation, so that a known failure hides no other.
@@ -86,8 +100,9 @@ pub(super) fn add_reasons(
 fn when(facts: &Facts<'_>, period: CalmPeriod) -> String {
     let from = period.from.as_seconds();
     let Some(to) = period.to else { return format!("after {from:.1} s") };
-    let fault = facts.injections.iter().find(|one| Some(one.id) == period.after);
-    let fault = fault.map_or(String::new(), |one| format!(", after {} {},", one.fault, one.detail));
+    let fault = facts.injections.iter().find(|fault| Some(fault.id) == period.after);
+    let fault =
+        fault.map_or(String::new(), |fault| format!(", after {} {},", fault.fault, fault.detail));
     format!("from {from:.1} s{fault} to {:.1} s", to.as_seconds())
 }
 
@@ -101,7 +116,8 @@ fn describe(
 ) -> (Reason, String, Vec<String>) {
     let errors = |what: &str| {
         Vec::from_iter(delay.attempts.as_ref().and_then(|streak| {
-            let (from, to) = (streak.from.as_seconds(), streak.failed_until.as_seconds());
+            let from = streak.from.as_seconds();
+            let to = streak.failed_until.as_seconds();
             let attempts = format!("attempts at a {what} from {from:.1} s to {to:.1} s");
             ErrorCounts::of_failures(&streak.errors).describe(&attempts)
         }))
@@ -134,10 +150,12 @@ fn describe(
 }
 
 fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, String, Vec<String>) {
-    let (from, to) = (wait.from.as_seconds(), wait.to.as_seconds());
+    let from = wait.from.as_seconds();
+    let to = wait.to.as_seconds();
     match duty {
         ShardDuty::Transaction { node, replica, idle } => {
-            let (group, idle) = (replica.group, short(*idle));
+            let group = replica.group;
+            let idle = short(*idle);
             let open = format!(
                 "from {from:.1} s to {to:.1} s, the leader of group {group} reported open transactions in every \
                  answer, also while no client worked for {idle}"
@@ -151,7 +169,8 @@ fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, Strin
         }
         ShardDuty::Handover { node, span, target } => {
             let kind = if span.is_split { "split" } else { "move" };
-            let (start, keys) = (span.start.as_seconds(), printable(&target.keys()));
+            let start = span.start.as_seconds();
+            let keys = printable(&target.keys());
             let seen = format!(
                 "the {kind} began at {start:.1} s, and at {to:.1} s {node} reported that {keys} were still in \
                  transit to {target}"
@@ -170,26 +189,31 @@ fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, Strin
 fn unserved(delays: &[Delay], required: &[Service]) -> String {
     let late = delays.iter().filter_map(|delay| match delay.duty {
         Duty::Serve(service) => {
-            Some((service, delay.attempts.as_ref()?.took().filter(|_| delay.wait.has_ended)))
+            let attempts = delay.attempts.as_ref()?;
+            let took = if delay.wait.has_ended { attempts.took() } else { None };
+            Some((service, took))
         }
         _ => None,
     });
     let late = Vec::from_iter(late);
-    if !required.is_empty() && required.iter().all(|one| late.contains(&(*one, None))) {
+    if !required.is_empty() && required.iter().all(|service| late.contains(&(*service, None))) {
         return "nothing was answered".to_owned();
     }
     let services = Vec::from_iter(late.iter().map(|(service, _)| *service));
-    let texts = late.iter().filter(|(one, _)| !is_implied(*one, &services)).map(|(one, took)| {
-        let took = took.map_or(String::new(), |took| format!(" (the first took {})", short(took)));
-        format!("no {}{took}", name(*one))
-    });
+    let texts = late.iter().filter(|(service, _)| !is_implied(*service, &services)).map(
+        |(service, took)| {
+            let took =
+                took.map_or(String::new(), |took| format!(" (the first took {})", short(took)));
+            format!("no {}{took}", name(*service))
+        },
+    );
     Vec::from_iter(texts).join(", ")
 }
 
 /// Names the services, each after `article`.
 pub(super) fn list(article: &str, services: &[Service]) -> String {
-    let named = services.iter().filter(|one| !is_implied(**one, services));
-    Vec::from_iter(named.map(|one| format!("{article} {}", name(*one)))).join(", ")
+    let named = services.iter().filter(|service| !is_implied(**service, services));
+    Vec::from_iter(named.map(|service| format!("{article} {}", name(*service)))).join(", ")
 }
 
 /// Returns whether one of `others` says the same more precisely.

@@ -9,16 +9,22 @@ use std::collections::BTreeMap;
 
 pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) -> Recovery {
     let mut others = faults(facts);
-    others.extend(facts.observations.iter().map(|one| (one.time, Input::Observed(&one.what))));
-    others.extend(shards.iter().map(|one| (one.time, Input::Shards(&one.what))));
+    others.extend(
+        facts
+            .observations
+            .iter()
+            .map(|observation| (observation.time, Input::Observed(&observation.what))),
+    );
+    others.extend(shards.iter().map(|record| (record.time, Input::Shards(&record.what))));
     others.sort_by_key(|(time, _)| *time);
     let operations = facts.history.operations.iter();
-    let mut events = Vec::from_iter(operations.clone().map(|one| (one.invoked, None)));
-    events.extend(operations.filter_map(|one| Some((completed(one)?, Some(one)))));
+    let mut events = Vec::from_iter(operations.clone().map(|operation| (operation.invoked, None)));
+    events
+        .extend(operations.filter_map(|operation| Some((completed(operation)?, Some(operation)))));
     events.sort_by_key(|(time, _)| *time);
 
-    let (mut machine, mut others) =
-        (Recovery::new(claim, facts.lost_time()), others.into_iter().peekable());
+    let mut machine = Recovery::new(claim, facts.lost_time());
+    let mut others = others.into_iter().peekable();
     for (time, ended) in events {
         while let Some((time, input)) = others.next_if(|(other, _)| *other <= time) {
             machine.step(time, input);
@@ -40,7 +46,8 @@ fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
     let starts = BTreeMap::from_iter(events.map(|event| (event.value["id"].as_u64(), event.time)));
     let mut inputs = Vec::new();
     for fault in facts.injections {
-        let (id, is_handover) = (fault.id, is_handover(&fault.fault));
+        let id = fault.id;
+        let is_handover = is_handover(&fault.fault);
         let start = starts.get(&Some(id)).map_or(fault.start, |start| fault.start.min(*start));
         inputs.push((start, Input::Injected { id, is_handover }));
         inputs.extend(fault.end.map(|end| (end.max(start), Input::Healed { id })));

@@ -20,7 +20,8 @@ fn at(second: u64) -> Nanos {
 }
 
 fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
-    let (fault, detail) = (class.to_owned(), "n1".to_owned());
+    let fault = class.to_owned();
+    let detail = "n1".to_owned();
     Injection {
         id: start,
         fault,
@@ -139,11 +140,16 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
         RecoveryState::Healthy,
         "the final reads may succeed"
     );
-    let (stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal) = (900.0, 900.0, None, None);
+    let stall_p99_ms = 900.0;
+    let stall_max_ms = 900.0;
+    let cpu_idle = None;
+    let cpu_steal = None;
     let starved =
         Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
     assert_eq!(stuck().seen(20, starved).result(), "unknown stuck-key");
-    let (node, status, cause) = (NodeId(1), String::new(), ExitCause::Permitted);
+    let node = NodeId(1);
+    let status = String::new();
+    let cause = ExitCause::Permitted;
     let exit = Observed::Exit { node, status, cause, log: Vec::new() };
     assert_eq!(stuck().seen(9, exit).result(), "unknown -");
 }
@@ -192,7 +198,8 @@ fn open_transactions_are_stuck_only_if_they_outlast_the_clients() {
 #[test]
 fn a_split_must_end_within_the_limit_after_all_other_faults() {
     let result = |kill_end, last_seen| {
-        let (whole, in_transit) = (split().remove(0), split().remove(3));
+        let whole = split().remove(0);
+        let in_transit = split().remove(3);
         let run = Run::new().line(0, whole).line(4, in_transit.clone()).line(last_seen, in_transit);
         let injections = vec![fault("split", 4, None), fault("kill", 5, kill_end)];
         Run { injections, ..run }.result()
@@ -280,7 +287,10 @@ fn the_work_proves_a_delay_only_by_steady_attempts_that_had_to_succeed() {
 
 #[test]
 fn only_the_time_that_the_nodes_lost_is_forgiven() {
-    let (stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal) = (900.0, 900.0, None, None);
+    let stall_p99_ms = 900.0;
+    let stall_max_ms = 900.0;
+    let cpu_idle = None;
+    let cpu_steal = None;
     let late_timers =
         Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
     for (lost_ms, until, verdict, state) in [

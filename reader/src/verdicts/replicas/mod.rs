@@ -59,12 +59,12 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     let (compared, alone): (Vec<_>, Vec<_>) =
         indexes.iter().partition(|(_, replicas)| replicas.len() > 1);
     let alone = alone.into_iter().flat_map(|(index, replicas)| {
-        replicas.iter().map(move |one| format!("{} was at {position} {index}", one.node))
+        replicas.iter().map(move |replica| format!("{} was at {position} {index}", replica.node))
     });
     apart.extend(alone);
     let (nodes, differences): (Vec<Vec<NodeId>>, Vec<String>) =
         compared.iter().flat_map(|(index, replicas)| differences(facts, **index, replicas)).unzip();
-    let (ruling, message) = match (first_of(&differences), compared.last()) {
+    let (verdict, message) = match (first_of(&differences), compared.last()) {
         (Some(message), _) => (Verdict::Invalid, message),
         (None, Some((index, replicas))) => (
             Verdict::Valid,
@@ -84,12 +84,12 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
             )
         }
     };
-    let mut check = Check::of(CheckName::Replicas, ruling, message)
+    let mut check = Check::of(CheckName::Replicas, verdict, message)
         .at_nodes(&nodes.into_iter().next().unwrap_or_default())
         .fact("position", position)
         .fact("differences", differences);
-    check.set_reason((ruling == Verdict::Invalid).then_some(Reason::DifferentStates));
-    if ruling != Verdict::Unknown && !apart.is_empty() {
+    check.set_reason((verdict == Verdict::Invalid).then_some(Reason::DifferentStates));
+    if verdict != Verdict::Unknown && !apart.is_empty() {
         let apart = apart.join(", ");
         check.warnings.push(format!("the states of some nodes were not compared: {apart}"));
     }
@@ -103,25 +103,32 @@ fn differences(
     index: u64,
     replicas: &[Replica<'_>],
 ) -> Vec<(Vec<NodeId>, String)> {
-    let equal_to = |one: &Replica<'_>| -> Vec<&Replica<'_>> {
-        replicas.iter().filter(|other| other.digests == one.digests).collect()
+    let equal_to = |replica: &Replica<'_>| -> Vec<&Replica<'_>> {
+        replicas.iter().filter(|other| other.digests == replica.digests).collect()
     };
     // On a tie, pick the first group. `max_by_key` returns the last maximum, so iterate in
     // reverse.
     let groups = replicas.iter().rev().map(equal_to);
     let Some(most) = groups.max_by_key(Vec::len) else { return Vec::new() };
-    let others = replicas.iter().filter(|one| one.digests != most[0].digests);
-    let nodes = |first| Vec::from_iter([first].into_iter().chain(most.iter().map(|one| one.node)));
-    others.map(|one| (nodes(one.node), difference(facts, index, one, &most))).collect()
+    let others = replicas.iter().filter(|replica| replica.digests != most[0].digests);
+    let nodes =
+        |first| Vec::from_iter([first].into_iter().chain(most.iter().map(|replica| replica.node)));
+    others.map(|replica| (nodes(replica.node), difference(facts, index, replica, &most))).collect()
 }
 
 /// Returns a sentence such as "n3 has applied the same entries as n1 and n2 (up to index 9), but
 /// holds other data: key k1 has the value 7 on n3, and is missing on n1".
-fn difference(facts: &Facts<'_>, index: u64, one: &Replica<'_>, most: &[&Replica<'_>]) -> String {
-    let (node, other) = (one.node, most[0]);
-    let nodes = listed(most.iter().map(|one| one.node.to_string()));
+fn difference(
+    facts: &Facts<'_>,
+    index: u64,
+    outlier: &Replica<'_>,
+    most: &[&Replica<'_>],
+) -> String {
+    let node = outlier.node;
+    let other = most[0];
+    let nodes = listed(most.iter().map(|replica| replica.node.to_string()));
     let parts =
-        other.digests.iter().filter(|(part, digest)| one.digests.get(*part) != Some(digest));
+        other.digests.iter().filter(|(part, digest)| outlier.digests.get(*part) != Some(digest));
     let parts = listed(parts.map(|(part, _)| part.clone()));
     let same = match facts.has_revisions {
         true => format!("is at revision {index} like {nodes}"),
@@ -131,7 +138,8 @@ fn difference(facts: &Facts<'_>, index: u64, one: &Replica<'_>, most: &[&Replica
     let value = |value: &Option<String>| {
         value.as_ref().map_or("is missing".to_owned(), |value| format!("has the value {value}"))
     };
-    let key = one.differing.iter().find(|(key, value)| other.differing.get(*key) != Some(value));
+    let key =
+        outlier.differing.iter().find(|(key, value)| other.differing.get(*key) != Some(value));
     let Some((key, own)) = key else { return text };
     let others = other.differing.get(key).map_or_else(|| "is unknown".to_owned(), value);
     format!("{text}: key {key} {} on {node}, and {others} on {}", value(own), other.node)

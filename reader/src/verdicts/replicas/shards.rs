@@ -46,14 +46,17 @@ impl ShardComparison {
 
     fn compare_leader(&mut self, node: NodeId, replica: &ReplicaReport) -> Option<String> {
         let ReplicaReport { group, term, .. } = *replica;
-        let leader = replica.leads.then_some(node).or(replica.leader)?;
+        let leader = if replica.leads { node } else { replica.leader? };
         let first = first_value(self.leaders.entry(group).or_default(), term, leader);
-        (first != leader)
-            .then(|| format!("{first} and {leader} both led term {term} of group {group}"))
+        if first == leader {
+            return None;
+        }
+        Some(format!("{first} and {leader} both led term {term} of group {group}"))
     }
 
     fn compare_digest(&mut self, node: NodeId, replica: &ReplicaReport) -> Option<String> {
-        let (ReplicaReport { group, applied, .. }, digest) = (replica, replica.digest?);
+        let ReplicaReport { group, applied, .. } = replica;
+        let digest = replica.digest?;
         let (other, first) =
             first_value(self.digests.entry(*group).or_default(), *applied, (node, digest));
         self.agreements += u64::from(other != node && first == digest && *applied > 0);
@@ -79,8 +82,10 @@ fn first_value<T: Copy>(values: &mut BTreeMap<u64, T>, key: u64, value: T) -> T 
 pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check {
     let check = |verdict, message: String| Check::of(CheckName::Shards, verdict, message);
     let mut comparison = ShardComparison::default();
-    let (mut end, mut has_faults) = (None, false);
-    let (mut while_prepared, mut while_in_transit) = (0_u64, 0_u64);
+    let mut end = None;
+    let mut has_faults = false;
+    let mut while_prepared = 0_u64;
+    let mut while_in_transit = 0_u64;
     for ShardRecord { time, what } in records {
         if let Some(text) = comparison.add(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
@@ -101,7 +106,8 @@ pub(in crate::verdicts) fn shards(records: &[ShardRecord], nodes: u16) -> Check 
     let groups = groups(records);
     let handovers = groups.values().filter(|group| group.handover.is_some()).count() as u64;
     let later_terms = groups.values().map(|group| group.leaders.len().saturating_sub(1) as u64);
-    let (elections, agreements) = (later_terms.sum(), comparison.agreements);
+    let elections = later_terms.sum();
+    let agreements = comparison.agreements;
     let (verdict, message) = match end {
         None => (Verdict::Unknown, "the run ended before the shards were compared".to_owned()),
         Some(Some(what)) => (Verdict::Unknown, format!("{what} within the recovery limit")),

@@ -10,10 +10,10 @@ use workloads::{IsolationResult, LevelVerdict};
 /// violation, and numbers the violation's transactions to match the explanation.
 pub(super) fn add(mut check: Check, judged: &IsolationResult) -> Check {
     for (violation, proof) in check.violations.iter_mut().zip(&judged.proofs) {
-        let dependency = |one: &workloads::Dependency| Dependency {
-            from: one.from,
-            to: one.to,
-            why: one.why.clone(),
+        let dependency = |edge: &workloads::Dependency| Dependency {
+            from: edge.from,
+            to: edge.to,
+            why: edge.why.clone(),
         };
         violation.cycle = proof.cycle.iter().map(dependency).collect();
         for (row, text) in violation.operations.iter_mut().zip(&proof.operations) {
@@ -27,10 +27,10 @@ pub(super) fn add(mut check: Check, judged: &IsolationResult) -> Check {
 pub(super) fn add_table(check: Check, levels: &[LevelVerdict]) -> Check {
     let strongest = levels.iter().find(|found| found.ruling == checker::Verdict::Valid);
     let levels = levels.iter().map(|found| {
-        let ruling = super::ruling(found.ruling);
+        let verdict = super::convert_verdict(found.ruling);
         match &found.reason {
-            Some(reason) => json!({"level": found.level, "verdict": ruling, "reason": reason}),
-            None => json!({"level": found.level, "verdict": ruling}),
+            Some(reason) => json!({"level": found.level, "verdict": verdict, "reason": reason}),
+            None => json!({"level": found.level, "verdict": verdict}),
         }
     });
     let levels: Vec<Value> = levels.collect();
@@ -44,8 +44,12 @@ pub(super) fn add_table(check: Check, levels: &[LevelVerdict]) -> Check {
 /// caller gives no such advice, because it would hide the loss.
 pub(super) fn advise(check: &mut Check, facts: &Facts<'_>) {
     let is_stated = facts.own_clients || facts.history.header.consistency.is_some();
-    let level = check.strongest_level().filter(|_| !is_stated && check.verdict != Verdict::Valid);
-    check.facts.extend(level.map(|level| (Check::ADVISED_LEVEL.to_owned(), json!(level))));
+    if is_stated || check.verdict == Verdict::Valid {
+        return;
+    }
+    let Some(level) = check.strongest_level() else { return };
+    let level = json!(level);
+    check.facts.insert(Check::ADVISED_LEVEL.to_owned(), level);
 }
 
 impl Check {

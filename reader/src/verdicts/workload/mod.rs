@@ -70,7 +70,7 @@ fn judge_with_notation(
 ) -> Result<Judged, DecodeError> {
     let history = facts.history;
     let judged = judge(workload, history, options)?;
-    let notation = match judged.ruling() {
+    let notation = match judged.verdict() {
         Some(checker::Verdict::Valid) if !facts.own_clients => {
             let hidden = workloads::misspelled_mismatches(workload, history, options);
             return Ok(hidden.map_or(judged, Judged::Undecided));
@@ -87,7 +87,7 @@ fn judge_with_notation(
         return Ok(Judged::Undecided(found));
     }
     let certain = notation.remainder.and_then(|rest| judge(workload, &rest, options).ok());
-    let certain = certain.filter(|rest| rest.ruling() == Some(checker::Verdict::Invalid));
+    let certain = certain.filter(|rest| rest.verdict() == Some(checker::Verdict::Invalid));
     Ok(certain.unwrap_or(Judged::Undecided(notation.alternatives)))
 }
 
@@ -128,7 +128,8 @@ fn transactions(
     stopped: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
     let judgement = std::mem::take(&mut verdict.isolation.judgement);
-    let summaries: Vec<_> = judgement.violations.iter().map(|one| verdict.summary(one)).collect();
+    let summaries: Vec<_> =
+        judgement.violations.iter().map(|violation| verdict.summary(violation)).collect();
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
     explain(&mut check, &Recording { summaries: &summaries, ..recording(workload, facts) });
@@ -159,8 +160,8 @@ enum Judged {
 }
 
 impl Judged {
-    /// Returns the ruling, or `None` if it depends on an assumption.
-    fn ruling(&self) -> Option<checker::Verdict> {
+    /// Returns the verdict, or `None` if it depends on an assumption.
+    fn verdict(&self) -> Option<checker::Verdict> {
         match self {
             Self::Decided(judgement, _) => Some(judgement.ruling),
             Self::Isolation(judged) => Some(judged.isolation.judgement.ruling),
@@ -171,10 +172,12 @@ impl Judged {
 
 /// Replaces the checker's generic reason for a stopped search with the caller's reason.
 fn replace_stop_reason(judgement: &mut CheckResult, stopped: &dyn Fn() -> String) {
-    for one in judgement.unknown.iter_mut().filter(|one| one.halt == Some(Halt::Stopped)) {
+    for unknown in
+        judgement.unknown.iter_mut().filter(|unknown| unknown.halt == Some(Halt::Stopped))
+    {
         let why = stopped();
-        judgement.message = judgement.message.replace(&one.reason, &why);
-        one.reason = why;
+        judgement.message = judgement.message.replace(&unknown.reason, &why);
+        unknown.reason = why;
     }
 }
 
@@ -213,9 +216,9 @@ fn render(
 ) -> (Check, Vec<checker::Order>) {
     let orders = std::mem::take(&mut judgement.orders);
     replace_stop_reason(&mut judgement, stopped);
-    let ruling = ruling(judgement.ruling);
+    let verdict = convert_verdict(judgement.ruling);
     let hints = hints(&judgement, workload);
-    let mut check = Check::new(workload.check(), ruling, judgement.message)
+    let mut check = Check::new(workload.check(), verdict, judgement.message)
         .fact("algorithms", algorithms(&judgement.algorithms))
         .fact("keys", judgement.partitions as u64)
         .fact("keys_valid", judgement.valid as u64);
@@ -237,21 +240,21 @@ fn render(
     check.unknown = judgement
         .unknown
         .into_iter()
-        .map(|one| UnknownKey {
-            key: one.key,
-            reason: match one.declined {
-                Some(why) => format!("{} (no faster algorithm: {why})", one.reason),
-                None => one.reason,
+        .map(|unknown| UnknownKey {
+            key: unknown.key,
+            reason: match unknown.declined {
+                Some(why) => format!("{} (no faster algorithm: {why})", unknown.reason),
+                None => unknown.reason,
             },
-            explored: one.explored,
-            reached: one.reached,
+            explored: unknown.explored,
+            reached: unknown.reached,
         })
         .collect();
     (check, orders)
 }
 
-fn ruling(ruling: checker::Verdict) -> Verdict {
-    match ruling {
+fn convert_verdict(verdict: checker::Verdict) -> Verdict {
+    match verdict {
         checker::Verdict::Valid => Verdict::Valid,
         checker::Verdict::Invalid => Verdict::Invalid,
         checker::Verdict::Unknown => Verdict::Unknown,
@@ -260,7 +263,7 @@ fn ruling(ruling: checker::Verdict) -> Verdict {
 
 /// Returns hints on how to decide the keys that are still undecided.
 fn hints(judgement: &CheckResult, workload: &dyn Workload) -> Vec<String> {
-    let ended_by = |halt| judgement.unknown.iter().any(|one| one.halt == Some(halt));
+    let ended_by = |halt| judgement.unknown.iter().any(|unknown| unknown.halt == Some(halt));
     let mut hints = Vec::new();
     if ended_by(Halt::Stopped) {
         hints.push("search longer on the same history: `harness check … --budget 10m`".to_owned());

@@ -45,7 +45,8 @@ fn describe(workload: &dyn Workload, operation: &Operation) -> Option<String> {
     let answer = workloads::wrong_answer(error.as_deref()?)?;
     let node = operation.node.map_or("a node".to_owned(), |node| node.to_string());
     let key = operation.key.as_ref().map_or(String::new(), |key| format!(" on key {key}"));
-    let (text, at) = (workload.describe(operation), operation.invoked.as_seconds());
+    let text = workload.describe(operation);
+    let at = operation.invoked.as_seconds();
     let process = operation.process;
     Some(format!("{node} gave a wrong answer to {text}{key} ({process}, {at:.1} s): {answer}"))
 }

@@ -53,7 +53,7 @@ pub(crate) fn edn(history: &History, only: Option<&str>) -> Result<EdnExport, Fa
 impl<'a> Layout<'a> {
     fn new(history: &'a History, only: Option<&'a str>) -> Result<Self, Failure> {
         let mut keys: BTreeSet<_> =
-            history.operations.iter().map(|one| one.key.as_deref()).collect();
+            history.operations.iter().map(|operation| operation.key.as_deref()).collect();
         let mut events = history.events();
         if let Some(key) = only {
             if !keys.contains(&only) {
@@ -65,7 +65,7 @@ impl<'a> Layout<'a> {
         }
         let mut invents_order = false;
         if history.order == Order::Time {
-            for simultaneous in events.chunk_by_mut(|one, next| one.time == next.time) {
+            for simultaneous in events.chunk_by_mut(|event, next| event.time == next.time) {
                 invocations_first(simultaneous);
                 invents_order |= orders_processes(simultaneous);
             }
@@ -115,7 +115,7 @@ impl<'a> Layout<'a> {
         // The fast reader for transactions knows only the lines and their values, and is used unless `by-time` is set.
         let needs_more = self.invents_order
             || history.lists_only_completions()
-            || self.events.iter().any(|one| self.marks(one).is_some());
+            || self.events.iter().any(|event| self.marks(event).is_some());
         let by_time = history.order == Order::Time && (needs_more || !self.has_transactions);
         let flags = [
             ("by-time", by_time),
@@ -135,8 +135,10 @@ impl<'a> Layout<'a> {
     /// Returns the third element of each read that a transaction invokes, such as `"final"`, and null for its other
     /// steps. Returns `None` if no read is marked. Elle would take a mark within the value for a result.
     fn marks(&self, event: &Event) -> Option<Vec<Value>> {
-        let may_have = self.has_transactions && self.history.order == Order::Time;
-        let steps = event.value.as_array().filter(|_| may_have && event.kind != Kind::Ok)?;
+        if !self.has_transactions || self.history.order != Order::Time || event.kind == Kind::Ok {
+            return None;
+        }
+        let steps = event.value.as_array()?;
         let mark = |step: &Value| if is_marked(step) { step[2].clone() } else { Value::Null };
         steps.iter().any(is_marked).then(|| steps.iter().map(mark).collect())
     }
@@ -175,11 +177,20 @@ impl<'a> Layout<'a> {
             Some(key) => text += &format!(", :key {key}"),
             None => {}
         }
-        text.extend(marks.map(|marks| format!(", :marks {}", value(&marks.into()))));
-        text.extend(is_final.then_some(", :final? true"));
-        text.extend(event.node.map(|node| format!(", :node \"{node}\"")));
-        text.extend(event.error.as_ref().map(|error| format!(", :error {}", keyword(error))));
-        let (time, f) = (event.time.0, keyword(f));
+        if let Some(marks) = marks {
+            text += &format!(", :marks {}", value(&marks.into()));
+        }
+        if is_final {
+            text += ", :final? true";
+        }
+        if let Some(node) = event.node {
+            text += &format!(", :node \"{node}\"");
+        }
+        if let Some(error) = &event.error {
+            text += &format!(", :error {}", keyword(error));
+        }
+        let time = event.time.0;
+        let f = keyword(f);
         format!(":time {time}, :type :{kind}, :process {process}, :f {f}, :value {text}")
     }
 }

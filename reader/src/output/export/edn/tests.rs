@@ -136,7 +136,8 @@ fn history(
     for (number, operation) in operations.iter().enumerate() {
         let words: Vec<&str> = operation.split_whitespace().collect();
         let is_last = number + 1 == operations.len();
-        let completion = match last_answer.filter(|_| is_last).unwrap_or(words[3]) {
+        let answer = if is_last { last_answer.unwrap_or(words[3]) } else { words[3] };
+        let completion = match answer {
             "!" => ("fail", words[2]),
             "=" => ("ok", words[2]),
             answer => ("ok", answer),

@@ -5,7 +5,8 @@ use history::{Event, Kind};
 
 /// Returns a sentence for each thing that the format cannot say.
 pub(super) fn warnings(layout: &Layout<'_>) -> Vec<String> {
-    let (history, header) = (layout.history, &layout.history.header);
+    let history = layout.history;
+    let header = &layout.history.header;
     let mut warnings = Vec::new();
     if layout.invents_order {
         warnings.push(

@@ -75,7 +75,12 @@ pub(super) fn nanos(micros: u64) -> Nanos {
 pub(crate) fn events(inputs: &Inputs, page: &Page) -> Vec<RunEvent> {
     let mut events: Vec<RunEvent> = page.faults.iter().flat_map(of_fault).collect();
     events.extend(roles(page));
-    events.extend(inputs.observations.iter().filter_map(|one| of_observation(one.time, &one.what)));
+    events.extend(
+        inputs
+            .observations
+            .iter()
+            .filter_map(|observation| of_observation(observation.time, &observation.what)),
+    );
     events.extend(statements(inputs).iter().filter_map(of_statement));
     events.extend(page.violations.first().into_iter().flat_map(of_proof));
     if let Some(scene) = inputs.scene() {
@@ -91,8 +96,8 @@ pub(super) fn fault_text(fault: &FaultBand) -> String {
 }
 
 fn of_fault(fault: &FaultBand) -> impl Iterator<Item = RunEvent> {
-    let (text, effect) =
-        (fault_text(fault), if fault.effective == Some(false) { " (no effect)" } else { "" });
+    let text = fault_text(fault);
+    let effect = if fault.effective == Some(false) { " (no effect)" } else { "" };
     let start = RunEvent::new(nanos(fault.start), None, EventKind::Fault, &(text.clone() + effect));
     let end = fault.end.map(|end| RunEvent::new(nanos(end), None, EventKind::Heal, &text));
     std::iter::once(start).chain(end)
@@ -100,14 +105,14 @@ fn of_fault(fault: &FaultBand) -> impl Iterator<Item = RunEvent> {
 
 fn roles(page: &Page) -> impl Iterator<Item = RunEvent> {
     page.nodes.iter().flat_map(|lane| {
-        lane.stretches.iter().filter(|one| one.role != RoleInterval::DOWN).map(|one| {
-            let text = match (one.role.as_str(), one.term) {
+        lane.stretches.iter().filter(|stretch| stretch.role != RoleInterval::DOWN).map(|stretch| {
+            let text = match (stretch.role.as_str(), stretch.term) {
                 (RoleInterval::SILENT, _) => "does not answer the harness".to_owned(),
                 (role, 0) => format!("seen as {role}"),
                 (role, term) => format!("seen as {role} in term {term}"),
             };
-            let kind = if one.is_leader() { EventKind::Leader } else { EventKind::Role };
-            RunEvent::new(nanos(one.start), Some(lane.node), kind, &text)
+            let kind = if stretch.is_leader() { EventKind::Leader } else { EventKind::Role };
+            RunEvent::new(nanos(stretch.start), Some(lane.node), kind, &text)
         })
     })
 }
@@ -144,10 +149,12 @@ fn statements(inputs: &Inputs) -> Vec<Statement> {
 fn of_statement(statement: &Statement) -> Option<RunEvent> {
     let source = &statement.source;
     let (kind, text) = match &statement.what {
-        Stated::Assertion(one) => {
-            let (kind, message, holds) = (one.kind.name(), &one.message, one.holds?);
-            let text = format!("{source}: {kind} “{message}” is {holds} {}", one.details);
-            (if one.is_broken() { EventKind::Proof } else { EventKind::Assertion }, text)
+        Stated::Assertion(assertion) => {
+            let kind = assertion.kind.name();
+            let message = &assertion.message;
+            let holds = assertion.holds?;
+            let text = format!("{source}: {kind} “{message}” is {holds} {}", assertion.details);
+            (if assertion.is_broken() { EventKind::Proof } else { EventKind::Assertion }, text)
         }
         Stated::Program(run) => {
             let has_failed = matches!(run.ending, Ending::Failed { .. }) && run.role.checks();
@@ -163,16 +170,19 @@ fn of_statement(statement: &Statement) -> Option<RunEvent> {
 }
 
 fn of_proof(violation: &ViolationPanel) -> impl Iterator<Item = RunEvent> {
-    violation.operations.iter().flat_map(|one| {
-        let name = format!("#{} {}", one.index, one.process);
-        let event =
-            |time, text: String| RunEvent::new(nanos(time), one.node, EventKind::Proof, &text);
-        let start = match one.end {
-            Some(_) => format!("{name} sends its request"),
-            None => format!("{name} sends {}; the outcome is unknown", one.text),
+    violation.operations.iter().flat_map(|operation| {
+        let name = format!("#{} {}", operation.index, operation.process);
+        let event = |time, text: String| {
+            RunEvent::new(nanos(time), operation.node, EventKind::Proof, &text)
         };
-        let end = one.end.map(|end| event(end, format!("{name} {}: {}", one.outcome, one.text)));
-        std::iter::once(event(one.start, start)).chain(end)
+        let start = match operation.end {
+            Some(_) => format!("{name} sends its request"),
+            None => format!("{name} sends {}; the outcome is unknown", operation.text),
+        };
+        let end = operation
+            .end
+            .map(|end| event(end, format!("{name} {}: {}", operation.outcome, operation.text)));
+        std::iter::once(event(operation.start, start)).chain(end)
     })
 }
 
@@ -191,16 +201,13 @@ pub(crate) fn of_operation(history: &History, operation: &Operation) -> RunEvent
         Outcome::Fail { error, .. } => ("fail", error),
         Outcome::Info { error, .. } => ("info", error),
     };
-    let (time, what) = (last_time(operation), describe(history, operation));
+    let time = last_time(operation);
+    let what = describe(history, operation);
     let error = error.as_deref().filter(|error| !what.ends_with(error));
-    let text = format!(
-        "#{} {} {outcome}: {}{} ({}{})",
-        operation.index,
-        operation.process,
-        operation.key.as_ref().map_or_else(String::new, |key| format!("{key} ")),
-        what,
-        error.map_or_else(String::new, |error| format!("{error}, ")),
-        duration(time.0.saturating_sub(operation.invoked.0)),
-    );
+    let error = error.map_or_else(String::new, |error| format!("{error}, "));
+    let key = operation.key.as_ref().map_or_else(String::new, |key| format!("{key} "));
+    let took = duration(time.0.saturating_sub(operation.invoked.0));
+    let Operation { index, process, .. } = operation;
+    let text = format!("#{index} {process} {outcome}: {key}{what} ({error}{took})");
     RunEvent::new(time, operation.node, EventKind::Operation, &text)
 }

@@ -75,10 +75,8 @@ pub(super) struct LogRow {
 
 impl LogRow {
     fn of_line(source: &str, line: &ShapedLine) -> Self {
-        let (time, text) = (
-            line.line.time.unwrap_or_default(),
-            without_timestamp(&shown(&line.line, LINE_LIMIT_BYTES)),
-        );
+        let time = line.line.time.unwrap_or_default();
+        let text = without_timestamp(&shown(&line.line, LINE_LIMIT_BYTES));
         Self {
             time,
             source: source.to_owned(),
@@ -129,12 +127,14 @@ impl Excerpt {
                 Ok(scan) if scan.stamped_lines == 0 && scan.unstamped.is_empty() => {}
                 Ok(scan) => {
                     let mut budget = WINDOW_BYTES / logs.len();
-                    let last = scan.unstamped.iter().rev().map(|one| shown(one, LINE_LIMIT_BYTES));
+                    let last =
+                        scan.unstamped.iter().rev().map(|line| shown(line, LINE_LIMIT_BYTES));
                     let mut unstamped: Vec<_> =
                         last.take_while(|text| spend(&mut budget, text)).collect();
                     unstamped.reverse();
                     let LogScan { stamped_lines, window_lines, .. } = scan;
-                    let (name, path) = (log.name.clone(), path.to_string());
+                    let name = log.name.clone();
+                    let path = path.to_string();
                     self.logs.push(LogSummary {
                         name,
                         path,
@@ -183,7 +183,8 @@ fn choose<'a>(
 }
 
 fn sample(scans: &[(String, LogScan)]) -> Vec<LogRow> {
-    let (mut rows, mut budget) = (Vec::new(), SAMPLE_BYTES);
+    let mut rows = Vec::new();
+    let mut budget = SAMPLE_BYTES;
     for (done, (name, scan)) in scans.iter().enumerate() {
         // In the order of reversed bits, every prefix is spread over the whole log.
         let mut lines: Vec<_> = scan.sample().into_iter().enumerate().collect();
@@ -211,6 +212,18 @@ fn start_ups(observations: &[Observation]) -> Vec<(String, RangeInclusive<Nanos>
     start_ups
 }
 
+/// The order in which lines are unfolded, smallest first. Fields are compared from top to bottom.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UnfoldingRank {
+    is_early: bool,
+    is_unmarked: bool,
+    is_late: bool,
+    is_of_other_node: bool,
+    count_in_run: u64,
+    time: Reverse<Nanos>,
+    position: usize,
+}
+
 /// Returns the lines of all logs in the window. Marked lines are unfolded first, then those of the nodes concerned,
 /// and among equals the rarest.
 fn window_lines(
@@ -222,24 +235,33 @@ fn window_lines(
     let are_counts_exact = scans.iter().all(|(_, scan)| !scan.has_uncounted_shapes);
     let mut counts = scans.iter().flat_map(|(_, scan)| scan.shapes.values());
     let has_earlier_lines = counts.any(|count| count.before_window > 0);
-    let (mut rows, mut ranks, mut budget) = (Vec::new(), Vec::new(), WINDOW_BYTES);
+    let mut rows = Vec::new();
+    let mut ranks = Vec::new();
+    let mut budget = WINDOW_BYTES;
     for (done, (name, scan)) in scans.iter().enumerate() {
         let is_concerned =
             scene.nodes.is_empty() || scene.nodes.iter().any(|node| node.to_string() == *name);
         // Each shape offers its first line, and then those nearest to the failure.
-        let (mut lines, mut ends) = (scan.window(), BTreeMap::new());
+        let mut lines = scan.window();
+        let mut ends = BTreeMap::new();
         for ShapedLine { line, shape } in &lines {
             let (_, last) = ends.entry(*shape).or_insert((line.number, line.number));
-            *last = if line.time <= Some(scene.until) { line.number } else { *last };
+            if line.time <= Some(scene.until) {
+                *last = line.number;
+            }
         }
         let distance = |time: Option<Nanos>| time.unwrap_or_default().0.abs_diff(scene.to.0);
-        let is_end =
-            |one: &ShapedLine| <[u64; 2]>::from(ends[&one.shape]).contains(&one.line.number);
-        lines.sort_by_key(|one| (!is_end(one), distance(one.line.time)));
-        for (one, mut row) in choose(name, lines, &mut budget, scans.len() - done) {
-            let count = |scan: &LogScan| scan.shapes.get(&one.shape).copied().unwrap_or_default();
+        let is_end = |shaped: &ShapedLine| {
+            let (first, last) = ends[&shaped.shape];
+            shaped.line.number == first || shaped.line.number == last
+        };
+        lines.sort_by_key(|shaped| (!is_end(shaped), distance(shaped.line.time)));
+        for (shaped, mut row) in choose(name, lines, &mut budget, scans.len() - done) {
+            let count =
+                |scan: &LogScan| scan.shapes.get(&shaped.shape).copied().unwrap_or_default();
             let all: Vec<ShapeCount> = scans.iter().map(|(_, scan)| count(scan)).collect();
-            if one.shape != BINARY && (count(scan).in_window <= ROUTINE_COUNT || is_end(one)) {
+            if shaped.shape != BINARY && (count(scan).in_window <= ROUTINE_COUNT || is_end(shaped))
+            {
                 let is_unusual = if error_message(&row.text).is_some() {
                     all.iter().all(|count| count.before_window == 0)
                 } else {
@@ -251,24 +273,22 @@ fn window_lines(
                 };
                 // The errors of clients only echo the faults.
                 row.is_marked = are_counts_exact && is_unusual && name != "clients";
-                let in_run: u64 = all.iter().map(|count| count.in_run).sum();
-                let is_late = row.time > scene.until;
-                ranks.push((
-                    row.time < opening,
-                    !row.is_marked,
-                    is_late,
-                    !is_concerned,
-                    in_run,
-                    Reverse(row.time),
-                    rows.len(),
-                ));
+                ranks.push(UnfoldingRank {
+                    is_early: row.time < opening,
+                    is_unmarked: !row.is_marked,
+                    is_late: row.time > scene.until,
+                    is_of_other_node: !is_concerned,
+                    count_in_run: all.iter().map(|count| count.in_run).sum(),
+                    time: Reverse(row.time),
+                    position: rows.len(),
+                });
             }
             rows.push(row);
         }
     }
     ranks.sort_unstable();
-    for (.., position) in ranks.into_iter().take(OPEN_LINES) {
-        rows[position].is_folded = false;
+    for rank in ranks.into_iter().take(OPEN_LINES) {
+        rows[rank.position].is_folded = false;
     }
     rows
 }
@@ -287,10 +307,9 @@ fn window_events(events: Vec<RunEvent>, window: &RangeInclusive<Nanos>) -> Vec<L
 /// Explains the numbers of the nodes that were replaced before `end`, if the system logs such numbers.
 fn legend(inputs: &Inputs, end: Nanos) -> Option<String> {
     let id = built_in::find(&inputs.plan.as_ref()?.system)?.logged_id?;
-    let last = inputs
-        .receipts
-        .iter()
-        .rfind(|one| one.injected <= end && registry::needs(&one.fault, Capability::Membership))?;
+    let last = inputs.receipts.iter().rfind(|receipt| {
+        receipt.injected <= end && registry::needs(&receipt.fault, Capability::Membership)
+    })?;
     let node = *last.nodes.first()?;
     let [first, second] = [1, 2].map(|life| id(Member { node, life }));
     Some(format!(
@@ -307,7 +326,7 @@ fn situation(page: &Page, time: Nanos) -> Vec<String> {
         format!("{} since {} s", fault_text(fault), super::seconds(nanos(fault.start)))
     });
     let leaders = page.nodes.iter().filter_map(|lane| {
-        let last = lane.stretches.iter().rfind(|one| nanos(one.start) < time)?;
+        let last = lane.stretches.iter().rfind(|stretch| nanos(stretch.start) < time)?;
         let term = if last.term == 0 { String::new() } else { format!(" in term {}", last.term) };
         last.is_leader().then(|| format!("{} seen as leader{term}", lane.node))
     });

@@ -18,8 +18,8 @@ const IN_LINK: &AsciiSet = &CONTROLS.add(b'#').add(b'?').add(b'%');
 impl Excerpt {
     /// Renders the lines around the failure, and those that have no time. Empty if there are neither.
     pub(in crate::output::report) fn section(&self) -> Markup {
-        let scene =
-            self.scene.as_ref().filter(|_| self.logs.iter().any(|log| log.stamped_lines > 0));
+        let has_stamps = self.logs.iter().any(|log| log.stamped_lines > 0);
+        let scene = if has_stamps { self.scene.as_ref() } else { None };
         let unstamped: Vec<_> = self.logs.iter().filter(|log| !log.unstamped.is_empty()).collect();
         html! {
             @if scene.is_some() || !unstamped.is_empty() || !self.problems.is_empty() {

@@ -30,5 +30,6 @@ pub(crate) fn window(scene: &Scene) -> RangeInclusive<Nanos> {
 
 /// Formats a time in seconds, without the unit.
 pub(crate) fn seconds(time: Nanos) -> String {
-    format!("{}.{:03}", time.0 / 1_000_000_000, time.0 / 1_000_000 % 1_000)
+    let millis = time.0 / 1_000_000;
+    format!("{}.{:03}", millis / 1_000, millis % 1_000)
 }

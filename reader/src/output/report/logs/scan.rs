@@ -85,7 +85,8 @@ impl LogScan {
         count.before_window +=
             u64::from(scene.is_some_and(|scene| time < *super::window(scene).start()));
         if let Some(scene) = scene.filter(|scene| super::window(scene).contains(&time)) {
-            (count.in_window, self.window_lines) = (count.in_window + 1, self.window_lines + 1);
+            count.in_window += 1;
+            self.window_lines += 1;
             if count.in_window <= KEPT_PER_SHAPE && self.window_firsts.len() < KEPT_LINES {
                 self.window_firsts.push(kept());
             }
@@ -122,6 +123,6 @@ fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, limit: usize) {
 }
 
 fn in_order<'a>(lines: impl Iterator<Item = &'a ShapedLine>) -> Vec<&'a ShapedLine> {
-    let numbered: BTreeMap<u64, _> = lines.map(|one| (one.line.number, one)).collect();
+    let numbered: BTreeMap<u64, _> = lines.map(|shaped| (shaped.line.number, shaped)).collect();
     numbered.into_values().collect()
 }

@@ -23,7 +23,8 @@ pub(crate) fn write_log(
     node: &str,
     lines: impl IntoIterator<Item = (u64, String)>,
 ) {
-    let (mut log, mut index) = (String::new(), "{\"times\":1}\n".to_owned());
+    let mut log = String::new();
+    let mut index = "{\"times\":1}\n".to_owned();
     for (ms, line) in lines {
         log += &(line + "\n");
         index += &format!("[{},{}]\n", ms * 1_000_000, log.len());

@@ -46,9 +46,13 @@ pub(crate) fn without_timestamp(text: &str) -> String {
 pub(crate) fn shape(line: &[u8]) -> u64 {
     // This is FNV-1a. Every line of every log passes here, so the loop calls nothing for a byte.
     const PRIME: u64 = 0x100_0000_01b3;
-    let (mut shape, mut words): (u64, usize) = (0xcbf2_9ce4_8422_2325, 0);
-    let (mut word, mut has_digit, mut is_colour) = (0_u64, false, false);
-    let (mut at, length) = (0, line.len());
+    let mut shape: u64 = 0xcbf2_9ce4_8422_2325;
+    let mut words: usize = 0;
+    let mut word = 0_u64;
+    let mut has_digit = false;
+    let mut is_colour = false;
+    let mut at = 0;
+    let length = line.len();
     while at <= length && words < SHAPE_WORDS {
         match if at < length { line[at] } else { b' ' } {
             0..=8 | 14..=26 | 0xf8.. => return BINARY,
@@ -60,9 +64,11 @@ pub(crate) fn shape(line: &[u8]) -> u64 {
             }
             _ => {
                 if word != 0 && !has_digit {
-                    (shape, words) = ((shape ^ word).wrapping_mul(PRIME), words + 1);
+                    shape = (shape ^ word).wrapping_mul(PRIME);
+                    words += 1;
                 }
-                (word, has_digit) = (0, false);
+                word = 0;
+                has_digit = false;
             }
         }
         at += 1;

@@ -25,7 +25,7 @@ pub(super) fn distance(anchors: &[u64], time: u64) -> u64 {
 /// Shortens what a message says. The values of the proof stay.
 pub(super) fn shorten(content: &mut Content, proof: &[String]) {
     let followed: Vec<String> =
-        proof.iter().filter(|one| content.values.contains(one)).cloned().collect();
+        proof.iter().filter(|value| content.values.contains(value)).cloned().collect();
     content.values.retain(|value| !followed.contains(value));
     content.values.drain(..content.values.len().saturating_sub(VALUES));
     content.text = shorten_text(&content.text, followed.first());
@@ -35,8 +35,9 @@ pub(super) fn shorten(content: &mut Content, proof: &[String]) {
 
 /// Keeps the beginning of a long text, and the place at which it has `value`.
 fn shorten_text(text: &str, value: Option<&String>) -> String {
-    let found = records::messages::numbers(text).filter(|one| Some(*one) == value.map(|v| &**v));
-    let place = found.last().map(|one| one.as_ptr().addr() - text.as_ptr().addr());
+    let found =
+        records::messages::numbers(text).filter(|number| Some(*number) == value.map(|v| &**v));
+    let place = found.last().map(|number| number.as_ptr().addr() - text.as_ptr().addr());
     match place.filter(|place| *place > TEXT_CHARACTERS - 20) {
         Some(place) => {
             let start = (0..=place - 30).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
@@ -88,7 +89,8 @@ pub(super) fn choose(messages: Vec<Message>, proof: &[String], anchors: &[u64]) 
         order.push((rank, at));
     }
     order.sort_unstable();
-    let (mut is_kept, mut bytes) = (vec![false; messages.len()], 0);
+    let mut is_kept = vec![false; messages.len()];
+    let mut bytes = 0;
     for (_, at) in order {
         bytes += serde_json::to_string(&messages[at]).map_or(0, |line| line.len());
         if bytes > BUDGET_BYTES {
@@ -96,7 +98,8 @@ pub(super) fn choose(messages: Vec<Message>, proof: &[String], anchors: &[u64]) 
         }
         is_kept[at] = true;
     }
-    let (mut kept, mut skipped) = (Vec::new(), 0);
+    let mut kept = Vec::new();
+    let mut skipped = 0;
     for (message, is_kept) in messages.into_iter().zip(is_kept) {
         skipped += message.skipped;
         if is_kept {

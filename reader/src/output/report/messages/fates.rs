@@ -10,7 +10,7 @@ use std::collections::HashMap;
 
 /// A message whose content is not decoded yet. Times are on the run's clock.
 #[derive(Clone, Debug)]
-pub(super) struct Sent {
+pub(super) struct SentMessage {
     pub(super) time: u64,
     pub(super) from: u16,
     pub(super) id: MessageId,
@@ -23,7 +23,7 @@ pub(super) struct Sent {
 /// The records of all nodes.
 #[derive(Debug, Default)]
 pub(super) struct Records {
-    sent: Vec<Sent>,
+    sent: Vec<SentMessage>,
     ends: HashMap<MessageId, Vec<(Fate, u64)>>,
 }
 
@@ -34,7 +34,7 @@ impl Records {
             Step::Dropped => Fate::Dropped,
             Step::Sent => {
                 let content = content.to_vec();
-                return self.sent.push(Sent {
+                return self.sent.push(SentMessage {
                     time,
                     from,
                     id,
@@ -48,11 +48,15 @@ impl Records {
     }
 
     /// Returns the messages with their ends, in the order in which they were sent.
-    pub(super) fn pair(self) -> Vec<Sent> {
+    pub(super) fn pair(self) -> Vec<SentMessage> {
         let Self { mut sent, ends } = self;
-        sent.sort_by_key(|one| one.time);
+        sent.sort_by_key(|message| message.time);
         let mut equals: HashMap<MessageId, Vec<usize>> = HashMap::new();
-        sent.iter().enumerate().for_each(|(at, one)| equals.entry(one.id).or_default().push(at));
+        for (at, message) in sent.iter().enumerate() {
+            equals.entry(message.id).or_default().push(at);
+        }
+        // Equal messages cannot be told apart. Ends are paired once with the earliest messages and once with the
+        // latest, and a message is unsure if the two pairings differ.
         for (id, mut ends) in ends {
             let Some(equal) = equals.get(&id) else { continue };
             ends.sort_by_key(|(_, time)| *time);
@@ -65,9 +69,9 @@ impl Records {
                 }
             }
             for (at, earliest) in equal.iter().zip(earliest).rev() {
-                let one = &mut sent[*at];
-                one.end = ends.pop_if(|(_, time)| one.time <= *time);
-                one.is_unsure = one.end != earliest;
+                let message = &mut sent[*at];
+                message.end = ends.pop_if(|(_, time)| message.time <= *time);
+                message.is_unsure = message.end != earliest;
             }
         }
         sent

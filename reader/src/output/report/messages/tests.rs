@@ -24,7 +24,8 @@ fn describe(bytes: &[u8]) -> Content {
 fn window(steps: &[(u64, Step, u16, &str)], gaps: &[(u16, u64, u64)]) -> (Window, Vec<Message>) {
     let mut records = Records::default();
     for &(time, step, to, text) in steps {
-        let (id, content) = (MessageId::new(to, text.as_bytes()), text.as_bytes());
+        let id = MessageId::new(to, text.as_bytes());
+        let content = text.as_bytes();
         records.add(Record { step, from: 3 - to, id, time: time * MS, content });
     }
     let receipt = json!({
@@ -63,7 +64,9 @@ fn messages_get_only_the_fates_that_were_observed() {
     let (window, messages) = window(&steps, &[(2, 500 * MS, 700 * MS)]);
     let fates: Vec<_> = messages
         .iter()
-        .map(|one| (one.fate, one.ended.0 / MS, one.held.is_some(), one.is_unsure))
+        .map(|message| {
+            (message.fate, message.ended.0 / MS, message.held.is_some(), message.is_unsure)
+        })
         .collect();
     let expected = [
         (Delivered, 11, false, false),
@@ -87,7 +90,7 @@ fn many_messages_are_cut_to_those_with_the_value_and_those_near_the_failure() {
     let (window, messages) = window(&steps, &[]);
     assert!(messages.len() < 6_000 && messages[0].content.text.ends_with("1  69 end"));
     assert!(messages[0].content.text.len() < 160 && messages[1].sent.0 > 14_000 * MS);
-    let counted: u64 = messages.iter().map(|one| 1 + one.skipped).sum();
+    let counted: u64 = messages.iter().map(|message| 1 + message.skipped).sum();
     assert_eq!((counted, window.total), (20_001, 20_001));
 }
 

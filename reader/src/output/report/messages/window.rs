@@ -1,7 +1,7 @@
 //! Cuts the rings of all nodes down to the messages around the first failure.
 
 use super::choice;
-use super::fates::{Records, Sent};
+use super::fates::{Records, SentMessage};
 use crate::output::terminal::status::thousands;
 use crate::verdicts::explanation::Scene;
 use crate::verdicts::{VerdictDocument, Violation};
@@ -13,8 +13,10 @@ use records::{ResultsError, RunFolder, write_text};
 use serde_json::json;
 
 const MILLISECOND: u64 = 1_000_000;
-/// How much earlier than the scene the window begins, and how much later it ends.
-const MARGINS: (u64, u64) = (500 * MILLISECOND, 100 * MILLISECOND);
+/// How much earlier than the scene the window begins.
+const MARGIN_BEFORE: u64 = 500 * MILLISECOND;
+/// How much later than the scene the window ends.
+const MARGIN_AFTER: u64 = 100 * MILLISECOND;
 /// How much of a stall is enough to show which messages repeat.
 const LONGEST_STALL: u64 = 5_000 * MILLISECOND;
 /// How long before and after the window records are read, to pair messages that were long on their way.
@@ -59,7 +61,8 @@ pub fn write_window(
     focus: &Focus,
 ) -> Result<(), ResultsError> {
     let searched = focus.from.saturating_sub(SEARCH)..=focus.to() + SEARCH;
-    let (mut records, mut gaps) = (Records::default(), Vec::new());
+    let mut records = Records::default();
+    let mut gaps = Vec::new();
     let since_start = |time: u64| time.saturating_sub(recording.origin);
     for node in 1..=recording.nodes {
         let missing = ring::read(&folder.node_ring(NodeId(node)), |record| {
@@ -74,50 +77,65 @@ pub fn write_window(
     }
     let end = recording.now.0.min(*searched.end());
     let (window, messages) = cut(records, &gaps, end, recording, focus);
-    let lines = [json!(window)].into_iter().chain(messages.iter().map(|one| json!(one)));
+    let lines = [json!(window)].into_iter().chain(messages.iter().map(|message| json!(message)));
     write_text(&folder.messages(), &lines.map(|line| line.to_string() + "\n").collect::<String>())
 }
 
 impl Focus {
     pub fn new(verdict: &VerdictDocument, scene: &Scene, receipts: Vec<Receipt>) -> Self {
         let violation = verdict.violations().next();
-        let operations = violation.iter().flat_map(|one| &one.operations);
-        let times = operations.flat_map(|one| [Some(one.invoked), one.completed]).flatten();
-        let mut anchors: Vec<u64> = times.chain([scene.to]).map(|time| time.0).collect();
-        let from = anchors.iter().fold(scene.from.0, |a, b| a.min(*b)).saturating_sub(MARGINS.0);
-        let faults = receipts.iter().flat_map(|one| [one.in_effect, one.healed]).flatten();
-        anchors.extend(faults.map(|time| time.0).filter(|time| (from..scene.to.0).contains(time)));
+        let failure = scene.to.0;
+        let mut anchors = vec![failure];
+        for row in violation.iter().flat_map(|violation| &violation.operations) {
+            anchors.push(row.invoked.0);
+            anchors.extend(row.completed.map(|time| time.0));
+        }
+        let earliest = anchors.iter().copied().fold(scene.from.0, u64::min);
+        let from = earliest.saturating_sub(MARGIN_BEFORE);
+        for receipt in &receipts {
+            for Nanos(time) in [receipt.in_effect, receipt.healed].into_iter().flatten() {
+                if (from..failure).contains(&time) {
+                    anchors.push(time);
+                }
+            }
+        }
         anchors.sort_unstable();
         let values = violation.map(proof_values).unwrap_or_default();
-        let stall = (scene.until.0 - scene.to.0).min(LONGEST_STALL);
-        Self { from, failure: scene.to.0, stall, anchors, values, receipts }
+        let stall = (scene.until.0 - failure).min(LONGEST_STALL);
+        Self { from, failure, stall, anchors, values, receipts }
     }
 
     fn to(&self) -> u64 {
-        self.failure + self.stall + MARGINS.1
+        self.failure + self.stall + MARGIN_AFTER
     }
 
     /// Returns the class of the fault that held the link of a message when it was sent.
-    fn holder(&self, sent: &Sent) -> Option<String> {
+    fn holder(&self, sent: &SentMessage) -> Option<String> {
         let has_waited = sent.end.is_none_or(|(_, time)| time >= sent.time + SHORTEST_HOLD);
-        let holds = |one: &&Receipt| {
-            one.in_effect.is_some_and(|start| start.0 <= sent.time)
-                && one.healed.is_none_or(|end| sent.time < end.0)
-                && one.cut.iter().any(|link| (link.from.0, link.to.0) == (sent.from, sent.id.to))
+        if !has_waited {
+            return None;
+        }
+        let holds = |receipt: &&Receipt| {
+            receipt.in_effect.is_some_and(|start| start.0 <= sent.time)
+                && receipt.healed.is_none_or(|end| sent.time < end.0)
+                && receipt
+                    .cut
+                    .iter()
+                    .any(|link| (link.from.0, link.to.0) == (sent.from, sent.id.to))
         };
-        self.receipts.iter().find(holds).filter(|_| has_waited).map(|one| one.fault.clone())
+        self.receipts.iter().find(holds).map(|receipt| receipt.fault.clone())
     }
 }
 
 /// Returns the values that the explanation names and the operations have, or else those of the first operations.
 fn proof_values(violation: &Violation) -> Vec<String> {
-    let texts = violation.operations.iter().map(|one| one.text.as_str());
-    let headline = violation.explanation.as_ref().map_or("", |one| &one.headline);
+    let texts = violation.operations.iter().map(|row| row.text.as_str());
+    let headline = violation.explanation.as_ref().map_or("", |explanation| &explanation.headline);
     let known: Vec<&str> = texts.flat_map(values_in).collect();
-    let named: Vec<&str> = values_in(headline).filter(|one| known.contains(one)).collect();
+    let named: Vec<&str> = values_in(headline).filter(|value| known.contains(value)).collect();
     let mut values: Vec<String> = Vec::new();
     for value in if named.is_empty() { known } else { named } {
-        if values.len() < FOLLOWED && !values.iter().any(|one| one == value) {
+        if values.len() < FOLLOWED && !values.iter().any(|followed| followed == value) {
             values.push(value.to_owned());
         }
     }
@@ -139,26 +157,27 @@ pub(super) fn cut(
     focus: &Focus,
 ) -> (Window, Vec<Message>) {
     let mut sent = records.pair();
-    sent.retain(|one| (focus.from..=focus.to()).contains(&one.time));
+    sent.retain(|message| (focus.from..=focus.to()).contains(&message.time));
     let mut messages = Vec::new();
-    let (reach, mut skipped) = (reach(&sent, &focus.anchors), 0);
-    for one in &sent {
-        if choice::distance(&focus.anchors, one.time) >= reach {
+    let reach = reach(&sent, &focus.anchors);
+    let mut skipped = 0;
+    for message in &sent {
+        if choice::distance(&focus.anchors, message.time) >= reach {
             skipped += 1;
             continue;
         }
-        let mut content = (recording.describe)(&one.content);
+        let mut content = (recording.describe)(&message.content);
         choice::shorten(&mut content, &focus.values);
-        let (fate, ended) = one.end.unwrap_or_else(|| absence(one, gaps, end));
+        let (fate, ended) = message.end.unwrap_or_else(|| absence(message, gaps, end));
         messages.push(Message {
-            sent: Nanos(one.time),
-            from: one.from,
-            to: one.id.to,
+            sent: Nanos(message.time),
+            from: message.from,
+            to: message.id.to,
             content,
             fate,
             ended: Nanos(ended),
-            is_unsure: one.is_unsure,
-            held: focus.holder(one),
+            is_unsure: message.is_unsure,
+            held: focus.holder(message),
             skipped: std::mem::take(&mut skipped),
         });
     }
@@ -180,9 +199,11 @@ pub(super) fn cut(
 }
 
 /// Returns the distance from the anchors below which messages are decoded.
-fn reach(sent: &[Sent], anchors: &[u64]) -> u64 {
-    let mut sizes: Vec<(u64, usize)> =
-        sent.iter().map(|one| (choice::distance(anchors, one.time), one.content.len())).collect();
+fn reach(sent: &[SentMessage], anchors: &[u64]) -> u64 {
+    let mut sizes: Vec<(u64, usize)> = sent
+        .iter()
+        .map(|message| (choice::distance(anchors, message.time), message.content.len()))
+        .collect();
     sizes.sort_unstable();
     let mut bytes = 0;
     let first_beyond = sizes.into_iter().enumerate().find(|(count, (_, size))| {
@@ -193,7 +214,7 @@ fn reach(sent: &[Sent], anchors: &[u64]) -> u64 {
 }
 
 /// Says how long the receiver's record shows that a message did not arrive.
-fn absence(sent: &Sent, gaps: &[(u16, u64, u64)], end: u64) -> (Fate, u64) {
+fn absence(sent: &SentMessage, gaps: &[(u16, u64, u64)], end: u64) -> (Fate, u64) {
     let later = gaps.iter().filter(|(node, _, to)| *node == sent.id.to && *to > sent.time);
     let until = later.map(|(_, from, _)| *from).fold(end, u64::min);
     if until <= sent.time || sent.id.to == SERVICES {
@@ -208,7 +229,8 @@ fn notes(focus: &Focus, gaps: &[(u16, u64, u64)], total: usize, kept: usize) -> 
     for (node, from, to) in
         gaps.iter().filter(|(_, from, to)| *from < focus.to() && *to > focus.from)
     {
-        let (from, to) = (seconds(*from.max(&focus.from)), seconds(*to.min(&focus.to())));
+        let from = seconds(*from.max(&focus.from));
+        let to = seconds(*to.min(&focus.to()));
         notes.push(format!("The record of n{node} lacks the time from {from} to {to}."));
     }
     if !notes.is_empty() {

@@ -25,7 +25,9 @@ pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
     // Only a run that promised convergence has waited for it.
     let is_hasty = options.consistency.as_deref() == Some("eventual")
         && plan.consistency != options.consistency;
-    if let Some(from) = settled.filter(|_| !is_hasty) {
+    if let Some(from) = settled
+        && !is_hasty
+    {
         workload.mark_final_reads(history, from, plan.serving_count());
     }
     // A level on the command line applies to all nodes alike.
@@ -39,7 +41,8 @@ pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
 /// Returns when the final reads began, if every fault had been healed by then.
 fn settled_since(recorded: &CheckInput) -> Option<Nanos> {
     let final_reads = Observed::Phase { phase: Phase::FinalReads };
-    let from = recorded.observations.iter().find(|one| one.what == final_reads)?.time;
+    let from =
+        recorded.observations.iter().find(|observation| observation.what == final_reads)?.time;
     let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
     injections.iter().all(|fault| fault.end.is_some_and(|end| end <= from)).then_some(from)
 }

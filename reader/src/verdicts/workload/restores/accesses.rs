@@ -82,7 +82,7 @@ impl<'a> Accesses<'a> {
             let accesses = of_operation(operation);
             let has_failed = matches!(operation.outcome, Outcome::Fail { .. });
             let has_parts =
-                accesses.len() > 1 || accesses.values().any(|one| one.appended.len() > 1);
+                accesses.len() > 1 || accesses.values().any(|access| access.appended.len() > 1);
             if has_parts && !has_failed {
                 all.transactions.insert(operation.index, accesses.keys().cloned().collect());
             }
@@ -96,7 +96,7 @@ impl<'a> Accesses<'a> {
     /// Returns what the operation with this index did to a key.
     pub(super) fn find(&self, key: &str, index: u64) -> Option<&Access<'a>> {
         let accesses = self.by_key.get(key)?;
-        let place = accesses.binary_search_by_key(&index, |one| one.operation.index).ok()?;
+        let place = accesses.binary_search_by_key(&index, |access| access.operation.index).ok()?;
         Some(&accesses[place])
     }
 }
@@ -106,12 +106,8 @@ fn of_operation(operation: &Operation) -> BTreeMap<String, Access<'_>> {
         Outcome::Ok { value, .. } => Some(value),
         _ => None,
     };
-    let (input, empty) = (&operation.input, || Access {
-        operation,
-        found: None,
-        written: None,
-        appended: Vec::new(),
-    });
+    let input = &operation.input;
+    let empty = || Access { operation, found: None, written: None, appended: Vec::new() };
     let (found, written) = match &*operation.f {
         "read" => (answer, None),
         "write" => (None, Some(input)),

@@ -55,7 +55,8 @@ impl<'a> Comparison<'a> {
 
     /// Moves an instant forward from the start of the interval, until it lies in a window of every key.
     fn check_instant(&self, interval: Interval) -> Result<(), Objection> {
-        let (mut instant, mut newest) = (interval.from, None);
+        let mut instant = interval.from;
+        let mut newest = None;
         loop {
             let mut next = (instant, newest);
             for (&key, evidence) in &self.keys {
@@ -63,8 +64,8 @@ impl<'a> Comparison<'a> {
                 match windows.iter().find(|window| window.until() >= instant) {
                     Some(window) if window.from() > interval.until => {
                         // An earlier window shows that the value is rather too old than too new.
-                        let closed = windows.iter().filter(|one| one.until() < instant);
-                        return Err(match closed.max_by_key(|one| one.until()) {
+                        let closed = windows.iter().filter(|window| window.until() < instant);
+                        return Err(match closed.max_by_key(|window| window.until()) {
                             Some(closed) => self.too_old(key, closed.closer, newest, interval),
                             None => self.too_new(key, window.opener),
                         });
@@ -94,12 +95,12 @@ impl<'a> Comparison<'a> {
             let Some(keys) = self.accesses.transactions.get(&index) else { continue };
             let evidence = || keys.iter().map(|key| (key, &self.keys[key.as_str()]));
             let Some((without, lacking)) =
-                evidence().find(|(_, one)| one.excluded.contains(&index))
+                evidence().find(|(_, of_key)| of_key.excluded.contains(&index))
             else {
                 continue;
             };
-            let included = evidence().find_map(|(key, one)| {
-                Some((key, one.included.iter().find(|one| one.operation.index == index)?))
+            let included = evidence().find_map(|(key, of_key)| {
+                Some((key, of_key.included.iter().find(|access| access.operation.index == index)?))
             });
             if let (Some((with, present)), Some(missing)) =
                 (included, self.accesses.find(without, index))

@@ -62,12 +62,15 @@ struct RestoreSummary {
 
 /// Compares the restored states with the history. Returns `None` if the run neither had nor needed the fault `restore`.
 pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check> {
-    let own: Vec<&Receipt> = receipts.iter().filter(|one| one.fault == Restore.name()).collect();
+    let own: Vec<&Receipt> =
+        receipts.iter().filter(|receipt| receipt.fault == Restore.name()).collect();
     if own.is_empty() && !facts.requested.iter().any(|class| class == Restore.name()) {
         return None;
     }
-    let outcomes = own.iter().filter_map(|one| one.evidence["backups"].as_array()).flatten();
-    let (mut summary, mut states) = (RestoreSummary::default(), BTreeMap::new());
+    let outcomes =
+        own.iter().filter_map(|receipt| receipt.evidence["backups"].as_array()).flatten();
+    let mut summary = RestoreSummary::default();
+    let mut states = BTreeMap::new();
     for outcome in outcomes {
         match RestoreOutcome::deserialize(outcome) {
             Ok(RestoreOutcome::Restored { number, from, until, revision, changes }) => {
@@ -133,14 +136,18 @@ impl RestoreSummary {
             .fact("wrong", self.objections.len())
             .fact("not_taken", self.not_taken.len())
             .fact("undecided", self.undecided.len());
-        if let Some(why) = self.undecided.last().filter(|_| verdict != Verdict::Unknown) {
-            let (count, why) = (self.undecided.len(), label(why, 200));
+        if verdict != Verdict::Unknown
+            && let Some(why) = self.undecided.last()
+        {
+            let count = self.undecided.len();
+            let why = label(why, 200);
             check.warnings.push(format!("{count} of the complete backups went unchecked: {why}"));
         }
         // An outage explains some failed backups. Many may mean that the nodes send something unusable.
         let is_mostly_failing = self.compared > 0 && self.not_taken.len() > self.compared;
-        if let Some(why) = self.not_taken.last().filter(|_| is_mostly_failing) {
-            let (count, why) = (self.not_taken.len(), label(why, 200));
+        if is_mostly_failing && let Some(why) = self.not_taken.last() {
+            let count = self.not_taken.len();
+            let why = label(why, 200);
             check.warnings.push(format!("{count} backups failed, more than were checked: {why}"));
         }
         for (interval, objection) in self.objections.iter().take(EXPLAINED) {
@@ -166,7 +173,7 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
         None => format!("The backup was taken {span}."),
     };
     let sentences: Vec<String> =
-        [&opening].into_iter().chain(&found.reasons).map(|one| printable(one)).collect();
+        [&opening].into_iter().chain(&found.reasons).map(|sentence| printable(sentence)).collect();
     let explanation = Explanation {
         headline: capitalized(&headline(interval, found)),
         promise: promise(check, None),
@@ -174,7 +181,7 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
         circumstances: Vec::from_iter(fault_sentence(check, until, facts)),
         ..Explanation::default()
     };
-    let faults = facts.injections.iter().filter(|one| one.overlaps(from, until));
+    let faults = facts.injections.iter().filter(|fault| fault.overlaps(from, until));
     Violation {
         key: found.key.clone(),
         exact: true,

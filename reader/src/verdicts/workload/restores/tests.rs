@@ -44,9 +44,11 @@ fn execute(
         keys.retain(|_, value| !value.is_null());
         return (f, Some(key), input.clone(), Some(input));
     }
-    let (mut asked, mut answered) = (Vec::new(), Vec::new());
+    let mut asked = Vec::new();
+    let mut answered = Vec::new();
     for step in 0..=random.below(4) {
-        let (key, new) = (random.below(KEYS), json!(number * 10 + step));
+        let key = random.below(KEYS);
+        let new = json!(number * 10 + step);
         let missing = if workload == "append" { json!([]) } else { Value::Null };
         let old = keys.get(&key.to_string()).cloned().unwrap_or(missing);
         if random.below(3) == 0 {
@@ -68,7 +70,8 @@ fn execute(
 /// Executes operations in order. If they `overlap`, their intervals are wide, some fail, and some have an unknown
 /// outcome: those take effect after the client gave up, or never.
 fn execution(workload: &str, overlap: bool, random: &mut Random) -> Execution {
-    let (mut states, mut events) = (vec![Keys::new()], Vec::new());
+    let mut states = vec![Keys::new()];
+    let mut events = Vec::new();
     for number in 1..=OPERATIONS {
         let mut keys = states[states.len() - 1].clone();
         let (f, key, input, answer) = execute(workload, number, &mut keys, random);
@@ -84,8 +87,11 @@ fn execution(workload: &str, overlap: bool, random: &mut Random) -> Execution {
         states.push(if is_applied { keys } else { states[states.len() - 1].clone() });
         for (time, kind, value) in [(invoked, Kind::Invoke, input), (ended, kind, value)] {
             let process = Process::Client(number);
-            let (time, f, key) = (Nanos(time), f.to_owned(), key.clone());
-            let (node, error) = (None, None);
+            let time = Nanos(time);
+            let f = f.to_owned();
+            let key = key.clone();
+            let node = None;
+            let error = None;
             events.push(Event { index: 0, time, process, kind, f, key, value, node, error });
         }
     }
@@ -98,12 +104,15 @@ fn execution(workload: &str, overlap: bool, random: &mut Random) -> Execution {
 /// Returns the outcome of a backup that began after `first` operations and ended after `last`.
 fn restored(number: u64, keys: &Keys, first: u64, last: u64) -> Value {
     let text = |value: &Value| match value {
-        Value::Array(list) => list.iter().map(|one| [",", &one.to_string()].concat()).collect(),
+        Value::Array(list) => {
+            list.iter().map(|element| [",", &element.to_string()].concat()).collect()
+        }
         value => value.to_string(),
     };
     let changes: BTreeMap<String, Option<String>> =
         (0..KEYS).map(|key| (key.to_string(), keys.get(&key.to_string()).map(text))).collect();
-    let (from, until) = (first * STEP + STEP / 3, last * STEP + STEP / 2);
+    let from = first * STEP + STEP / 3;
+    let until = last * STEP + STEP / 2;
     json!({"outcome": "restored", "number": number, "from": from, "until": until, "changes": changes})
 }
 
@@ -223,7 +232,8 @@ fn a_wrong_list_is_explained() {
 
 #[test]
 fn only_a_compared_backup_passes_and_only_an_unusable_one_fails() {
-    let (history, good) = (sequential("kv", &[]), restored(1, &Keys::new(), 0, 1));
+    let history = sequential("kv", &[]);
+    let good = restored(1, &Keys::new(), 0, 1);
     let down = json!({"outcome": "not-taken", "reason": "no leader"});
     let slow = json!({"outcome": "undecided", "reason": "too slow"});
     let cut = json!({"outcome": "unusable", "at": 5, "reason": "it is cut"});

@@ -21,7 +21,7 @@ pub(super) struct Window<'a> {
 
 impl Window<'_> {
     pub(super) fn from(&self) -> Nanos {
-        self.opener.map_or(Nanos(0), |one| one.operation.invoked)
+        self.opener.map_or(Nanos(0), |opener| opener.operation.invoked)
     }
 
     pub(super) fn until(&self) -> Nanos {
@@ -47,23 +47,29 @@ pub(super) fn of_register<'a>(
     value: Value,
     accesses: &'a [Access<'a>],
 ) -> Result<KeyEvidence<'a>, Objection> {
-    let writes = accesses.iter().filter(|one| one.written == Some(&value)).map(Some);
-    let origins: Vec<Option<&Access<'_>>> =
-        value.is_null().then_some(None).into_iter().chain(writes).collect();
+    // The writes that the value can come from. `None` stands for the initial state.
+    let mut origins: Vec<Option<&Access<'_>>> = Vec::new();
+    if value.is_null() {
+        origins.push(None);
+    }
+    origins.extend(accesses.iter().filter(|access| access.written == Some(&value)).map(Some));
+    // A read of the value says when it was written only if the value has a single origin.
     let is_unique = origins.len() == 1;
-    let saw_it = |one: &Access<'_>| is_unique && one.found == Some(&value);
+    let saw_it = |access: &Access<'_>| is_unique && access.found == Some(&value);
     let first_seen =
-        accesses.iter().filter(|one| saw_it(one)).filter_map(Access::acknowledged).min();
+        accesses.iter().filter(|access| saw_it(access)).filter_map(Access::acknowledged).min();
+    // Returns the accesses that certainly came after an origin, and left another value.
     let later_than = |origin: Option<&Access<'_>>| -> Vec<&'a Access<'a>> {
         let in_effect = origin.and_then(Access::acknowledged).into_iter().chain(first_seen).min();
-        let is_later = |one: &Access<'_>| {
+        let is_later = |access: &Access<'_>| {
             origin.is_none()
-                || saw_it(one)
-                || in_effect.is_some_and(|at| at < one.operation.invoked)
+                || saw_it(access)
+                || in_effect.is_some_and(|at| at < access.operation.invoked)
         };
-        let differs =
-            |one: &Access<'_>| one.written.or(one.found).is_some_and(|left| *left != value);
-        accesses.iter().filter(|one| differs(one) && is_later(one)).collect()
+        let differs = |access: &Access<'_>| {
+            access.written.or(access.found).is_some_and(|left| *left != value)
+        };
+        accesses.iter().filter(|access| differs(access) && is_later(access)).collect()
     };
     let window = |&opener| Window { opener, closer: first_acknowledged(later_than(opener)) };
     let windows = origins.iter().map(window).collect();
@@ -84,7 +90,8 @@ pub(super) fn of_list<'a>(
     let Some(list) = value.as_array() else { return Err(unwritten(key, &value)) };
     let included = appends_of(key, list, accesses)?;
     let present: HashSet<&Value> = list.iter().collect();
-    let (mut earlier, mut later) = (included.clone(), Vec::new());
+    let mut earlier = included.clone();
+    let mut later = Vec::new();
     for access in accesses {
         let found = access.found.and_then(Value::as_array).map(Vec::as_slice);
         if found.is_some_and(|found| !found.starts_with(list) && !list.starts_with(found)) {
@@ -100,7 +107,7 @@ pub(super) fn of_list<'a>(
             earlier.push(access);
         }
     }
-    let opener = earlier.into_iter().max_by_key(|one| one.operation.invoked);
+    let opener = earlier.into_iter().max_by_key(|access| access.operation.invoked);
     let excluded = indexes(&later);
     let windows = vec![Window { opener, closer: first_acknowledged(later) }];
     Ok(KeyEvidence { value, windows, included, excluded })
@@ -112,9 +119,11 @@ fn appends_of<'a>(
     list: &[Value],
     accesses: &'a [Access<'a>],
 ) -> Result<Vec<&'a Access<'a>>, Objection> {
-    let elements = |one: &'a Access<'a>| one.appended.iter().map(move |element| (*element, one));
+    let elements =
+        |access: &'a Access<'a>| access.appended.iter().map(move |element| (*element, access));
     let mut unused: HashMap<&Value, &Access<'_>> = accesses.iter().flat_map(elements).collect();
-    let (mut appends, mut latest) = (Vec::new(), None::<&Access<'_>>);
+    let mut appends = Vec::new();
+    let mut latest = None::<&Access<'_>>;
     for (place, element) in list.iter().enumerate() {
         let Some(append) = unused.remove(element) else {
             if !list[..place].contains(element) {
@@ -123,15 +132,17 @@ fn appends_of<'a>(
             let claim = format!("holds the element {} of key {key} twice", shown(element));
             return Err(Objection { key: Some(key.to_owned()), claim, reasons: Vec::new() });
         };
-        let is_later =
-            |one: &&Access<'_>| append.acknowledged().is_some_and(|at| at < one.operation.invoked);
+        let is_later = |access: &&Access<'_>| {
+            append.acknowledged().is_some_and(|at| at < access.operation.invoked)
+        };
         if let Some(before) = latest.filter(is_later) {
             let claim = format!("holds the elements of key {key} in a wrong order");
-            let (before, after) = (before.describe(), append.describe());
+            let before = before.describe();
+            let after = append.describe();
             let reasons = vec![format!("The {before} stands before the {after}.")];
             return Err(Objection { key: Some(key.to_owned()), claim, reasons });
         }
-        latest = latest.into_iter().chain([append]).max_by_key(|one| one.operation.invoked);
+        latest = latest.into_iter().chain([append]).max_by_key(|access| access.operation.invoked);
         appends.push(append);
     }
     Ok(appends)
@@ -140,12 +151,12 @@ fn appends_of<'a>(
 fn first_acknowledged<'a>(accesses: Vec<&'a Access<'a>>) -> Option<&'a Access<'a>> {
     accesses
         .into_iter()
-        .filter(|one| one.acknowledged().is_some())
-        .min_by_key(|one| one.acknowledged())
+        .filter(|access| access.acknowledged().is_some())
+        .min_by_key(|access| access.acknowledged())
 }
 
 fn indexes(accesses: &[&Access<'_>]) -> HashSet<u64> {
-    accesses.iter().map(|one| one.operation.index).collect()
+    accesses.iter().map(|access| access.operation.index).collect()
 }
 
 fn unwritten(key: &str, value: &Value) -> Objection {
