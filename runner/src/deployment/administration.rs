@@ -323,7 +323,8 @@ impl<W: RunObserver> RealEnvironment<W> {
         let nodes = self.deployment.nodes().len();
         let views = self.views_until(|views| has_current_leader(views, nodes)).await?;
         let (address, view) = leader(&views).ok_or_else(|| failed("no node leads"))?;
-        let (from, from_term) = (view.member.node, view.term);
+        let from = view.member.node;
+        let from_term = view.term;
         if from == to {
             return Err(failed(format!("{to} leads already")));
         }
@@ -332,7 +333,8 @@ impl<W: RunObserver> RealEnvironment<W> {
         loop {
             let views = self.views().await?;
             if let Some((_, new)) = leader(&views).filter(|(_, new)| new.term > from_term) {
-                let (to, to_term) = (new.member.node, new.term);
+                let to = new.member.node;
+                let to_term = new.term;
                 return Ok(Handover { from, from_term, to, to_term });
             }
             if asked.is_err() || Instant::now() >= end {
@@ -492,8 +494,9 @@ mod tests {
 
     #[test]
     fn a_transfer_needs_only_a_majority_that_includes_the_current_leader() {
-        let (leads, follows, ahead) =
-            ((4, true, 1, true), (4, false, 1, true), (5, false, 1, true));
+        let leads = (4, true, 1, true);
+        let follows = (4, false, 1, true);
+        let ahead = (5, false, 1, true);
         assert!(has_current_leader(&views(&[follows, leads]), 3));
         assert!(!has_current_leader(&views(&[follows, leads]), 4));
         assert!(!has_current_leader(&views(&[follows, follows]), 3));

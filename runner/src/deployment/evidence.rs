@@ -152,7 +152,8 @@ impl Deployment {
 
     /// Returns the nodes that have no process, are still starting, or have left and not yet joined again.
     pub(crate) fn dead_nodes(&self) -> Vec<NodeId> {
-        let (nodes, log) = (self.nodes(), self.inner.process_log.lock());
+        let nodes = self.nodes();
+        let log = self.inner.process_log.lock();
         nodes
             .into_iter()
             .filter(|node| log.addresses(*node).is_none() || log.may_exit(*node))
@@ -243,7 +244,9 @@ impl Inner {
         while ports.iter().any(|at| self.traffic.is_listening(node, *at)) {
             if Instant::now() >= deadline {
                 let seen = "a process still accepts connections at its address, and must have left its process group";
-                let (signal, wanted, seen) = ("SIGKILL", "gone", seen.to_owned());
+                let signal = "SIGKILL";
+                let wanted = "gone";
+                let seen = seen.to_owned();
                 return Err(DeployError::NotSeen { node, signal, wanted, seen });
             }
             std::thread::sleep(PORTS_PAUSE);

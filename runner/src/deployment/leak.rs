@@ -86,11 +86,8 @@ pub enum Leak {
 impl fmt::Display for Leak {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Direct { between: [one, other], ends: [from, to], network } => {
-                write!(
-                    f,
-                    "{one} is connected to {other} past the proxies, {from} to {to} in {network}"
-                )
+            Self::Direct { between: [a, b], ends: [from, to], network } => {
+                write!(f, "{a} is connected to {b} past the proxies, {from} to {to} in {network}")
             }
             Self::WrongNetwork { process, network } => {
                 write!(f, "{process} is not in the network of its node but in {network}")
@@ -98,8 +95,8 @@ impl fmt::Display for Leak {
             Self::ForeignSocket { process, ends: [from, to], network } => {
                 write!(f, "{process} holds a socket in {network}, {from} to {to}")
             }
-            Self::SharedSocket { holders: [one, other], ends: [from, to], network } => {
-                write!(f, "{one} and {other} hold the same socket, {from} to {to} in {network}")
+            Self::SharedSocket { holders: [a, b], ends: [from, to], network } => {
+                write!(f, "{a} and {b} hold the same socket, {from} to {to} in {network}")
             }
             Self::UnassignedProcess { pid, ends: [from, to], network } => {
                 write!(

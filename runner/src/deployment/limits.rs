@@ -159,11 +159,9 @@ impl Deployment {
     /// Lists what a dead node had open for writing, and what lies beside its data, without the files of the harness.
     fn outside_paths(&self, node: NodeId) -> Vec<PathBuf> {
         let written = self.inner.outside.lock().written.remove(&node);
-        let data =
-            self.inner.settings.nodes.get(&node).and_then(|own| own.data.canonicalize().ok());
-        let Some((mut paths, data)) = written.zip(data) else {
-            return Vec::new();
-        };
+        let Some(mut paths) = written else { return Vec::new() };
+        let Some(node_paths) = self.inner.settings.nodes.get(&node) else { return Vec::new() };
+        let Ok(data) = node_paths.data.canonicalize() else { return Vec::new() };
         for folder in data.parent().into_iter().chain([shared_folder(&data).as_path()]) {
             let entries = Confined::entry(folder).walk().unwrap_or_default();
             paths.extend(entries.into_iter().map(|(path, _)| folder.join(path)));

@@ -85,7 +85,10 @@ impl Deployment {
     /// does not count, except for the report of a sanitizer.
     pub(super) fn judged_length(&self, node: NodeId) -> u64 {
         let stopped_at = self.inner.process_log.lock().stopped_at(node);
-        stopped_at.filter(|_| self.tested_system().lifecycle().is_some()).unwrap_or(u64::MAX)
+        match stopped_at {
+            Some(length) if self.tested_system().lifecycle().is_some() => length,
+            _ => u64::MAX,
+        }
     }
 
     /// Returns whether any node has exited unexpectedly, or has panicked since the last call with
@@ -177,7 +180,9 @@ pub(super) fn panics(
 ) -> Vec<Panic> {
     let Ok(file) = File::open(path) else { return Vec::new() };
     let mut lines = BufReader::new((&file).take(length)).split(b'\n').map_while(Result::ok);
-    let (mut found, mut go_panic) = (Vec::new(), None::<Vec<String>>);
+    let mut found = Vec::new();
+    // The lines of a Go trace so far. Only the whole trace shows whether it has ended the program.
+    let mut go_panic = None::<Vec<String>>;
     let judge = |trace: Vec<String>| {
         fatal_error::ends_go_program(&trace).then(|| Panic { node, lines: trace[..1].to_vec() })
     };
@@ -190,9 +195,11 @@ pub(super) fn panics(
             GO_STARTS.iter().any(|start| text.starts_with(start)) && !is_panic(&text, marks);
         let complete = go_panic.take_if(|trace| is_go || trace.len() == GO_TRACE_LINES);
         found.extend(complete.and_then(judge));
-        go_panic.iter_mut().for_each(|trace| trace.push(shorten(&text)));
+        if let Some(trace) = &mut go_panic {
+            trace.push(shorten(&text));
+        }
         if is_go {
-            go_panic = (!may_abort).then(|| vec![shorten(&text)]);
+            go_panic = if may_abort { None } else { Some(vec![shorten(&text)]) };
         } else if is_sanitizer_report(&text) {
             found.push(sanitizer_report(node, &text, &mut lines));
         } else if is_panic(&text, marks) || !may_abort && fatal_error::is_abort(&text) {
@@ -207,7 +214,9 @@ pub(super) fn panics(
     if found.is_empty() {
         let mut rest = BufReader::new(&file).split(b'\n').map_while(Result::ok);
         let heading = rest.find(|line| is_sanitizer_report(&plain(line)));
-        found.extend(heading.map(|heading| sanitizer_report(node, &plain(&heading), rest)));
+        if let Some(heading) = heading {
+            found.push(sanitizer_report(node, &plain(&heading), rest));
+        }
     }
     found
 }
@@ -227,7 +236,8 @@ fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
     let mut report = ProtocolReport { unread, ..ProtocolReport::default() };
     // `open`: the last start marker has no end marker yet. `marked`: the number of violations
     // logged since that start marker.
-    let (mut open, mut marked) = (false, 0);
+    let mut open = false;
+    let mut marked = 0;
     let Ok(file) = File::open(path) else { return report };
     for line in BufReader::new(file).split(b'\n') {
         let Ok(line) = line else {
@@ -238,14 +248,16 @@ fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
         if let Some((_, words)) = text.split_once(&marks.broken) {
             report.broken += 1;
             marked += 1;
-            if report.lines.len() < VIOLATION_LIMIT && !report.lines.iter().any(|one| one == words)
+            if report.lines.len() < VIOLATION_LIMIT
+                && !report.lines.iter().any(|reported| reported == words)
             {
                 report.lines.push(shorten(words));
             }
         } else if text.contains(&marks.begun) {
             report.unread.killed_lives += u64::from(open);
             report.unread.end = true;
-            (open, marked) = (true, 0);
+            open = true;
+            marked = 0;
         } else if let Some((_, counts)) = text.split_once(&marks.ended) {
             // An incomplete end marker does not count.
             let Ok(counts) = serde_json::from_str::<OutputTotals>(counts) else { continue };
@@ -354,7 +366,8 @@ mod tests {
     #[test]
     fn a_panic_is_new_only_once() {
         let mut log = file("fine\nthread 'a' panicked at src/a.rs:1:2:\nboom\nthread 'b' pan");
-        let (mut searched, marks) = (0, ["CRASH".to_owned()]);
+        let mut searched = 0;
+        let marks = ["CRASH".to_owned()];
         let mut is_new = |log: &tempfile::NamedTempFile| {
             has_new_panic(log.path(), &mut searched, &marks).unwrap()
         };

@@ -205,7 +205,8 @@ fn a_node_that_does_not_become_ready_is_named_with_its_log() {
 
 #[test]
 fn a_node_that_hangs_in_a_restart_is_killed_and_can_be_restarted_again() {
-    let (folder, machine) = (tempfile::tempdir().unwrap(), Arc::<Machine>::default());
+    let folder = tempfile::tempdir().unwrap();
+    let machine = Arc::<Machine>::default();
     let deployment = deploy(folder.path(), &machine).unwrap();
     deployment.kill(N2).unwrap();
     *machine.start.lock() = Start::Hang;
@@ -218,7 +219,8 @@ fn a_node_that_hangs_in_a_restart_is_killed_and_can_be_restarted_again() {
 
 #[test]
 fn an_exit_that_nobody_requested_is_unexplained() {
-    let (folder, machine) = (tempfile::tempdir().unwrap(), Arc::<Machine>::default());
+    let folder = tempfile::tempdir().unwrap();
+    let machine = Arc::<Machine>::default();
     let deployment = deploy(folder.path(), &machine).unwrap();
     assert!(!deployment.has_crashed(&mut PanicSearch::default()));
     machine.exit(N2, ExitStatus::Code(1));
@@ -245,7 +247,8 @@ fn abilities_that_the_launcher_lacks_are_not_offered_to_faults() {
 
 #[test]
 fn the_traffic_ends_with_the_deployment_even_if_the_exit_hook_is_kept() {
-    let (folder, machine) = (tempfile::tempdir().unwrap(), Arc::<Machine>::default());
+    let folder = tempfile::tempdir().unwrap();
+    let machine = Arc::<Machine>::default();
     let deployment = deploy(folder.path(), &machine).unwrap();
     let traffic = Arc::downgrade(&deployment.inner.traffic);
     drop(deployment);

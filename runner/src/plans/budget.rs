@@ -17,7 +17,8 @@ pub(super) fn check_claim(
     kind: &NodeKind,
     is_round: bool,
 ) -> Result<(), String> {
-    let (nodes, budget) = (kind.nodes.len(), &kind.budget);
+    let nodes = kind.nodes.len();
+    let budget = &kind.budget;
     for entry in &schedule.entries {
         let checked = registry::by_name(&entry.fault).map(|fault| {
             super::kinds::check_only_kind(fault, kind)

@@ -9,7 +9,10 @@ impl Plan {
     /// Returns the plan of a run that was started in `original`, with the same files in the checkout around `here`.
     /// Returns `None` if that checkout has none of them.
     pub fn in_checkout(&self, original: &Path, here: &Path) -> Option<Self> {
-        let (old, new) = git_root(original).zip(git_root(here)).unwrap_or((original, here));
+        let (old, new) = match (git_root(original), git_root(here)) {
+            (Some(old_root), Some(new_root)) => (old_root, new_root),
+            _ => (original, here),
+        };
         let moved = |path: &Path| match path.strip_prefix(old) {
             Ok(rest) => PathBuf::from_iter(new.iter().chain(rest)),
             Err(_) => path.to_owned(),
@@ -33,8 +36,11 @@ impl Plan {
         record.base_directory = Some(moved(original));
         let mut files = plan.typed_files();
         files.retain(|file| file.starts_with(new));
-        plan.base_directory.take_if(|directory| directory.as_path() == here);
-        (files.is_empty() || files.iter().any(|file| file.exists())).then_some(plan)
+        if plan.base_directory.as_deref() == Some(here) {
+            plan.base_directory = None;
+        }
+        let fits_checkout = files.is_empty() || files.iter().any(|file| file.exists());
+        fits_checkout.then_some(plan)
     }
 
     /// Returns the files and programs that the command line named.

@@ -22,11 +22,14 @@ impl Plan {
 }
 
 fn changes(before: &ProjectRecord, now: &ProjectRecord) -> Option<String> {
-    let has_changed = |name: &&String| {
-        before.images.get(*name).is_none_or(|image| image.id != now.images[*name].id)
-    };
-    let images = now.images.keys().filter(has_changed).map(|name| format!("the image `{name}`"));
-    let file = (before.sha256 != now.sha256).then(|| "the compose file".to_owned());
-    let changed: Vec<String> = file.into_iter().chain(images).collect();
+    let mut changed = Vec::new();
+    if before.sha256 != now.sha256 {
+        changed.push("the compose file".to_owned());
+    }
+    for (name, image) in &now.images {
+        if before.images.get(name).is_none_or(|old| old.id != image.id) {
+            changed.push(format!("the image `{name}`"));
+        }
+    }
     (!changed.is_empty()).then(|| format!("changed since the first run: {}", changed.join(", ")))
 }

@@ -45,12 +45,14 @@ impl Machines {
         let Some(value) = &request.hosts else { return Ok(Self::default()) };
         let mut hosts = hosts::names(value)?;
         let unused = hosts.split_off(hosts.len().min(nodes.into()));
-        let (selection, has_shards) = (request.selection(), request.shards.is_some());
+        let selection = request.selection();
+        let has_shards = request.shards.is_some();
         Ok(Self { unused, ..Self::survey(&HostSetup { hosts, selection, has_shards }, system)? })
     }
 
     fn survey(setup: &HostSetup, system: &dyn System) -> Result<Self, Failure> {
-        let (nodes, name) = (&system.profile().nodes, system.name());
+        let nodes = &system.profile().nodes;
+        let name = system.name();
         if nodes.containers.is_some()
             || (nodes.addressing == Addressing::Pairs && !nodes.can_run_on_hosts)
         {
@@ -204,7 +206,8 @@ impl Plan {
 
     /// Returns the hosts and what they are to run, unless the nodes run on this machine.
     pub fn host_setup(&self) -> Option<HostSetup> {
-        let (hosts, selection) = (self.hosts.clone(), self.selection());
+        let hosts = self.hosts.clone();
+        let selection = self.selection();
         (!hosts.is_empty()).then(|| HostSetup {
             hosts,
             selection,

@@ -15,7 +15,8 @@ impl Plan {
             return;
         }
         let rounds = self.record.rounds.iter_mut().map(|round| &mut round.schedule);
-        let entries = rounds.chain([&mut self.record.schedule]).flat_map(|one| &mut one.entries);
+        let entries =
+            rounds.chain([&mut self.record.schedule]).flat_map(|schedule| &mut schedule.entries);
         let holds_links =
             |class: &str| faults::registry::by_name(class).is_some_and(Fault::has_shapes);
         for entry in entries.filter(|entry| holds_links(&entry.fault)) {

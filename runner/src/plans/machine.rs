@@ -79,7 +79,8 @@ fn check_networks(name: &str, addressing: &Addressing) -> Result<Option<String>,
         Ok(()) => Ok(Some(error.reason())),
         Err(why) => {
             let needs = netns::NEEDS;
-            let (apart, together) = ("need", "nor can they share the network of this machine");
+            let apart = "need";
+            let together = "nor can they share the network of this machine";
             Err(Failure::usage(format!(
                 "the nodes of system `{name}` {apart} {needs}: {error}; {together}: {why}"
             ))
@@ -115,7 +116,8 @@ mod tests {
         if let Err(why) = netns::probe() {
             return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
         }
-        let (user, group) = (nix::unistd::geteuid(), nix::unistd::getegid());
+        let user = nix::unistd::geteuid();
+        let group = nix::unistd::getegid();
         // In its own user namespace a process can set the limit of network namespaces to zero.
         let files = [
             ("/proc/self/setgroups", "deny".to_owned()),

@@ -20,14 +20,18 @@ const TIME_PER_CLASS: Duration = Duration::from_millis(1500);
 impl Plan {
     /// Puts an outage before the drawn faults, if the system claims to be durable and a class of the run can cause one.
     pub(super) fn open_with_outage(&mut self, system: &dyn System) {
-        let (faults, nodes) = (&system.profile().faults, usize::from(self.nodes));
+        let faults = &system.profile().faults;
+        let nodes = usize::from(self.nodes);
         let is_wanted = if self.pacing.has_named_classes() {
             faults.opens_with_outage && self.time >= TIME_PER_CLASS * (self.faults.len() as u32 + 1)
         } else {
             let is_durable = self.kinds.is_empty() && self.fault_budget.crash >= nodes;
             (faults.opens_with_outage || is_durable) && self.time >= TIME_PER_CLASS * 2
         };
-        if let Some(outage) = self.outage().filter(|_| is_wanted && nodes > 1) {
+        if is_wanted
+            && nodes > 1
+            && let Some(outage) = self.outage()
+        {
             let schedule = Schedule { entries: vec![outage] };
             self.rounds.insert(0, Round { name: Round::OUTAGE.to_owned(), schedule });
         }
@@ -40,16 +44,20 @@ impl Plan {
             ("crash", json!({ "kind": "together" })),
             ("kill", Value::Null),
         ];
-        let (class, how) =
-            classes.into_iter().find(|(class, _)| self.faults.iter().any(|one| one == class))?;
+        let (class, how) = classes
+            .into_iter()
+            .find(|(class, _)| self.faults.iter().any(|chosen| chosen == class))?;
         // The time varies, so that it does not always meet the same phase of a server's periodic flush.
         let mut random = Random::new(self.seed.derive("outage"), 0);
-        let brief = if self.has_brief_rounds() { self.election * 4 } else { Duration::MAX };
-        let latest = LONGEST_WARM_UP.min(self.time / 8).min(brief);
+        let mut latest = LONGEST_WARM_UP.min(self.time / 8);
+        if self.has_brief_rounds() {
+            latest = latest.min(self.election * 4);
+        }
+        let earliest = latest * 2 / 3;
         Some(Entry {
             id: 1,
             fault: class.to_owned(),
-            trigger: Trigger::At { time: random.between(latest * 2 / 3, latest) },
+            trigger: Trigger::At { time: random.between(earliest, latest) },
             duration: DOWN_TIME,
             target: Target::All,
             same_as: None,
@@ -101,7 +109,7 @@ mod tests {
                     ["run", "--faults", faults, "--time", time, "--system", path.to_str().unwrap()];
                 let mut plan = Plan::resolve(&Words::parse_from(words).run, Seed(seed)).unwrap();
                 plan.check().unwrap();
-                let first = plan.schedules().find_map(|one| one.entries.first()).unwrap();
+                let first = plan.schedules().find_map(|schedule| schedule.entries.first()).unwrap();
                 let crashes = faults::registry::by_name(&first.fault).unwrap().tests_crashes();
                 let is_outage =
                     crashes && first.target == Target::All && first.how["kind"] != "rolling";

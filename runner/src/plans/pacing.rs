@@ -16,13 +16,16 @@ impl super::Plan {
     pub const LONGEST_EXTENSION: Duration = Duration::from_secs(120);
 
     pub fn playback(&self) -> Playback {
-        let (pacing, mut playback) = (self.pacing, Playback::default());
+        let pacing = self.pacing;
+        let mut playback = Playback::default();
         playback.is_scaled = pacing.scales_rounds;
         playback.failover = pacing.failover;
         playback.fits_classes = pacing.fits_classes;
         playback.strikes_moments = pacing.strikes_moments;
-        (playback.explores, playback.may_omit) = (pacing.explores, pacing.may_omit);
-        (playback.keeps_rate, playback.keeps_keys) = (pacing.keeps_rate, pacing.keeps_keys);
+        playback.explores = pacing.explores;
+        playback.may_omit = pacing.may_omit;
+        playback.keeps_rate = pacing.keeps_rate;
+        playback.keeps_keys = pacing.keeps_keys;
         playback
     }
 

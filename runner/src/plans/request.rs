@@ -151,13 +151,15 @@ impl Request {
 
     /// Returns `None` if the time is exact. A program may have set `time` after the flags were parsed.
     pub(super) fn min_time(&self) -> Option<Duration> {
-        self.min_time.filter(|_| self.time == Duration::from_secs(30))
+        let has_default_time = self.time == Duration::from_secs(30);
+        if has_default_time { self.min_time } else { None }
     }
 
     /// Returns the system with its program and arguments.
     #[doc(hidden)]
     pub fn selection(&self) -> Selection {
-        let (name, program) = (self.system.clone(), self.bin.clone());
+        let name = self.system.clone();
+        let program = self.bin.clone();
         Selection { name, program, arguments: self.arguments.clone(), isolation: self.isolation }
     }
 }

@@ -5,5 +5,8 @@ use records::plan::workload::why_not_compared;
 
 /// Checks that the states which `fault` restores, if any, can be compared with a history of this workload.
 pub(super) fn check_workload(fault: &dyn Fault, workload: &str) -> Result<(), String> {
-    why_not_compared(workload).filter(|_| fault.needs_backups()).map_or(Ok(()), Err)
+    match why_not_compared(workload) {
+        Some(why) if fault.needs_backups() => Err(why),
+        _ => Ok(()),
+    }
 }

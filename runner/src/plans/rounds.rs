@@ -37,8 +37,10 @@ pub(super) fn timing(
 ) -> Option<Timing> {
     let is_typed =
         request.election.is_some() || request.heartbeat.is_some() || request.slow_node.is_some();
-    let fastest = system.profile().nodes.fastest_timing.filter(|_| !is_typed);
-    let timing = fastest.map_or(given, |fastest| machines.timing(fastest));
+    let timing = match system.profile().nodes.fastest_timing {
+        Some(fastest) if !is_typed => machines.timing(fastest),
+        _ => given,
+    };
     let is_possible = request.faults.as_deref() == Some("all")
         && nodes >= 3
         && system.profile().nodes.takes_settings
@@ -105,7 +107,8 @@ impl Plan {
         is_fast: bool,
         may_omit: bool,
     ) -> Result<(), Failure> {
-        let (profile, classes) = (system.profile(), self.faults.len());
+        let profile = system.profile();
+        let classes = self.faults.len();
         if classes == 0 {
             return Ok(());
         }

@@ -50,8 +50,9 @@ const SHARDED: Tuning = Tuning {
 pub(super) fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static str)> {
     let bugs = systems::all().iter().flat_map(|system| {
         let Profile { bugs, scaling, .. } = system.profile();
-        bugs.iter()
-            .filter(|bug| scaling.is_some_and(|one| (one.layers_of_bug)(bug.name).shards.is_some()))
+        bugs.iter().filter(|bug| {
+            scaling.is_some_and(|scaling| (scaling.layers_of_bug)(bug.name).shards.is_some())
+        })
     });
     let bugs = bugs.map(|bug| ("bug", ArgPredicate::Equals(bug.name.into()), value));
     bugs.chain([("shards", ArgPredicate::IsPresent, value)]).collect()
@@ -73,10 +74,9 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
         request.relays = request.relays.or(needed.relays.map(|relays| relays.min(most)));
     }
     if request.shards.is_some() || request.relays.is_some() {
-        let nodes =
-            LEAST_USUAL_NODES.max(request.relays.unwrap_or(0).saturating_mul(2).saturating_add(1));
-        let most = system.profile().nodes.max_count;
-        request.nodes.get_or_insert(u16::try_from(nodes).map_or(most, |nodes| nodes.min(most)));
+        let nodes_for_relays = request.relays.unwrap_or(0).saturating_mul(2).saturating_add(1);
+        let wanted = u16::try_from(LEAST_USUAL_NODES.max(nodes_for_relays)).unwrap_or(u16::MAX);
+        request.nodes.get_or_insert(wanted.min(system.profile().nodes.max_count));
     }
     if let Some(shards) = request.shards {
         request.rate.get_or_insert(SHARDED_RATE);
@@ -143,7 +143,7 @@ impl Plan {
             }
             check_range("--relays", relays.into(), &(1..=most_relays(self.nodes).into()))?;
         }
-        let scaling = self.system().profile().scaling.filter(|_| self.shards.is_some());
+        let scaling = if self.shards.is_some() { self.system().profile().scaling } else { None };
         let mut refused = scaling.iter().flat_map(|scaling| scaling.unsharded_workloads);
         if let Some((name, why)) = refused.find(|(name, _)| *name == self.workload) {
             return Err(Failure::usage(format!(

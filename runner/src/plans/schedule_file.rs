@@ -162,7 +162,8 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
 }
 
 fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
-    let (trigger, aim) = (trigger(&written)?, aim(&written)?);
+    let trigger = trigger(&written)?;
+    let aim = aim(&written)?;
     let fault = registry::by_name(&written.fault).ok_or_else(|| {
         let known: Vec<&str> = registry::in_scope().iter().map(|fault| fault.name()).collect();
         format!("unknown fault `{}`; write one of {}", written.fault, known.join(", "))
@@ -190,8 +191,12 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
         how: how.map_err(|error| format!("`how`: {error}"))?.unwrap_or_default(),
         seed: written.seed.unwrap_or(number),
     };
-    written.kind.iter().for_each(|name| entry.set_kind(name));
-    aim.iter().for_each(|aim| entry.set_aim(Some(aim)));
+    if let Some(name) = &written.kind {
+        entry.set_kind(name);
+    }
+    if let Some(aim) = &aim {
+        entry.set_aim(Some(aim));
+    }
     Ok(entry)
 }
 

@@ -21,7 +21,8 @@ fn line(entry: &Entry) -> String {
             ("leader-change", Some(armed), after, Some(latest))
         }
     };
-    let (aim, mut plain) = (entry.aim(), entry.clone());
+    let aim = entry.aim();
+    let mut plain = entry.clone();
     plain.set_aim(None);
     let fields = [
         ("on", json!(on)),

@@ -55,9 +55,10 @@ pub(super) fn find_workload(
         ))),
         Some(workload) if system.profile().clients.supports(workload) => Ok(workload),
         Some(_) => {
-            let supported =
-                workloads::all().iter().filter(|one| system.profile().clients.supports(**one));
-            let mut supported: Vec<&str> = supported.map(|one| one.name()).collect();
+            let supported = workloads::all()
+                .iter()
+                .filter(|workload| system.profile().clients.supports(**workload));
+            let mut supported: Vec<&str> = supported.map(|workload| workload.name()).collect();
             if supported.is_empty() && system.profile().clients.can_perform_model() {
                 let message = format!("system `{}` has only operations of its own", system.name());
                 return Err(Failure::usage(message).hint("name their model with `--model PATH`"));
@@ -79,21 +80,25 @@ pub(super) fn find_operations(
     consistency: Option<&str>,
 ) -> Vec<String> {
     // A system lists only functions of built-in workloads.
-    let supported = system
-        .profile()
-        .clients
-        .operations
-        .as_ref()
-        .filter(|_| workload.name() != ExternalModel::NAME);
+    let supported = if workload.name() == ExternalModel::NAME {
+        None
+    } else {
+        system.profile().clients.operations.as_ref()
+    };
     // Without real time, a read of a missing key could have seen almost any delete, which would hide violations.
     let omits_deletes = workloads::weaker_register_promise(workload, consistency).is_some()
         && workloads::register_model(workload, consistency)
             .is_none_or(|model| model.has_sessions());
     let is_used = |f: &&str| {
-        supported.map_or(!workload.properties().opt_in.contains(f), |all| all.contains(f))
-            && !(omits_deletes && *f == "delete")
+        if omits_deletes && *f == "delete" {
+            return false;
+        }
+        match supported {
+            Some(functions) => functions.contains(f),
+            None => !workload.properties().opt_in.contains(f),
+        }
     };
-    let (here, lacked): (Vec<&str>, Vec<&str>) =
+    let (used, unused): (Vec<&str>, Vec<&str>) =
         workload.functions().iter().copied().partition(is_used);
-    if lacked.is_empty() { Vec::new() } else { here.into_iter().map(str::to_owned).collect() }
+    if unused.is_empty() { Vec::new() } else { used.into_iter().map(str::to_owned).collect() }
 }

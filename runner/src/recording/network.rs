@@ -11,9 +11,9 @@ pub fn traffic(traffic: &LinkTraffic, now: Nanos) -> Value {
         json!({
             "from": host_name(link.from),
             "to": host_name(link.to),
-            "bytes": series(|one| one.bytes),
-            "held": series(|one| one.held),
-            "dropped": series(|one| one.dropped),
+            "bytes": series(|sample| sample.bytes),
+            "held": series(|sample| sample.held),
+            "dropped": series(|sample| sample.dropped),
         })
     });
     let start = now.0.saturating_sub(traffic.start.elapsed().as_nanos() as u64);

@@ -143,14 +143,17 @@ impl Ring {
 
     /// Begins the next segment, and removes the one that is no longer among the newest.
     fn turn(&mut self) -> io::Result<()> {
-        let (next, kept) = (self.number + 1, self.size.kept);
+        let next = self.number + 1;
+        let kept = self.size.kept;
         // The segment gets its name only when it is complete.
         let fresh = self.folder.join("next");
         let mut segment = map(&fresh, self.size)?;
         segment[..8].copy_from_slice(&self.segment[..8]);
         let folder = Confined::entry(&self.folder);
         folder.join("next").rename(&folder.join(next.to_string()))?;
-        (self.number, self.segment, self.used) = (next, segment, SEGMENT_HEADER);
+        self.number = next;
+        self.segment = segment;
+        self.used = SEGMENT_HEADER;
         if next >= 2 * kept {
             folder.join((next - kept).to_string()).remove()?;
         }
@@ -180,9 +183,9 @@ mod tests {
 
     fn contents(folder: &Path) -> (Vec<u64>, Vec<(u64, u64)>) {
         let mut times = Vec::new();
-        let gaps = read(folder, |one| {
-            assert_eq!(one, record(one.time));
-            times.push(one.time);
+        let gaps = read(folder, |found| {
+            assert_eq!(found, record(found.time));
+            times.push(found.time);
         });
         (times, gaps)
     }

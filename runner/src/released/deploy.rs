@@ -26,7 +26,8 @@ pub struct Settings {
 impl From<Settings> for crate::deployment::Settings {
     fn from(old: Settings) -> Self {
         let Settings { system, nodes, node, slow_node, clock_shim, relays, shared_network } = old;
-        let (system, node) = (system::adapt(system), node.into());
+        let system = system::adapt(system);
+        let node = node.into();
         Self { system, nodes, node, slow_node, clock_shim, relays, shared_network }
     }
 }

@@ -80,7 +80,9 @@ impl Spending {
             return None;
         }
         self.bytes += cost;
-        self.next_value = Some(now + HORIZON * cost / left);
+        // At this pace, the rest of the budget would last for `HORIZON`.
+        let pause = HORIZON * cost / left;
+        self.next_value = Some(now + pause);
         let mut random = Random::new(self.bytes.into(), 0);
         let noise = std::iter::repeat_with(|| random.draw().to_le_bytes()).flatten();
         Some(noise.take(bytes.into()).map(|byte| char::from(b'a' + byte % 26)).collect())

@@ -62,7 +62,8 @@ pub(crate) fn run_with_input(
     // The writer learns that the program has ended only if no reader is left here.
     command.stdin(Stdio::null());
     let mut child = child?;
-    let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
+    let stdout = read(child.stdout.take());
+    let stderr = read(child.stderr.take());
     let late =
         || io::Error::new(io::ErrorKind::TimedOut, format!("no answer in {} s", limit.as_secs()));
     let status = wait_or_kill(&mut child, limit)?.ok_or_else(late)?;
@@ -74,7 +75,8 @@ pub(crate) fn run_with_input(
 
 /// Waits until `child` exits. After `limit`, kills it and returns `None`.
 pub(crate) fn wait_or_kill(child: &mut Child, limit: Duration) -> io::Result<Option<ExitStatus>> {
-    let (end, exit) = (Instant::now() + limit, ExitWatch::new(child));
+    let end = Instant::now() + limit;
+    let exit = ExitWatch::new(child);
     loop {
         if let Some(status) = child.try_wait()? {
             return Ok(Some(status));
@@ -101,9 +103,11 @@ impl ExitWatch {
 
     /// Sleeps until the child has exited, one of `pipes` can be read, or `limit` has passed. It may return earlier.
     pub(super) fn wait(&self, limit: Duration, pipes: &[BorrowedFd<'_>]) {
-        let limit = if self.0.is_some() { limit } else { limit.min(POLL_INTERVAL) };
-        let sources = self.0.iter().map(AsFd::as_fd).chain(pipes.iter().map(AsFd::as_fd));
-        let mut sources = Vec::from_iter(sources.map(|one| PollFd::new(one, PollFlags::POLLIN)));
+        let Self(pidfd) = self;
+        let limit = if pidfd.is_some() { limit } else { limit.min(POLL_INTERVAL) };
+        let sources = pidfd.iter().map(AsFd::as_fd).chain(pipes.iter().map(AsFd::as_fd));
+        let mut sources =
+            Vec::from_iter(sources.map(|source| PollFd::new(source, PollFlags::POLLIN)));
         let _ = ppoll(&mut sources, Some(limit.into()), None);
     }
 }

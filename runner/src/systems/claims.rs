@@ -68,7 +68,7 @@ impl Default for FaultProfile {
 impl FaultProfile {
     /// Takes a capability away, and notes the reason for each class of faults that needs it.
     pub(crate) fn rule_out(&mut self, capability: Capability, why: &'static str) {
-        self.capabilities.retain(|one| *one != capability);
+        self.capabilities.retain(|listed| *listed != capability);
         let classes = faults::registry::all().iter().filter(|fault| fault.power() == capability);
         self.impossible.extend(classes.map(|fault| (fault.name(), why)));
     }
@@ -81,24 +81,26 @@ impl FaultProfile {
         if fault.needs_backups() && self.try_backup.is_none() {
             return Some(format!("the harness cannot back it up (system `{system}`)"));
         }
-        let (listed, power) =
-            (self.impossible.iter().find(|one| one.0 == fault.name()), fault.power());
-        let lacking = || format!("{} (system `{system}`)", power.lacking());
-        listed
-            .map(|(_, why)| (*why).to_owned())
-            .or_else(|| (!self.capabilities.contains(&power)).then(lacking))
+        if let Some((_, why)) = self.impossible.iter().find(|(class, _)| *class == fault.name()) {
+            return Some((*why).to_owned());
+        }
+        let capability = fault.power();
+        if self.capabilities.contains(&capability) {
+            return None;
+        }
+        Some(format!("{} (system `{system}`)", capability.lacking()))
     }
 
     /// Returns why faults that need this capability must be selected by name, or `None` if they need not be.
     #[doc(hidden)]
     pub fn why_only_by_name(&self, capability: Capability) -> Option<&'static str> {
-        self.only_by_name.iter().find(|(one, _)| *one == capability).map(|(_, why)| *why)
+        self.only_by_name.iter().find(|(listed, _)| *listed == capability).map(|(_, why)| *why)
     }
 
     /// Returns why the system does not claim to survive this class of fault, or `None` if it does.
     #[doc(hidden)]
     pub fn why_not_survived(&self, class: &str) -> Option<&'static str> {
-        let listed = self.not_survived.iter().find(|(one, _)| one == class).map(|(_, why)| *why);
+        let listed = self.not_survived.iter().find(|(name, _)| name == class).map(|(_, why)| *why);
         // A cut file always looks like a torn write.
         let is_unclaimed = class == faults::Truncate.name() && !self.survives_damage_anywhere;
         listed

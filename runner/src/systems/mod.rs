@@ -197,7 +197,7 @@ impl dyn System {
                 let all = (1..=nodes).map(NodeId).collect();
                 vec![NodeKind::new(self.name(), all, self.fault_budget(nodes))]
             }
-            several => several.iter().map(|one| one.kind.clone()).collect(),
+            several => several.iter().map(|profile| profile.kind.clone()).collect(),
         }
     }
 
@@ -210,8 +210,10 @@ impl dyn System {
     /// Returns the classes of faults that the system defines itself.
     #[doc(hidden)]
     pub fn own_classes(&self) -> faults::OwnClasses {
-        let built_in = || self.profile().maintenance.iter().copied().collect();
-        self.lifecycle().map_or_else(built_in, Lifecycle::own_classes)
+        match self.lifecycle() {
+            Some(lifecycle) => lifecycle.own_classes(),
+            None => self.profile().maintenance.iter().copied().collect(),
+        }
     }
 
     /// Returns what must not be written to the run folder, and makes it known to the whole process. A part of a crash

@@ -143,7 +143,10 @@ impl NodeProfile {
 
     /// Returns the ports of a node that has one address for all peers.
     pub(crate) fn ports(&self, node: NodeId) -> Ports {
-        match (self.kinds.iter().find(|one| one.kind.nodes.contains(&node)), &self.addressing) {
+        match (
+            self.kinds.iter().find(|profile| profile.kind.nodes.contains(&node)),
+            &self.addressing,
+        ) {
             (Some(kind), _) => kind.ports.clone(),
             (None, Addressing::OneAddress { peers, client, .. }) => {
                 Ports { peers: peers.clone(), client: Some(*client) }

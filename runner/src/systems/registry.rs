@@ -62,7 +62,8 @@ impl Selection {
     /// their program as a path, even without a folder.
     #[must_use]
     pub fn typed_in(self, folder: &Path) -> Self {
-        let is_path = built_in(&self.name).is_some_and(|one| one.profile().nodes.is_program_a_path);
+        let is_path =
+            built_in(&self.name).is_some_and(|system| system.profile().nodes.is_program_a_path);
         let on_path = |program: &Path| !is_path && program.components().count() == 1;
         let program = self.program.as_deref().map(|program| match on_path(program) {
             true => program.to_owned(),
@@ -166,10 +167,12 @@ pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
 
 fn find(name: &str) -> Result<Create, Failure> {
     let known: Vec<&str> = all().iter().map(|system| system.name()).collect();
-    known.iter().position(|one| *one == name).map(|index| BUILT_IN[index]).ok_or_else(|| {
-        Failure::unknown_name("system", name, "--system", &known)
-            .hint("or the path of a file that describes one: `harness help systems`")
-    })
+    known.iter().position(|candidate| *candidate == name).map(|index| BUILT_IN[index]).ok_or_else(
+        || {
+            Failure::unknown_name("system", name, "--system", &known)
+                .hint("or the path of a file that describes one: `harness help systems`")
+        },
+    )
 }
 
 #[cfg(test)]
@@ -177,8 +180,8 @@ mod tests {
     #[test]
     fn the_checks_know_every_built_in_system() {
         for system in super::all() {
-            let (known, profile) =
-                (records::plan::built_in::find(system.name()).unwrap(), system.profile());
+            let known = records::plan::built_in::find(system.name()).unwrap();
+            let profile = system.profile();
             assert_eq!(known.has_revisions, profile.clients.has_revisions, "{}", known.name);
             assert_eq!(known.names, profile.nodes.names, "{}", known.name);
             assert_eq!(known.has_protocol_check, (profile.nodes.protocol_marks)("").is_some());

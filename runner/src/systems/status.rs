@@ -43,8 +43,12 @@ impl NodeStatus {
     /// Returns the status of a node that reports only its role and term.
     #[must_use]
     pub fn of(role: Role, term: u64) -> Self {
-        let (commit, applied, durable, last) = (0, 0, 0, 0);
-        let (leader, counters) = (None, None);
+        let commit = 0;
+        let applied = 0;
+        let durable = 0;
+        let last = 0;
+        let leader = None;
+        let counters = None;
         Self { role, term, leader, commit, applied, durable, last, counters }
     }
 }

@@ -25,8 +25,11 @@ impl LibraryWatch {
 
     fn at(path: &str) -> Option<Self> {
         let path = Path::new(path);
-        let watch = |events: &Inotify| events.add(path, libc::IN_OPEN).is_ok();
-        path.exists().then(|| Self { events: Inotify::new().filter(watch) })
+        if !path.exists() {
+            return None;
+        }
+        let events = Inotify::new().filter(|events| events.add(path, libc::IN_OPEN).is_ok());
+        Some(Self { events })
     }
 
     /// Returns a line that says why assertions may be missing, unless no process has opened the library.

@@ -52,7 +52,11 @@ pub fn writers(
         (1..=service.replicas).map(move |replica| Container { service: name.clone(), replica })
     });
     let describe = |container: Container| {
-        let node = project.nodes.iter().find(|(_, one)| **one == container).map(|(node, _)| *node);
+        let node = project
+            .nodes
+            .iter()
+            .find(|(_, candidate)| **candidate == container)
+            .map(|(node, _)| *node);
         let name = container.to_string();
         let file = folder.container_assertions(&name).join(SDK_FILE);
         (name, node, file)

@@ -94,8 +94,9 @@ impl Tail {
 
     /// Passes on the assertions in the other `.jsonl` files of the folder. Their other lines are the writer's own affair.
     fn read_neighbours(&self, on_line: &mut dyn FnMut(&[u8])) {
-        let entries = self.path.parent().and_then(|folder| folder.read_dir().ok());
-        for path in entries.into_iter().flatten().flatten().map(|entry| entry.path()) {
+        let Some(folder) = self.path.parent() else { return };
+        let Ok(entries) = folder.read_dir() else { return };
+        for path in entries.flatten().map(|entry| entry.path()) {
             let is_other =
                 [PLAIN_FILE, SDK_FILE, NODE_ASSERTIONS].iter().all(|name| !path.ends_with(name));
             if is_other && path.extension().is_some_and(|end| end == "jsonl") {
@@ -122,7 +123,8 @@ impl Tail {
     /// Returns whether the file no longer holds the bytes that were read.
     fn has_changed(&self) -> bool {
         let Some(file) = &self.file else { return false };
-        let (mut checksum, mut chunk) = (Crc::new(), vec![0; CHUNK_BYTES]);
+        let mut checksum = Crc::new();
+        let mut chunk = vec![0; CHUNK_BYTES];
         for start in (0..self.progress.offset).step_by(CHUNK_BYTES) {
             let chunk =
                 &mut chunk[..(self.progress.offset - start).min(CHUNK_BYTES as u64) as usize];
@@ -272,7 +274,8 @@ mod tests {
 
     #[test]
     fn assertions_in_a_file_of_another_name_are_heard_at_the_end() {
-        let (folder, assertion) = (tempfile::tempdir().unwrap(), r#"{"antithesis_assert": {}}"#);
+        let folder = tempfile::tempdir().unwrap();
+        let assertion = r#"{"antithesis_assert": {}}"#;
         for name in ["sdk-7.jsonl", SDK_FILE] {
             std::fs::write(folder.path().join(name), format!("an event\n{assertion}")).unwrap();
         }

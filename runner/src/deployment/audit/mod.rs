@@ -76,7 +76,9 @@ pub(super) fn audit(
     supervisor: Option<i32>,
 ) -> Result<usize, DeployError> {
     let mut unheld: Option<BTreeMap<u64, Leak>> = None;
-    let (mut snapshots, mut blind, mut pause) = (0, String::new(), PAUSE);
+    let mut snapshots = 0;
+    let mut blind = String::new();
+    let mut pause = PAUSE;
     for check in 1..=MAX_CHECKS {
         match snapshot::read(&running(), namespaces, supervisor) {
             Err(why) => blind = why,
@@ -92,7 +94,8 @@ pub(super) fn audit(
                 if now.is_empty() {
                     return Ok(snapshot.held_by_nodes());
                 }
-                (unheld, snapshots) = (Some(now), snapshots + 1);
+                unheld = Some(now);
+                snapshots += 1;
             }
         }
         if check < MAX_CHECKS {
@@ -149,7 +152,7 @@ fn direct_connections<'a>(
         let pairs = snapshot
             .nodes_with(entry.inode)
             .into_iter()
-            .flat_map(move |one| others.clone().into_iter().map(move |other| [one, other]));
+            .flat_map(move |holder| others.clone().into_iter().map(move |other| [holder, other]));
         let leak = move |mut between: [NodeProcess; 2]| {
             let mut ends = [entry.local, entry.remote];
             // Sort the ends, so that a connection seen from both ends is reported once.
@@ -159,7 +162,7 @@ fn direct_connections<'a>(
             }
             Leak::Direct { between, ends, network: snapshot.name(network) }
         };
-        pairs.filter(|[one, other]| one.node != other.node).map(leak)
+        pairs.filter(|[a, b]| a.node != b.node).map(leak)
     })
 }
 
@@ -178,7 +181,8 @@ fn foreign_sockets<'a>(
     table: &'a [SocketEntry],
 ) -> impl Iterator<Item = Leak> + 'a {
     let owner = snapshot.owner(network);
-    table.iter().filter(move |_| owner.is_some()).flat_map(move |entry| {
+    let owned: &[SocketEntry] = if owner.is_some() { table } else { &[] };
+    owned.iter().flat_map(move |entry| {
         let others = snapshot.nodes_with(entry.inode).into_iter();
         let others = others.filter(move |process| Some(process.node) != owner);
         others.map(move |process| Leak::ForeignSocket {
@@ -196,13 +200,14 @@ fn shared_sockets<'a>(
     network: Network,
     table: &'a [SocketEntry],
 ) -> impl Iterator<Item = Leak> + 'a {
-    let shared = table.iter().filter(move |_| snapshot.owner(network).is_none());
-    shared.filter_map(move |entry| {
+    let shared: &[SocketEntry] = if snapshot.owner(network).is_none() { table } else { &[] };
+    shared.iter().filter_map(move |entry| {
         let mut holders = snapshot.nodes_with(entry.inode);
         holders.sort_unstable();
-        let (one, ends) = (*holders.first()?, [entry.local, entry.remote]);
-        let other = holders.into_iter().find(|other| other.node != one.node)?;
-        Some(Leak::SharedSocket { holders: [one, other], ends, network: snapshot.name(network) })
+        let first = *holders.first()?;
+        let ends = [entry.local, entry.remote];
+        let other = holders.into_iter().find(|other| other.node != first.node)?;
+        Some(Leak::SharedSocket { holders: [first, other], ends, network: snapshot.name(network) })
     })
 }
 

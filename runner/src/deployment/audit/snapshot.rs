@@ -77,7 +77,7 @@ impl ListedProcess {
 
     /// Returns whether this process is still running, and its ID was not reused.
     pub(in crate::deployment) fn is_still_running(&self) -> bool {
-        process_info(self.node_process.pid).is_some_and(|one| one.started == self.started)
+        process_info(self.node_process.pid).is_some_and(|process| process.started == self.started)
     }
 }
 
@@ -90,7 +90,8 @@ pub(in crate::deployment) fn processes(
     nodes: &BTreeMap<NodeId, i32>,
 ) -> Result<Vec<ListedProcess>, String> {
     let processes = all_processes()?;
-    let started: BTreeMap<i32, u64> = processes.iter().map(|one| (one.pid, one.started)).collect();
+    let started: BTreeMap<i32, u64> =
+        processes.iter().map(|process| (process.pid, process.started)).collect();
     let node_processes = find_node_processes(nodes, &BTreeMap::new(), &processes);
     let process = |node_process: NodeProcess| {
         Some(ListedProcess { node_process, started: *started.get(&node_process.pid)? })
@@ -141,14 +142,28 @@ pub(super) fn read(
             snapshot.devices.insert(node, devices);
         }
     }
+    read_holders(&mut snapshot, nodes, supervisor)?;
+    Ok(snapshot)
+}
+
+/// Adds to `snapshot` which process holds each socket, and the network of each process of a node.
+fn read_holders(
+    snapshot: &mut SocketSnapshot,
+    nodes: &BTreeMap<NodeId, i32>,
+    supervisor: Option<i32>,
+) -> Result<(), String> {
     let processes = all_processes()?;
     // These are the harness's clients, probes and helpers. A probe runs in the network of its node, and holds copies of
     // the harness's sockets between fork and exec. Their sockets count as held by the harness.
     let helpers = helpers(&processes, supervisor);
     let mut node_processes = find_node_processes(nodes, &BTreeMap::new(), &processes);
-    let is_other = |one: &ProcessInfo| node_processes.iter().all(|node| node.pid != one.pid);
-    let (helpers, strangers): (Vec<_>, Vec<_>) =
-        processes.iter().copied().filter(is_other).partition(|one| helpers.contains(&one.pid));
+    let is_other =
+        |process: &ProcessInfo| node_processes.iter().all(|node| node.pid != process.pid);
+    let (helpers, strangers): (Vec<_>, Vec<_>) = processes
+        .iter()
+        .copied()
+        .filter(is_other)
+        .partition(|process| helpers.contains(&process.pid));
     node_processes.extend(find_node_processes(
         &BTreeMap::new(),
         &snapshot.node_networks,
@@ -174,13 +189,15 @@ pub(super) fn read(
             Err(_) if snapshot.node_networks.is_empty() => None,
             seen => seen?,
         };
-        snapshot.process_networks.extend(network.map(|network| (node_process, network)));
+        if let Some(network) = network {
+            snapshot.process_networks.push((node_process, network));
+        }
         let held = sockets_of(&process)?.unwrap_or_default();
         snapshot.add_holder(&held, Holder::Node(node_process));
     }
     let own = sockets_of("self")?.unwrap_or_default();
     snapshot.add_holder(&own, Holder::Harness);
-    Ok(snapshot)
+    Ok(())
 }
 
 impl SocketSnapshot {
@@ -209,12 +226,13 @@ fn find_node_processes(
     processes: &[ProcessInfo],
 ) -> Vec<NodeProcess> {
     let leaders: BTreeMap<i32, NodeId> = nodes.iter().map(|(node, pid)| (*pid, *node)).collect();
-    let parents: BTreeMap<i32, &ProcessInfo> = processes.iter().map(|one| (one.pid, one)).collect();
+    let by_pid: BTreeMap<i32, &ProcessInfo> =
+        processes.iter().map(|process| (process.pid, process)).collect();
     let by_kin = |pid: i32| {
-        let ancestors = std::iter::successors(parents.get(&pid), |one| parents.get(&one.parent));
+        let ancestors = std::iter::successors(by_pid.get(&pid), |child| by_pid.get(&child.parent));
         let ancestors = ancestors.take(MAX_ANCESTORS);
-        let mut kin = ancestors.flat_map(|one| [one.pid, one.group]);
-        kin.find_map(|one| leaders.get(&one).copied())
+        let mut kin = ancestors.flat_map(|ancestor| [ancestor.pid, ancestor.group]);
+        kin.find_map(|relative| leaders.get(&relative).copied())
     };
     let by_network = |pid: i32| {
         // Processes of other users may be unreadable, so errors are ignored.
@@ -222,23 +240,28 @@ fn find_node_processes(
         node_networks.iter().find(|(_, own)| **own == network).map(|(node, _)| *node)
     };
     let own = std::process::id().cast_signed();
-    let others = processes.iter().filter(|one| one.pid != own);
-    let node_process = |one: &ProcessInfo| {
-        let pid = one.pid;
-        let node = by_kin(pid).or_else(|| by_network(pid))?;
-        Some(NodeProcess { node, pid })
-    };
-    others.filter_map(node_process).collect()
+    let mut found = Vec::new();
+    for process in processes {
+        let pid = process.pid;
+        if pid != own
+            && let Some(node) = by_kin(pid).or_else(|| by_network(pid))
+        {
+            found.push(NodeProcess { node, pid });
+        }
+    }
+    found
 }
 
 /// Returns the descendants of this process that do not descend from the supervisor.
 fn helpers(processes: &[ProcessInfo], supervisor: Option<i32>) -> BTreeSet<i32> {
-    let parents: BTreeMap<i32, i32> = processes.iter().map(|one| (one.pid, one.parent)).collect();
+    let parents: BTreeMap<i32, i32> =
+        processes.iter().map(|process| (process.pid, process.parent)).collect();
     let own = std::process::id().cast_signed();
     let is_helper = |pid: &i32| {
-        let ancestors = std::iter::successors(parents.get(pid), |one| parents.get(one));
-        let mut below = ancestors.take(MAX_ANCESTORS).take_while(|one| Some(**one) != supervisor);
-        below.any(|one| *one == own)
+        let ancestors = std::iter::successors(parents.get(pid), |child| parents.get(child));
+        let mut below =
+            ancestors.take(MAX_ANCESTORS).take_while(|ancestor| Some(**ancestor) != supervisor);
+        below.any(|ancestor| *ancestor == own)
     };
     parents.keys().copied().filter(is_helper).collect()
 }
@@ -250,13 +273,14 @@ fn unassigned_processes(
     supervisor: Option<i32>,
 ) -> Vec<i32> {
     let Some(supervisor) = supervisor else { return Vec::new() };
-    let parents: BTreeMap<i32, i32> = processes.iter().map(|one| (one.pid, one.parent)).collect();
+    let parents: BTreeMap<i32, i32> =
+        processes.iter().map(|process| (process.pid, process.parent)).collect();
     let is_below = |pid: i32| {
-        let ancestors = std::iter::successors(parents.get(&pid), |one| parents.get(one));
-        ancestors.take(MAX_ANCESTORS).any(|one| *one == supervisor)
+        let ancestors = std::iter::successors(parents.get(&pid), |child| parents.get(child));
+        ancestors.take(MAX_ANCESTORS).any(|ancestor| *ancestor == supervisor)
     };
     let known = |pid: i32| node_processes.iter().any(|node_process| node_process.pid == pid);
-    let pids = processes.iter().map(|one| one.pid);
+    let pids = processes.iter().map(|process| process.pid);
     pids.filter(|pid| is_below(*pid) && !known(*pid)).collect()
 }
 
@@ -274,7 +298,8 @@ fn process_info(pid: i32) -> Option<ProcessInfo> {
     // The name of a process may contain any characters and ends at the last parenthesis. After it
     // come the state, the parent and the group; the start time is the 20th of these fields.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(1);
-    let (parent, group) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    let parent = fields.next()?.parse().ok()?;
+    let group = fields.next()?.parse().ok()?;
     Some(ProcessInfo { pid, parent, group, started: fields.nth(16)?.parse().ok()? })
 }
 
@@ -430,7 +455,7 @@ mod tests {
         };
         let kin = BTreeSet::from([family.leader(), in_group, descendant, orphan_in_group]);
         assert_eq!(found(&family, &BTreeMap::new()), kin);
-        assert!(all_processes().unwrap().iter().any(|one| one.pid == orphan), "it lives");
+        assert!(all_processes().unwrap().iter().any(|process| process.pid == orphan), "it lives");
         if let Err(why) = netns::probe() {
             return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
         }

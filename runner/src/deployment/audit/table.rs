@@ -44,7 +44,8 @@ fn entry(line: &str) -> Option<SocketEntry> {
         "01" | "02" | "03" => SocketState::Connected,
         _ => SocketState::Ending,
     };
-    let (local, remote) = (address(fields.get(1)?)?, address(fields.get(2)?)?);
+    let local = address(fields.get(1)?)?;
+    let remote = address(fields.get(2)?)?;
     Some(SocketEntry { local, remote, state, inode: fields.get(9)?.parse().ok()? })
 }
 

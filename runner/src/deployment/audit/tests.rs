@@ -39,7 +39,7 @@ fn listening(local: &str, inode: u64) -> SocketEntry {
 /// Returns two nodes without a leak: n1 in network 11 and n2 in network 12. n1 has a connection to
 /// itself and one to n2 through the hub.
 fn clean() -> SocketSnapshot {
-    let [one, other] = [process(1, 100), process(2, 200)];
+    let [of_n1, of_n2] = [process(1, 100), process(2, 200)];
     let table = vec![
         entry("10.77.0.2:50", "10.77.0.2:2380", 1),
         entry("10.77.0.2:2380", "10.77.0.2:50", 2),
@@ -52,16 +52,16 @@ fn clean() -> SocketSnapshot {
         entry("10.77.0.1:52", "10.77.0.1:2379", 7),
         listening("0.0.0.0:2379", 8),
     ];
-    let mine = Holder::Node(one);
+    let mine = Holder::Node(of_n1);
     let holders = [(1, mine), (2, Holder::Harness), (3, Holder::Harness), (4, mine), (5, mine)];
     let holders = holders.into_iter().chain([(6, mine), (7, mine), (8, mine)]);
     SocketSnapshot {
         harness_network: MACHINE,
-        node_networks: [(one.node, 11), (other.node, 12)].into(),
-        process_networks: vec![(one, 11), (other, 12)],
+        node_networks: [(of_n1.node, 11), (of_n2.node, 12)].into(),
+        process_networks: vec![(of_n1, 11), (of_n2, 12)],
         tables: vec![(MACHINE, Vec::new()), (11, table), (12, Vec::new())],
         holders: holders.map(|(inode, holder)| (inode, vec![holder])).collect(),
-        devices: [(one.node, vec!["lo".to_owned()]), (other.node, vec!["lo".to_owned()])].into(),
+        devices: [(of_n1.node, vec!["lo".to_owned()]), (of_n2.node, vec!["lo".to_owned()])].into(),
     }
 }
 
@@ -93,8 +93,8 @@ fn an_end_of_another_node_is_a_leak_wherever_it_is() {
     assert!(found(&snapshot).iter().any(|leak| leak.contains("10.77.0.2:51 to 10.77.0.2:2380 in")));
     // In a shared network, a connection seen from both ends is reported once.
     let mut snapshot = SocketSnapshot { harness_network: MACHINE, ..SocketSnapshot::default() };
-    let [one, other] = ["127.0.0.1:5", "127.0.0.1:6"];
-    snapshot.tables = vec![(MACHINE, vec![entry(other, one, 21), entry(one, other, 22)])];
+    let [a, b] = ["127.0.0.1:5", "127.0.0.1:6"];
+    snapshot.tables = vec![(MACHINE, vec![entry(b, a, 21), entry(a, b, 22)])];
     snapshot.holders = [(21, vec![Holder::Node(process(2, 200))])].into();
     snapshot.holders.insert(22, vec![Holder::Harness]);
     assert_eq!(found(&snapshot), Vec::<String>::new());
@@ -109,9 +109,9 @@ fn an_end_of_another_node_is_a_leak_wherever_it_is() {
 
 #[test]
 fn in_a_network_that_all_share_no_socket_has_two_nodes_and_nobody_is_elsewhere() {
-    let [one, other] = [process(1, 100), process(2, 200)];
+    let [of_n1, of_n2] = [process(1, 100), process(2, 200)];
     let mut snapshot = SocketSnapshot { harness_network: MACHINE, ..SocketSnapshot::default() };
-    snapshot.process_networks = vec![(one, MACHINE), (other, MACHINE)];
+    snapshot.process_networks = vec![(of_n1, MACHINE), (of_n2, MACHINE)];
     // Each node connects to the address that its peer advertises. The hub accepts the connection
     // there, and opens another one to the peer.
     let table = vec![
@@ -123,20 +123,20 @@ fn in_a_network_that_all_share_no_socket_has_two_nodes_and_nobody_is_elsewhere()
         listening("127.130.5.2:2380", 6),
     ];
     snapshot.tables = vec![(MACHINE, table)];
-    let holders = [(1, Holder::Node(one)), (2, Holder::Harness), (3, Holder::Harness)];
-    let holders = holders.into_iter().chain([(4, Holder::Node(other)), (5, Holder::Harness)]);
+    let holders = [(1, Holder::Node(of_n1)), (2, Holder::Harness), (3, Holder::Harness)];
+    let holders = holders.into_iter().chain([(4, Holder::Node(of_n2)), (5, Holder::Harness)]);
     snapshot.holders = holders.map(|(inode, holder)| (inode, vec![holder])).collect();
-    snapshot.holders.insert(6, vec![Holder::Node(other), Holder::Node(process(2, 201))]);
+    snapshot.holders.insert(6, vec![Holder::Node(of_n2), Holder::Node(process(2, 201))]);
     assert_eq!(found(&snapshot), Vec::<String>::new());
     assert!(unattributed_sockets(&snapshot).is_empty());
-    snapshot.holders.insert(1, vec![Holder::Node(other), Holder::Node(one)]);
+    snapshot.holders.insert(1, vec![Holder::Node(of_n2), Holder::Node(of_n1)]);
     let wanted = "n1 (process 100) and n2 (process 200) hold the same socket, \
                   127.130.5.1:50 to 127.130.4.2:2380 in the network of the harness";
     assert_eq!(found(&snapshot), [wanted]);
-    snapshot.holders.insert(1, vec![Holder::Node(one)]);
+    snapshot.holders.insert(1, vec![Holder::Node(of_n1)]);
     // A connection that bypasses the hub and is not accepted yet.
     snapshot.tables[0].1.push(entry("127.130.5.1:52", "127.130.5.2:2380", 7));
-    snapshot.holders.insert(7, vec![Holder::Node(one)]);
+    snapshot.holders.insert(7, vec![Holder::Node(of_n1)]);
     let wanted = "n1 (process 100) is connected to n2 (process 200) past the proxies, \
                   127.130.5.1:52 to 127.130.5.2:2380 in the network of the harness";
     assert!(found(&snapshot).contains(&wanted.to_owned()), "{:?}", found(&snapshot));

@@ -63,7 +63,8 @@ impl Location for Container {
         execution: u64,
     ) -> io::Result<(RetriedCommand, Vec<PathBuf>)> {
         let NodeCommand { program, args, mut env } = command;
-        let (folder, file) = (Self::FOLDER, format!("{execution}.jsonl"));
+        let folder = Self::FOLDER;
+        let file = format!("{execution}.jsonl");
         env.push((ASSERTIONS_VARIABLE.to_owned(), format!("{folder}/{file}")));
         let line = format!(r#"echo $$ >{folder}/{execution}.pid && exec "$@""#);
         let words = ["sh", "-c", &line, "sh", &program.to_string_lossy()].map(str::to_owned);
@@ -72,7 +73,8 @@ impl Location for Container {
     }
 
     fn finish(&self, execution: u64, is_cancelled: bool) -> bool {
-        let (folder, file) = (Self::FOLDER, format!("{execution}.pid"));
+        let folder = Self::FOLDER;
+        let file = format!("{execution}.pid");
         if is_cancelled {
             let kill = "{ kill -KILL -$id || kill -KILL $id; }";
             // This fails if the container is down, and then the program has ended with it.

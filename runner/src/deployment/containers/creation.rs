@@ -2,8 +2,8 @@
 
 use super::docker::{Docker, Inspected};
 use super::labels;
-use super::launcher::Guardian;
 use super::layout::Layout;
+use super::supervision::ProjectSupervisor;
 use crate::deployment::launcher::{LaunchError, OnWait};
 use crate::deployment::logs::last_lines;
 use crate::deployment::supervisor::Spawn;
@@ -23,7 +23,7 @@ const NO_PARENT: [&str; 3] = ["invalid subinterface vlan name", "parent interfac
 
 /// Runs Compose under the supervisor, so that it creates nothing more once the harness is gone.
 pub(super) fn compose_up(
-    guardian: &Guardian,
+    supervisor: &ProjectSupervisor,
     project: &Project,
     name: &str,
     folder: &RunFolder,
@@ -51,10 +51,10 @@ pub(super) fn compose_up(
         log: log.clone(),
         network: None,
     };
-    let pid = guardian.supervisor.spawn(spawn).map_err(failed)?;
+    let pid = supervisor.process.spawn(spawn).map_err(failed)?;
     let deadline = Instant::now() + CREATION_LIMIT;
     let what = loop {
-        match guardian.supervisor.await_exit(pid, REPORT_INTERVAL) {
+        match supervisor.process.await_exit(pid, REPORT_INTERVAL) {
             Ok(exit) if exit.status.is_success() => return Ok(()),
             Ok(exit) => break format!("could not create the project ({})", exit.status),
             Err(LaunchError::Timeout { .. }) if Instant::now() < deadline => {
@@ -84,11 +84,11 @@ pub(super) fn find(
 ) -> Result<BTreeMap<Container, Inspected>, String> {
     let filter = format!("label={}={}", labels::RUN, layout.name);
     let ids = docker.call(&["ps", "--all", "--quiet", "--filter", &filter])?;
-    let identify = |one: Inspected| {
-        let label = |name: &str| one.config.labels.get(&format!("com.docker.compose.{name}"));
-        let (service, replica) =
-            (label("service")?.clone(), label("container-number")?.parse().ok()?);
-        Some((Container { service, replica }, one))
+    let identify = |inspected: Inspected| {
+        let label = |name: &str| inspected.config.labels.get(&format!("com.docker.compose.{name}"));
+        let service = label("service")?.clone();
+        let replica = label("container-number")?.parse().ok()?;
+        Some((Container { service, replica }, inspected))
     };
     let inspected = docker.inspect(&ids.lines().collect::<Vec<_>>())?;
     let found: BTreeMap<Container, Inspected> =
@@ -98,8 +98,8 @@ pub(super) fn find(
     }
     let names =
         |all: Vec<&Container>| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-    let (created, wanted) =
-        (names(found.keys().collect()), names(layout.addresses.keys().collect()));
+    let created = names(found.keys().collect());
+    let wanted = names(layout.addresses.keys().collect());
     Err(format!(
         "Compose has created the containers [{created}], but the file describes [{wanted}]"
     ))
@@ -141,7 +141,7 @@ pub(super) fn check_mounts(
                 .mounts
                 .iter()
                 .flatten()
-                .any(|one| one.is_writable && one.destination == target)
+                .any(|mount| mount.is_writable && mount.destination == target)
         };
         let mut protected = project.services[&container.service].protected.iter();
         if let Some(mount) = protected.find(|mount| is_writable(Path::new(&mount.target))) {
@@ -164,8 +164,9 @@ pub(super) fn adjust(
     layout: &Layout,
     found: &BTreeMap<Container, Inspected>,
 ) -> Result<(), String> {
-    let restarting = found.values().filter(|one| one.host_config.restart_policy.restarts());
-    let ids: Vec<&str> = restarting.map(|one| one.id.as_str()).collect();
+    let restarting =
+        found.values().filter(|container| container.host_config.restart_policy.restarts());
+    let ids: Vec<&str> = restarting.map(|container| container.id.as_str()).collect();
     if !ids.is_empty() {
         docker.call(&[&["update", "--restart=no"], &ids[..]].concat())?;
     }
@@ -177,7 +178,7 @@ pub(super) fn adjust(
             docker.call(&["network", "disconnect", &network, &inspected.id])?;
             let endpoint =
                 inspected.network_settings.networks.as_ref().and_then(|all| all.get(&network));
-            let links = endpoint.into_iter().flat_map(|one| one.links.iter().flatten());
+            let links = endpoint.into_iter().flat_map(|endpoint| endpoint.links.iter().flatten());
             let mut args = vec!["network", "connect"];
             args.extend(links.flat_map(|link| ["--link", link]));
             let options = layout.endpoint_options(project, container, key, "--alias");

@@ -72,8 +72,10 @@ impl Hooks {
     /// Runs each hook in a container of its own, which has the volumes and the addresses of this one.
     pub(super) fn pre_start(&self) -> Result<(), String> {
         self.each("pre_start", &self.provisions.pre_start, self.limit, |hook, limit| {
-            let (variables, volumes) = (Variables::of(hook), format!("--volumes-from={}", self.id));
-            let (options, image) = (options(hook), hook.image.as_ref().unwrap_or(&self.image));
+            let variables = Variables::of(hook);
+            let volumes = format!("--volumes-from={}", self.id);
+            let options = options(hook);
+            let image = hook.image.as_ref().unwrap_or(&self.image);
             let words =
                 self.options.iter().chain(&options).chain([&volumes, image]).chain(&hook.words);
             let words = Vec::from_iter(["create"].into_iter().chain(words.map(String::as_str)));
@@ -118,7 +120,8 @@ impl Hooks {
 
     /// Runs a hook in the container.
     fn execute(&self, hook: &Hook, limit: Duration) -> Result<(), String> {
-        let (variables, mut command) = (Variables::of(hook), Command::new(&self.docker.program));
+        let variables = Variables::of(hook);
+        let mut command = Command::new(&self.docker.program);
         command.arg("exec").args(options(hook)).arg(&self.id).args(&hook.words);
         command.envs(variables.others);
         self.run(command, variables.lines, limit)
@@ -163,7 +166,8 @@ struct Variables {
 
 impl Variables {
     fn of(hook: &Hook) -> Self {
-        let (mut lines, mut others) = (String::new(), Vec::new());
+        let mut lines = String::new();
+        let mut others = Vec::new();
         for (name, value) in &hook.environment {
             if value.contains(['\n', '\r']) || value.len() > MAX_LINE_BYTES {
                 lines += &format!("{name}\n");

@@ -5,7 +5,7 @@
 
 use super::creation;
 use super::docker::Docker;
-use super::launcher::Guardian;
+use super::supervision::ProjectSupervisor;
 use crate::systems::compose::Project;
 use records::values::exit::Failure;
 use records::{RunFolder, write_text};
@@ -28,7 +28,7 @@ impl Recreation {
     /// Replaces the stopped container `id`, which is the only one of its service.
     pub(super) fn replace(
         &self,
-        guardian: &Guardian,
+        supervisor: &ProjectSupervisor,
         project: &Project,
         (service, id): (&str, &str),
         image: &str,
@@ -45,8 +45,8 @@ impl Recreation {
         file["services"][service]["image"] = image.into();
         write_text(&path, &format!("{file:#}\n"))?;
         let only = ["--no-deps", "--force-recreate", service];
-        creation::compose_up(guardian, project, &self.name, &self.folder, &only, &drop)?;
-        guardian
+        creation::compose_up(supervisor, project, &self.name, &self.folder, &only, &drop)?;
+        supervisor
             .docker
             .call(&["update", "--restart=no", id])
             .map(drop)

@@ -24,10 +24,10 @@ pub(super) fn services(
     docker: &Docker,
     found: &BTreeMap<Container, Inspected>,
 ) -> Result<BTreeSet<String>, Failure> {
-    let look = |(container, one): (&Container, &Inspected)| match docker.call(&[
+    let look = |(container, inspected): (&Container, &Inspected)| match docker.call(&[
         "cp",
         "--follow-link",
-        &format!("{}:{LIBRARY}", one.id),
+        &format!("{}:{LIBRARY}", inspected.id),
         "-",
     ]) {
         Ok(_) => Ok(Some(container.service.clone())),

@@ -64,7 +64,8 @@ impl Owner {
             [network, name] => Some((network.parse().ok()?, (*name).to_owned())),
             _ => None,
         };
-        let (boot, namespace) = ((*boot).to_owned(), namespace.parse().ok()?);
+        let boot = (*boot).to_owned();
+        let namespace = namespace.parse().ok()?;
         let pid = pid.parse().ok().filter(|pid| *pid > 0)?;
         Some(Self { boot, namespace, pid, started: started.parse().ok()?, device })
     }

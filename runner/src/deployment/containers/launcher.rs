@@ -9,13 +9,13 @@ use super::docker::{ContainerState, Docker, exit_status};
 use super::hooks::{Hooks, Task};
 use super::images::Recreation;
 use super::processes::{follow_if_running, follow_start, signal_behind_shell};
-use super::removal::Removal;
+use super::supervision::ProjectSupervisor;
 use crate::deployment::assertions::STOP_FAULTS;
 use crate::deployment::launcher::{
     DiskSet, EntryPoint, ExitHook, ExitStatus, FaultCommands, LaunchError, Launcher, Location,
     NodeClocks, NodeDisks, NodeSignal, ProcessExit, Step,
 };
-use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
+use crate::deployment::supervisor::{Spawn, evidence};
 use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess};
 use crate::systems::{NodeSpec, System};
 use faults::disk::Confined;
@@ -25,7 +25,6 @@ use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
@@ -48,43 +47,14 @@ pub(super) struct LaunchDetails {
     pub(super) hooks: Arc<Hooks>,
 }
 
-/// The supervisor of a project, which removes the project when it is dropped.
-pub(super) struct Guardian {
-    pub(super) supervisor: Supervisor,
-    pub(super) docker: Docker,
-    pub(super) removal: Removal,
-    /// The reservations of the project's subnets.
-    pub(super) reservations: Mutex<Vec<UnixDatagram>>,
-}
-
-impl Guardian {
-    /// Ends the supervisor. If it could not remove the project, for example because it was killed, tries that here.
-    fn close(&self) -> Result<(), LaunchError> {
-        let closed = self.supervisor.close().or_else(|_| {
-            let left =
-                |why| LaunchError::LeftRunning(format!("{why}; `harness clean` tries again"));
-            self.removal.execute(&self.docker).map(drop).map_err(left)
-        });
-        self.reservations.lock().clear();
-        closed
-    }
-}
-
-impl Drop for Guardian {
-    fn drop(&mut self) {
-        // Errors cannot be returned here. Callers that need them close the launcher.
-        let _ = self.close();
-    }
-}
-
 /// The launcher of containers.
 pub(super) struct ContainerLauncher {
     disks: DiskSet,
     clocks: NodeClocks,
     commands: FaultCommands,
-    guardian: Guardian,
+    supervisor: ProjectSupervisor,
     wiring: Vec<LaunchDetails>,
-    exits: Arc<Exits>,
+    exits: Arc<ExitTracker>,
     /// The `post_start` hooks of every start so far, each with the index of its container.
     tasks: Mutex<Vec<(usize, Task)>>,
     /// Runs the `pre_stop` hooks of the containers that are no nodes.
@@ -96,7 +66,7 @@ pub(super) struct ContainerLauncher {
 }
 
 /// Learns how containers end. The supervisor's reader thread shares it.
-struct Exits {
+struct ExitTracker {
     docker: Docker,
     containers: Vec<Container>,
     /// The latest start of each container, by its index.
@@ -128,28 +98,31 @@ pub(super) enum Phase {
 
 impl ContainerLauncher {
     pub(super) fn new(
-        guardian: Guardian,
+        supervisor: ProjectSupervisor,
         disks: DiskSet,
         containers: Vec<Container>,
         wiring: Vec<LaunchDetails>,
     ) -> Self {
-        let (lives, ended, hook) = Default::default();
-        let exits =
-            Arc::new(Exits { docker: guardian.docker.clone(), containers, lives, ended, hook });
+        let exits = Arc::new(ExitTracker {
+            docker: supervisor.docker.clone(),
+            containers,
+            lives: Mutex::default(),
+            ended: Mutex::default(),
+            hook: Mutex::default(),
+        });
         let heard = Arc::clone(&exits);
-        guardian.supervisor.on_exit(Box::new(move |exit| heard.record(exit)));
-        let (tasks, warnings, recreation, clocks, commands) = Default::default();
+        supervisor.process.on_exit(Box::new(move |exit| heard.record(exit)));
         Self {
             disks,
-            clocks,
-            commands,
-            guardian,
+            clocks: NodeClocks::default(),
+            commands: FaultCommands::default(),
+            supervisor,
             wiring,
             exits,
-            tasks,
+            tasks: Mutex::default(),
             services_stop: Once::new(),
-            warnings,
-            recreation,
+            warnings: Mutex::default(),
+            recreation: Mutex::default(),
         }
     }
 
@@ -158,7 +131,7 @@ impl ContainerLauncher {
     }
 
     pub(super) fn docker(&self) -> &Docker {
-        &self.guardian.docker
+        &self.supervisor.docker
     }
 
     pub(super) fn hooks(&self, index: usize) -> &Arc<Hooks> {
@@ -167,12 +140,13 @@ impl ContainerLauncher {
 
     /// Returns the `post_start` hooks of a container's latest start.
     pub(super) fn latest_task(&self, index: usize) -> Option<Task> {
-        self.tasks.lock().iter().rfind(|(one, _)| *one == index).map(|(_, task)| task.clone())
+        self.tasks.lock().iter().rfind(|(owner, _)| *owner == index).map(|(_, task)| task.clone())
     }
 
     /// Begins the `post_start` hooks of a container. A hook that ends with its container has not failed.
     fn begin_post_start(&self, index: usize, pid: i32) {
-        let (hooks, exits) = (Arc::clone(self.hooks(index)), Arc::clone(&self.exits));
+        let hooks = Arc::clone(self.hooks(index));
+        let exits = Arc::clone(&self.exits);
         if hooks.provisions.post_start.is_empty() {
             return;
         }
@@ -206,9 +180,10 @@ impl ContainerLauncher {
             })?;
         }
         self.exits.lives.lock().remove(&index);
-        let (docker, id) = (self.docker(), &container.id);
+        let docker = self.docker();
+        let id = &container.id;
         follow_start(docker, id, container.node, &self.clocks);
-        let pid = self.guardian.supervisor.spawn(Spawn {
+        let pid = self.supervisor.process.spawn(Spawn {
             node: self.exits.key(index),
             program: self.docker().program.clone(),
             args: ["start", "--attach", &container.id].map(str::to_owned).into(),
@@ -270,13 +245,13 @@ impl ContainerLauncher {
         pid: i32,
         limit: Duration,
     ) -> Result<ExitStatus, LaunchError> {
-        let exit = self.guardian.supervisor.await_exit(pid, limit)?;
+        let exit = self.supervisor.process.await_exit(pid, limit)?;
         let ended = self.exits.ended.lock().get(&(index, pid)).cloned();
         ended.unwrap_or(Ok(exit.status)).map_err(LaunchError::Refused)
     }
 
     fn index(&self, node: NodeId) -> Result<usize, LaunchError> {
-        let index = self.exits.containers.iter().position(|one| one.node == Some(node));
+        let index = self.exits.containers.iter().position(|container| container.node == Some(node));
         index.ok_or_else(|| LaunchError::Refused(DeployError::NoSuchNode(node).to_string()))
     }
 
@@ -300,7 +275,7 @@ impl ContainerLauncher {
     }
 }
 
-impl Exits {
+impl ExitTracker {
     /// Returns the name by which the supervisor knows a container. Other containers get numbers that no node has.
     fn key(&self, index: usize) -> NodeId {
         self.containers[index].node.unwrap_or(NodeId(super::COMPOSE_KEY.0 - 1 - index as u16))
@@ -370,7 +345,7 @@ impl Launcher for Arc<ContainerLauncher> {
     ) {
         self.services_stop.call_once(|| {
             let others =
-                (0..self.wiring.len()).filter(|one| self.containers()[*one].node.is_none());
+                (0..self.wiring.len()).filter(|index| self.containers()[*index].node.is_none());
             super::side_by_side(others, |index| self.run_pre_stop(index, limit));
         });
         if let Ok(index) = self.index(spec.node) {
@@ -397,20 +372,22 @@ impl Launcher for Arc<ContainerLauncher> {
         old: &NodeSpec,
         new: &NodeSpec,
     ) -> Result<(), LaunchError> {
-        let (index, recreation) = (self.index(new.node)?, self.recreation.lock());
+        let index = self.index(new.node)?;
+        let recreation = self.recreation.lock();
         let (Some(recreation), Some(project)) = (&*recreation, &system.profile().nodes.containers)
         else {
             return Err(LaunchError::Refused("the containers belong to no project".to_owned()));
         };
         let Container { service, id, .. } = &self.containers()[index];
         let [old, new] = [old, new].map(|spec| {
-            let image = spec.settings.variant.as_ref().and_then(|one| one.images.get(service));
+            let image =
+                spec.settings.variant.as_ref().and_then(|variant| variant.images.get(service));
             image.unwrap_or(&project.services[service].image)
         });
         if old == new {
             return Ok(());
         }
-        let replaced = recreation.replace(&self.guardian, project, (service, id), new);
+        let replaced = recreation.replace(&self.supervisor, project, (service, id), new);
         replaced
             .map_err(|failure| failure.message)
             .and_then(|()| self.hooks(index).copy_files())
@@ -428,7 +405,8 @@ impl Launcher for Arc<ContainerLauncher> {
         let life =
             life.ok_or_else(|| LaunchError::Refused(DeployError::NotRunning(node).to_string()))?;
         let stop_signal = self.wiring[index].stop_signal.as_deref().unwrap_or("SIGTERM");
-        let (docker, id) = (self.docker(), self.containers()[index].id.as_str());
+        let docker = self.docker();
+        let id = self.containers()[index].id.as_str();
         let is_sent = || signal_behind_shell(docker, id, stop_signal);
         let command = match signal {
             NodeSignal::Kill => vec!["kill"],
@@ -492,37 +470,41 @@ impl Launcher for Arc<ContainerLauncher> {
 
     fn close(&self) -> Result<(), DeployError> {
         let kept = self.disks.copy_files().map_err(DeployError::Disk);
-        self.guardian.close()?;
+        self.supervisor.close()?;
         kept
     }
 
     /// Removes the folders that took assertions. A folder stays if a container has left other files in it.
     fn leave(&self) {
         let own = self.containers().iter().map(|container| container.folder.as_path());
-        own.clone().for_each(|one| drop(Confined::entry(one).join(STOP_FAULTS).remove()));
+        own.clone().for_each(|folder| drop(Confined::entry(folder).join(STOP_FAULTS).remove()));
         let all = own.clone().chain(own.filter_map(Path::parent));
         all.for_each(|folder| drop(Confined::entry(folder).remove_empty_folder()));
     }
 
     fn service(&self, name: &str) -> Option<Arc<dyn Location>> {
-        Some(Arc::new(self.containers().iter().find(|one| one.service == name)?.clone()))
+        Some(Arc::new(
+            self.containers().iter().find(|container| container.service == name)?.clone(),
+        ))
     }
 
     /// The line fails in a container that has no shell, or that has ended after its set-up.
     fn run_in_services(&self, line: &str) -> Vec<(Arc<dyn Location>, String)> {
-        let run =
-            |one: &Container| Some((Arc::new(one.clone()) as Arc<dyn Location>, one.shell(line)?));
+        let run = |container: &Container| {
+            Some((Arc::new(container.clone()) as Arc<dyn Location>, container.shell(line)?))
+        };
         super::side_by_side(self.containers().iter(), run).into_iter().flatten().collect()
     }
 
     fn entry_points(&self) -> Vec<EntryPoint> {
-        let others = self.containers().iter().enumerate().filter(|(_, one)| one.node.is_none());
-        let describe = |(index, one): (usize, &Container)| {
+        let others =
+            self.containers().iter().enumerate().filter(|(_, container)| container.node.is_none());
+        let describe = |(index, container): (usize, &Container)| {
             let exit = match self.phase(index) {
                 Phase::Ended(status) => Some(status),
                 Phase::Starting | Phase::Up(_) => None,
             };
-            EntryPoint { name: one.name.clone(), is_driver: one.is_driver, exit }
+            EntryPoint { name: container.name.clone(), is_driver: container.is_driver, exit }
         };
         others.map(describe).collect()
     }
@@ -531,8 +513,8 @@ impl Launcher for Arc<ContainerLauncher> {
         let mut warnings = self.warnings.lock().clone();
         for (index, task) in &*self.tasks.lock() {
             if let Some(Err(why)) = task.result() {
-                let (name, log) =
-                    (&self.containers()[*index].name, self.hooks(*index).log.display());
+                let name = &self.containers()[*index].name;
+                let log = self.hooks(*index).log.display();
                 warnings.insert(format!(
                     "the container {name} {why} after a restart; the output is in {log}"
                 ));
@@ -546,7 +528,7 @@ impl Launcher for Arc<ContainerLauncher> {
     }
 
     fn owner_pid(&self) -> Option<u32> {
-        self.guardian.supervisor.pid()
+        self.supervisor.process.pid()
     }
 
     fn disks(&self) -> Option<&dyn NodeDisks> {
@@ -576,7 +558,7 @@ impl Launcher for Arc<ContainerLauncher> {
             .iter()
             .find_map(|((index, _), ended)| containers[*index].node.and(ended.clone().err()));
         lost.map_or(Ok(()), |why| Err(LaunchError::Refused(why)))?;
-        let ids: Vec<&str> = containers.iter().map(|one| one.id.as_str()).collect();
+        let ids: Vec<&str> = containers.iter().map(|container| container.id.as_str()).collect();
         let _unreplaced = self.recreation.lock();
         let inspected = self.docker().inspect(&ids).map_err(LaunchError::Refused)?;
         for ((container, wiring), seen) in containers.iter().zip(&self.wiring).zip(&inspected) {

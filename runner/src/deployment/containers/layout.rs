@@ -56,12 +56,17 @@ impl Layout {
 
     fn add_network(&mut self, project: &Project, key: &str, subnet: Subnet) -> Result<(), Failure> {
         let attachments = project.services.values().filter_map(|service| service.networks.get(key));
-        let fixed: BTreeSet<Ipv4Addr> = attachments.filter_map(|one| one.address).collect();
-        let gateway =
-            project.networks[key].gateways.iter().copied().find(|one| subnet.contains(*one));
-        let mut free =
-            subnet.addresses().filter(|one| !fixed.contains(one) && Some(*one) != gateway);
-        let mut next = || {
+        let fixed: BTreeSet<Ipv4Addr> =
+            attachments.filter_map(|attachment| attachment.address).collect();
+        let gateway = project.networks[key]
+            .gateways
+            .iter()
+            .copied()
+            .find(|address| subnet.contains(*address));
+        let mut free = subnet
+            .addresses()
+            .filter(|address| !fixed.contains(address) && Some(*address) != gateway);
+        let mut next_free = || {
             free.next().ok_or_else(|| {
                 Failure::environment(format!(
                     "the subnet {subnet} of the network `{key}` is too small"
@@ -69,11 +74,18 @@ impl Layout {
                 .hint("give the network a larger `subnet`")
             })
         };
-        let gateway = gateway.map_or_else(&mut next, Ok)?;
+        let gateway = match gateway {
+            Some(given) => given,
+            None => next_free()?,
+        };
         self.networks.insert(key.to_owned(), Network { subnet, gateway });
         for (container, addresses) in &mut self.addresses {
             if let Some(attachment) = project.services[&container.service].networks.get(key) {
-                addresses.insert(key.to_owned(), attachment.address.map_or_else(&mut next, Ok)?);
+                let address = match attachment.address {
+                    Some(given) => given,
+                    None => next_free()?,
+                };
+                addresses.insert(key.to_owned(), address);
             }
         }
         Ok(())
@@ -113,14 +125,21 @@ impl Layout {
 
 /// Returns the names by which a container is known in a network when Compose starts it without the harness.
 pub(super) fn aliases(project: &Project, container: &Container, network: &str) -> Vec<String> {
-    let (name, service) = (&container.service, &project.services[&container.service]);
+    let name = &container.service;
+    let service = &project.services[&container.service];
     let replica = container.replica.to_string();
     let usual = ["-", "_"].map(|separator| [project.name.as_str(), name, &replica].join(separator));
-    let own = service.container_name.clone().map_or(usual.to_vec(), |name| vec![name]);
-    let given = service.networks.get(network).into_iter().flat_map(|one| one.aliases.clone());
-    let all = [name.clone()].into_iter().chain(own).chain(service.hostname.clone()).chain(given);
+    let mut names = vec![name.clone()];
+    match &service.container_name {
+        Some(given) => names.push(given.clone()),
+        None => names.extend(usual),
+    }
+    names.extend(service.hostname.clone());
+    if let Some(attachment) = service.networks.get(network) {
+        names.extend(attachment.aliases.clone());
+    }
     let mut seen = BTreeSet::new();
-    let names = Vec::from_iter(all.filter(|name| seen.insert(name.clone())));
+    names.retain(|name| seen.insert(name.clone()));
     // The engine resolves `NAME.NETWORK` too, but a run's networks have other names.
     let qualified = names.iter().map(|name| format!("{name}.{}", project.networks[network].name));
     names.iter().cloned().chain(qualified.filter(|name| !seen.contains(name))).collect()

@@ -12,6 +12,7 @@
 //! | `images` | how a node gets another image |
 //! | `container` | how the user's programs run in a container |
 //! | `upkeep` | what happens to the containers that are no nodes |
+//! | `supervision` | which process removes the project at the end |
 //! | `labels`, `removal` | what belongs to which run, and how it is removed |
 //! | `docker` | the calls of the `docker` program |
 //!
@@ -33,6 +34,7 @@ mod removal;
 mod setup;
 mod startup;
 mod subnets;
+mod supervision;
 #[cfg(test)]
 mod tests;
 mod upkeep;

@@ -37,7 +37,7 @@ impl Override<'_> {
     pub(super) fn text(&self) -> String {
         let services = self.project.services.iter();
         let services: Map<_, _> =
-            services.map(|(name, one)| (name.clone(), self.service(name, one))).collect();
+            services.map(|(name, service)| (name.clone(), self.service(name, service))).collect();
         let mut file =
             json!({"services": services, "networks": self.networks(), "volumes": self.volumes()});
         if let Some(version) = &self.project.compose.file_version {
@@ -87,20 +87,19 @@ impl Override<'_> {
             entry["logging"] = json!({"driver": "json-file"});
         }
         // Compose 1 would wait for a condition even though it starts nothing.
-        for other in service.depends_on.keys().filter(|_| self.project.compose.is_legacy) {
-            entry["depends_on"][other] = json!({"condition": "service_started"});
+        if self.project.compose.is_legacy {
+            for other in service.depends_on.keys() {
+                entry["depends_on"][other] = json!({"condition": "service_started"});
+            }
         }
         // The file cannot give replicas different addresses, so they are connected anew after their creation.
-        for (key, address) in self
-            .layout
-            .addresses
-            .get(&first)
-            .filter(|_| service.replicas == 1)
-            .into_iter()
-            .flatten()
+        if service.replicas == 1
+            && let Some(addresses) = self.layout.addresses.get(&first)
         {
-            entry["networks"][key] =
-                json!({"ipv4_address": address, "aliases": aliases(self.project, &first, key)});
+            for (key, address) in addresses {
+                entry["networks"][key] =
+                    json!({"ipv4_address": address, "aliases": aliases(self.project, &first, key)});
+            }
         }
         entry
     }
@@ -131,8 +130,9 @@ impl Override<'_> {
     /// A volume with a driver of its own is left as it is, because its options may hold passwords.
     fn volumes(&self) -> Map<String, Value> {
         let volumes = self.project.volumes.iter();
-        let entries =
-            volumes.filter(|(_, one)| !one.is_external && !one.has_own_driver).map(|(key, _)| {
+        let entries = volumes
+            .filter(|(_, volume)| !volume.is_external && !volume.has_own_driver)
+            .map(|(key, _)| {
                 let mut entry = json!({"name": self.layout.name_of(key), "labels": self.labels()});
                 if let Some(folder) = self.volumes.get(key.as_str()) {
                     entry["driver"] = json!("local");

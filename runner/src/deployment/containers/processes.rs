@@ -55,9 +55,12 @@ pub(super) fn signal_behind_shell(docker: &Docker, id: &str, name: &str) -> bool
 
 /// Returns the programs in a tree that shells without a `trap` have started. Parents come first in `tree`.
 fn behind_shell(tree: Vec<i32>, signal: Signal) -> Vec<i32> {
-    let (mut servers, mut covered, mut has_shell) = (Vec::new(), Vec::new(), false);
+    let mut servers = Vec::new();
+    let mut covered = Vec::new();
+    let mut has_shell = false;
     for pid in tree {
-        let (command, status) = (read(pid, "cmdline"), read(pid, "status"));
+        let command = read(pid, "cmdline");
+        let status = read(pid, "status");
         let name =
             command.split('\0').next().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));

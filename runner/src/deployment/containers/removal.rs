@@ -76,10 +76,17 @@ pub struct Removal {
 impl Removal {
     /// Returns the arguments of the command of the harness that carries out this removal.
     pub(super) fn arguments(&self) -> Vec<String> {
-        let project = self.project.iter().map(|project| format!("--ended={project}"));
-        let disks = self.disks.iter().map(|disk| format!("--disk={}", disk.display()));
-        let unsettled = self.is_unsettled.then(|| "--unsettled".to_owned());
-        ["clean".to_owned()].into_iter().chain(project).chain(unsettled).chain(disks).collect()
+        let mut arguments = vec!["clean".to_owned()];
+        if let Some(project) = &self.project {
+            arguments.push(format!("--ended={project}"));
+        }
+        if self.is_unsettled {
+            arguments.push("--unsettled".to_owned());
+        }
+        for disk in &self.disks {
+            arguments.push(format!("--disk={}", disk.display()));
+        }
+        arguments
     }
 
     /// Removes everything, and returns what that was. Ends when the engine lists nothing more.
@@ -112,7 +119,8 @@ fn remove_once(
     project: &str,
     removed: &mut BTreeSet<(Kind, String)>,
 ) -> Result<usize, String> {
-    let (mut count, mut result) = (0, Ok(()));
+    let mut count = 0;
+    let mut result = Ok(());
     for kind in Kind::ALL {
         let names = kind.names(docker, project)?;
         if names.is_empty() {

@@ -5,10 +5,11 @@ use super::docker::{Docker, Inspected, RestartPolicy};
 use super::hooks::Hooks;
 use super::images::Recreation;
 use super::labels::{self, Owner};
-use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
+use super::launcher::{ContainerLauncher, LaunchDetails};
 use super::layout::{Layout, Neighbours, aliases};
 use super::override_file::Override;
 use super::removal::Removal;
+use super::supervision::ProjectSupervisor;
 use super::{creation, disk_obstacle, instrumented, subnets, volumes};
 use crate::deployment::assertions::{self, STOP_FAULTS};
 use crate::deployment::launcher::{DiskSet, OnWait};
@@ -61,48 +62,72 @@ pub(super) fn create(
         settings.folder.as_ref().ok_or_else(|| Failure::usage("containers need a run folder"))?;
     let folder = RunFolder::open(folder.root())?;
     let unknown = |error| Failure::environment(format!("the run cannot be given a name: {error}"));
-    let (owner, random) = (Owner::current().map_err(unknown)?, Seed::draw().map_err(unknown)?);
+    let owner = Owner::current().map_err(unknown)?;
+    let random = Seed::draw().map_err(unknown)?;
     let mut reservations = Vec::new();
     let neighbours = Neighbours {
         routes: subnets::routes(&fs::read_to_string("/proc/net/route").unwrap_or_default()),
         networks: subnets::of_engine(&docker).map_err(Failure::environment)?,
-        reserve: &mut |subnet| subnets::reserve(subnet).map(|one| reservations.push(one)).is_some(),
+        reserve: &mut |subnet| {
+            subnets::reserve(subnet).map(|reservation| reservations.push(reservation)).is_some()
+        },
     };
     let layout = Layout::new(project, random.0, neighbours)?;
-    let mounts = settings.nodes.values().filter(|_| supervisor.disks().is_some());
-    let disks = mounts.map(|paths| paths.data.clone()).collect();
+    let disks = if supervisor.disks().is_some() {
+        settings.nodes.values().map(|paths| paths.data.clone()).collect()
+    } else {
+        Vec::new()
+    };
     let removal = Removal { project: Some(layout.name.clone()), is_unsettled: true, disks };
     supervisor.run_at_end(removal.arguments()).map_err(DeployError::from)?;
-    let guardian = Guardian { supervisor, docker, removal, reservations: Mutex::new(reservations) };
-    Setup { project, settings, folder, owner, layout, hook_limit }.create(guardian, on_wait)
+    let supervisor = ProjectSupervisor {
+        process: supervisor,
+        docker,
+        removal,
+        reservations: Mutex::new(reservations),
+    };
+    Setup { project, settings, folder, owner, layout, hook_limit }.create(supervisor, on_wait)
 }
 
 impl Setup<'_> {
-    fn create(&self, mut guardian: Guardian, on_wait: OnWait<'_>) -> Result<Created, Failure> {
+    fn create(
+        &self,
+        mut supervisor: ProjectSupervisor,
+        on_wait: OnWait<'_>,
+    ) -> Result<Created, Failure> {
         let Self { project, settings, owner, layout, .. } = self;
-        let disks = DiskSet::new(&guardian.supervisor, &*settings.system, &settings.nodes)
+        let disks = DiskSet::new(&supervisor.process, &*settings.system, &settings.nodes)
             .map_err(DeployError::Disk)?;
-        let uplinks = self.uplinks(&guardian.docker)?;
-        let (shared, volumes) = (self.shared_folders()?, self.volume_folders(&guardian)?);
+        let uplinks = self.uplinks(&supervisor.docker)?;
+        let shared = self.shared_folders()?;
+        let volumes = self.volume_folders(&supervisor)?;
         let owner = &owner.with_device(uplinks.devices().first());
-        let (devices, libraries) = (&uplinks.devices().to_vec(), BTreeMap::new());
+        let devices = &uplinks.devices().to_vec();
+        let libraries = BTreeMap::new();
         let file = Override { project, layout, owner, devices, shared, volumes, libraries };
         let traffic = self.traffic(uplinks)?;
-        let mut found = self.create_containers(&guardian, file, on_wait)?;
-        guardian.removal.is_unsettled = false;
-        guardian.supervisor.run_at_end(guardian.removal.arguments()).map_err(DeployError::from)?;
+        let mut found = self.create_containers(&supervisor, file, on_wait)?;
+        supervisor.removal.is_unsettled = false;
+        supervisor.process.run_at_end(supervisor.removal.arguments()).map_err(DeployError::from)?;
         creation::check_networks(project, layout, &found)?;
         creation::check_mounts(project, &found)?;
-        creation::adjust(&guardian.docker, project, layout, &found)
+        creation::adjust(&supervisor.docker, project, layout, &found)
             .map_err(Failure::environment)?;
         // An upgrade replaces a container by one with the same name.
-        for (container, one) in found.iter_mut().filter(|_| settings.node.variant.is_some()) {
-            one.id = layout.container_name(project, container);
+        if settings.node.variant.is_some() {
+            for (container, inspected) in &mut found {
+                inspected.id = layout.container_name(project, container);
+            }
         }
-        found.iter().for_each(|(container, one)| project.set_id(container.clone(), one.id.clone()));
-        let policies = found.values().map(|one| one.host_config.restart_policy.clone()).collect();
-        let containers =
-            found.iter().map(|(container, one)| self.container(container, one)).collect();
+        for (container, inspected) in &found {
+            project.set_id(container.clone(), inspected.id.clone());
+        }
+        let policies =
+            found.values().map(|inspected| inspected.host_config.restart_policy.clone()).collect();
+        let containers = found
+            .iter()
+            .map(|(container, inspected)| self.container(container, inspected))
+            .collect();
         let wiring = self.wiring(&found);
         let copied = super::side_by_side(found.keys().zip(&wiring), |(container, details)| {
             details.hooks.copy_files().map_err(|why| {
@@ -112,7 +137,7 @@ impl Setup<'_> {
             })
         });
         copied.into_iter().collect::<Result<(), _>>()?;
-        let launcher = ContainerLauncher::new(guardian, disks, containers, wiring);
+        let launcher = ContainerLauncher::new(supervisor, disks, containers, wiring);
         *launcher.recreation.lock() =
             Some(Recreation { folder: self.folder.clone(), name: layout.name.clone() });
         Ok(Created { launcher, traffic, policies })
@@ -121,18 +146,18 @@ impl Setup<'_> {
     /// Lets Compose create the containers, and create again those that turn out to need another library.
     fn create_containers(
         &self,
-        guardian: &Guardian,
+        supervisor: &ProjectSupervisor,
         mut file: Override<'_>,
         on_wait: OnWait<'_>,
     ) -> Result<BTreeMap<Container, Inspected>, Failure> {
         let Self { project, folder, layout, .. } = self;
         let create = |file: &Override<'_>| {
             write_text(&folder.compose_override(), &file.text())?;
-            creation::compose_up(guardian, project, &layout.name, folder, &[], on_wait)?;
-            creation::find(&guardian.docker, layout).map_err(Failure::environment)
+            creation::compose_up(supervisor, project, &layout.name, folder, &[], on_wait)?;
+            creation::find(&supervisor.docker, layout).map_err(Failure::environment)
         };
         let found = create(&file)?;
-        let services = instrumented::services(&guardian.docker, &found)?;
+        let services = instrumented::services(&supervisor.docker, &found)?;
         if services.is_empty() {
             return Ok(found);
         }
@@ -142,7 +167,11 @@ impl Setup<'_> {
     }
 
     fn node_of(&self, container: &Container) -> Option<NodeId> {
-        self.project.nodes.iter().find(|(_, one)| *one == container).map(|(node, _)| *node)
+        self.project
+            .nodes
+            .iter()
+            .find(|(_, candidate)| *candidate == container)
+            .map(|(node, _)| *node)
     }
 
     /// Returns the options of `docker` that mark a container as one of this run.
@@ -220,16 +249,19 @@ impl Setup<'_> {
     }
 
     /// Creates the folders of the nodes' volumes, if the engine can use them.
-    fn volume_folders(&self, guardian: &Guardian) -> Result<BTreeMap<&str, PathBuf>, Failure> {
+    fn volume_folders(
+        &self,
+        supervisor: &ProjectSupervisor,
+    ) -> Result<BTreeMap<&str, PathBuf>, Failure> {
         let mut folders = BTreeMap::new();
         let owners = volumes::of_nodes(self.project);
         let obstacle = disk_obstacle();
-        if guardian.supervisor.disks().is_some() {
+        if supervisor.process.disks().is_some() {
             let bare = self
                 .project
                 .nodes
                 .iter()
-                .find(|(node, _)| !owners.values().any(|one| one == *node));
+                .find(|(node, _)| !owners.values().any(|owner| owner == *node));
             let bare =
                 bare.map(|(_, container)| format!("{container} has no named volume of its own"));
             if let Some(why) = obstacle.clone().or(bare) {
@@ -237,7 +269,10 @@ impl Setup<'_> {
                     .hint("choose other faults with `--faults`"));
             }
         }
-        for (key, node) in owners.into_iter().filter(|_| obstacle.is_none()) {
+        if obstacle.is_some() {
+            return Ok(folders);
+        }
+        for (key, node) in owners {
             let path = self.folder.node_data(node).join(key);
             create_folder(&path, 0o755)?;
             folders.insert(key, path);
@@ -246,7 +281,8 @@ impl Setup<'_> {
     }
 
     fn container(&self, container: &Container, inspected: &Inspected) -> container::Container {
-        let (name, node) = (container.to_string(), self.node_of(container));
+        let name = container.to_string();
+        let node = self.node_of(container);
         container::Container {
             service: container.service.clone(),
             node,
@@ -266,7 +302,8 @@ impl Setup<'_> {
         let service = &project.services[&container.service];
         let mut provisions = service.provisions.clone();
         provisions.pre_start.retain(|hook| hook.is_per_replica || container.replica == 1);
-        let (mut options, mut keys) = (self.labels().to_vec(), layout.addresses[container].keys());
+        let mut options = self.labels().to_vec();
+        let mut keys = layout.addresses[container].keys();
         match keys.next() {
             Some(key) => {
                 options.push(format!("--network={}", layout.name_of(key)));

@@ -29,8 +29,10 @@ use std::time::{Duration, Instant};
 
 /// How often to ask the engine for the state of the containers.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How often a container with a restart policy is started again, and the pause before that.
-const RETRIES: (u32, Duration) = (30, Duration::from_secs(1));
+/// How often a container with a restart policy is started again.
+const RETRIES: u32 = 30;
+/// The pause before each of these starts.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How much of the beginning of a log an error may quote, in bytes.
 const HEAD_BYTES: u64 = 400;
@@ -104,7 +106,9 @@ impl<'a> Startup<'a> {
         let retries = containers.iter().zip(policies);
         let retries =
             retries.map(
-                |(one, policy)| if policy.restarts() && one.node.is_none() { RETRIES.0 } else { 0 },
+                |(container, policy)| {
+                    if policy.restarts() && container.node.is_none() { RETRIES } else { 0 }
+                },
             );
         Self {
             project,
@@ -163,9 +167,9 @@ impl<'a> Startup<'a> {
     fn is_health_needed(&self, service: &str) -> bool {
         let waiting =
             self.containers.iter().zip(&self.stages).filter(|(_, stage)| !stage.has_started());
-        waiting.map(|(one, _)| &self.project.services[&one.service]).any(|one| {
-            one.depends_on.get(service) == Some(&Condition::Healthy)
-                && !one.optional.contains(service)
+        waiting.map(|(container, _)| &self.project.services[&container.service]).any(|dependent| {
+            dependent.depends_on.get(service) == Some(&Condition::Healthy)
+                && !dependent.optional.contains(service)
         })
     }
 
@@ -173,11 +177,11 @@ impl<'a> Startup<'a> {
     fn is_optional(&self, index: usize) -> bool {
         let Container { service, node, .. } = &self.containers[index];
         let all = self.project.services.values();
-        let mut dependents = all.filter(|one| one.depends_on.contains_key(service)).peekable();
+        let mut dependents = all.filter(|other| other.depends_on.contains_key(service)).peekable();
         node.is_none()
             && self.project.client_service.as_ref() != Some(service)
             && dependents.peek().is_some()
-            && dependents.all(|one| one.optional.contains(service))
+            && dependents.all(|dependent| dependent.optional.contains(service))
     }
 
     /// Records the state of a started container.
@@ -200,7 +204,7 @@ impl<'a> Startup<'a> {
             (false, _) if state.exit_code == 0 && container.node.is_none() => Stage::Completed,
             (false, _) if self.retries[index] > 0 => {
                 self.retries[index] -= 1;
-                Stage::Retrying(Instant::now() + RETRIES.1)
+                Stage::Retrying(Instant::now() + RETRY_PAUSE)
             }
             (false, _) if self.is_optional(index) => Stage::Failed,
             (false, _) => {
@@ -248,7 +252,8 @@ impl<'a> Startup<'a> {
         limit: Duration,
         on_wait: OnWait<'_>,
     ) -> Result<Vec<NodeProcess>, Failure> {
-        let (mut processes, mut deadline) = (Vec::new(), Instant::now() + limit);
+        let mut processes = Vec::new();
+        let mut deadline = Instant::now() + limit;
         loop {
             let awaited = self.awaited(Instant::now());
             let Some(&(first, task)) = awaited.first() else { break };
@@ -283,15 +288,16 @@ impl<'a> Startup<'a> {
                 processes.extend(started?);
             }
             for index in due {
-                (self.stages[index], self.tasks[index]) =
-                    (Stage::Checking, launcher.latest_task(index));
+                self.stages[index] = Stage::Checking;
+                self.tasks[index] = launcher.latest_task(index);
             }
             self.look(launcher)?;
         }
         let unhealthy = (0..self.stages.len())
             .filter(|index| self.stages[*index] == Stage::Unhealthy && self.is_optional(*index));
         launcher.warnings.lock().extend(unhealthy.map(|index| {
-            let (name, check) = (&self.containers[index].name, &self.checks[index]);
+            let name = &self.containers[index].name;
+            let check = &self.checks[index];
             format!(
                 "the run began without the optional container {name}, which was unhealthy{check}"
             )
@@ -326,11 +332,11 @@ impl<'a> Startup<'a> {
         let ids: Vec<&str> =
             running.iter().map(|index| self.containers[*index].id.as_str()).collect();
         let inspected = launcher.docker().inspect(&ids).map_err(Failure::environment)?;
-        for (index, one) in running.into_iter().zip(inspected) {
-            if !one.state.running {
+        for (index, inspected) in running.into_iter().zip(inspected) {
+            if !inspected.state.running {
                 launcher.await_output(index);
             }
-            self.observe(index, &one.state)?;
+            self.observe(index, &inspected.state)?;
         }
         Ok(())
     }
@@ -340,7 +346,8 @@ impl<'a> Startup<'a> {
         let Container { name, service, node, .. } = &self.containers[index];
         let node = node.map(|node| format!(" ({node})")).unwrap_or_default();
         let message = format!("the container {name}{node} {what}");
-        let (lines, said) = (excerpt(log), head(log, SEARCHED_BYTES));
+        let lines = excerpt(log);
+        let said = head(log, SEARCHED_BYTES);
         let said = [what, &said, &lines.concat()].concat().to_lowercase();
         let protected = self.project.services[service].protected.iter();
         let paths =
@@ -373,10 +380,11 @@ fn head(log: &Path, bytes: u64) -> String {
 /// Returns the first lines of a log, and those that best explain its end. A program that refuses its arguments often
 /// says why first, and then prints its help.
 fn excerpt(log: &Path) -> Vec<String> {
-    let (last, head) = (last_lines(log), head(log, HEAD_BYTES));
+    let last = last_lines(log);
+    let head = head(log, HEAD_BYTES);
     let first = head.lines().filter(|line| !line.trim().is_empty()).take(2);
     let mut lines: Vec<String> = first
-        .take_while(|line| !last.iter().any(|one| one.starts_with(line)))
+        .take_while(|line| !last.iter().any(|shown| shown.starts_with(line)))
         .map(str::to_owned)
         .collect();
     lines.extend((!lines.is_empty()).then(|| "…".to_owned()));

@@ -43,7 +43,10 @@ pub(super) fn routes(table: &str) -> Vec<Subnet> {
         let number =
             |index: usize| u32::from_str_radix(fields.get(index)?, 16).ok().map(u32::from_be);
         let prefix = number(7)?.count_ones() as u8;
-        Subnet::new(number(1)?.into(), prefix).filter(|_| prefix >= SHORTEST_ROUTE)
+        if prefix < SHORTEST_ROUTE {
+            return None;
+        }
+        Subnet::new(number(1)?.into(), prefix)
     };
     table.lines().filter_map(route).collect()
 }

@@ -4,11 +4,12 @@ use super::container;
 use super::docker::{ContainerState, Docker, Health, RestartPolicy};
 use super::hooks::Hooks;
 use super::labels::Owner;
-use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
+use super::launcher::{ContainerLauncher, LaunchDetails};
 use super::layout::{Layout, Neighbours};
 use super::override_file::Override;
 use super::removal::{Kind, Leftover, Removal, leftovers};
 use super::startup::Startup;
+use super::supervision::ProjectSupervisor;
 use super::volumes;
 use crate::deployment::NodeProcess;
 use crate::deployment::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
@@ -70,8 +71,8 @@ fn project() -> Project {
         ("nfs", Volume { has_own_driver: true, ..Volume::default() }),
     ];
     let mut project = Project::default();
-    project.services = services.map(|(name, one)| (name.to_owned(), one)).into();
-    project.volumes = volumes.map(|(name, one)| (name.to_owned(), one)).into();
+    project.services = services.map(|(name, service)| (name.to_owned(), service)).into();
+    project.volumes = volumes.map(|(name, volume)| (name.to_owned(), volume)).into();
     project
         .networks
         .insert("net".to_owned(), Network { name: "shop".to_owned(), ..Network::default() });
@@ -97,7 +98,7 @@ fn fixed_addresses_are_kept_and_a_fixed_subnet_in_use_is_named() {
     db.networks.get_mut("net").unwrap().address = Some([10, 5, 0, 3].into());
     let addresses = layout(&project, "10.6.0.0/16", "").unwrap().addresses;
     assert_eq!(
-        addresses.values().map(|one| one["net"].octets()[3]).collect::<Vec<_>>(),
+        addresses.values().map(|by_network| by_network["net"].octets()[3]).collect::<Vec<_>>(),
         [2, 3, 4, 5, 6]
     );
     let failure = layout(&project, "10.5.0.0/16", "").unwrap_err();
@@ -126,7 +127,9 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
         libraries: [("db".to_owned(), PathBuf::from("/ours.so"))].into(),
     };
     let file: Value = serde_json::from_str(&file.text()).unwrap();
-    let (db, net, name) = (&file["services"]["db"], &file["networks"]["net"], &layout.name);
+    let db = &file["services"]["db"];
+    let net = &file["networks"]["net"];
+    let name = &layout.name;
     assert_eq!(db["container_name"], format!("{name}-db-1"));
     assert_eq!(
         db["networks"]["net"],
@@ -146,7 +149,7 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
         (&data["name"], &data["driver_opts"]["device"]),
         (&json!(format!("{name}_data")), &json!("/n1/data"))
     );
-    assert!([db, net, data].iter().all(|one| one["labels"]["harness.run"] == *name));
+    assert!([db, net, data].iter().all(|resource| resource["labels"]["harness.run"] == *name));
 }
 
 #[test]
@@ -201,7 +204,8 @@ fn exited(exit_code: i32) -> ContainerState {
 
 #[test]
 fn a_container_starts_when_all_replicas_of_its_dependencies_are_far_enough() {
-    let (project, containers) = (project(), containers(Path::new("")));
+    let project = project();
+    let containers = containers(Path::new(""));
     let mut startup = Startup::new(&project, &containers, &policies(["always"; 5]));
     assert_eq!(startup.due(Instant::now()), [1, 3, 4]);
     // Each step: a container, its state, and the containers that are due afterwards.
@@ -227,7 +231,8 @@ fn a_container_starts_when_all_replicas_of_its_dependencies_are_far_enough() {
 
 #[test]
 fn an_optional_dependency_may_fail_or_be_unhealthy() {
-    let (mut project, containers) = (project(), containers(Path::new("")));
+    let mut project = project();
+    let containers = containers(Path::new(""));
     for (condition, state) in
         [(Condition::Completed, exited(1)), (Condition::Healthy, running("unhealthy"))]
     {
@@ -249,7 +254,8 @@ fn an_optional_dependency_may_fail_or_be_unhealthy() {
 #[test]
 fn a_failure_says_if_the_run_has_forbidden_what_the_container_tried() {
     let folder = tempfile::tempdir().unwrap();
-    let (project, containers) = (project(), containers(folder.path()));
+    let project = project();
+    let containers = containers(folder.path());
     let failure = |log: &str| {
         std::fs::write(&containers[1].log, log).unwrap();
         Startup::new(&project, &containers, &policies([""; 5])).observe(1, &exited(1)).unwrap_err()
@@ -294,12 +300,13 @@ fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
 
 #[test]
 fn a_job_is_awaited_for_a_while_and_health_only_if_no_setup_follows() {
-    let (mut project, containers) = (project(), containers(Path::new("")));
+    let mut project = project();
+    let containers = containers(Path::new(""));
     project.jobs = vec!["app".to_owned()];
     for has_setup in [false, true] {
         project.has_setup = has_setup;
-        let (before, mut startup) =
-            (Instant::now(), Startup::new(&project, &containers, &policies([""; 5])));
+        let before = Instant::now();
+        let mut startup = Startup::new(&project, &containers, &policies([""; 5]));
         let states = [running(""), running("unhealthy"), exited(0), running(""), running("")];
         states.iter().enumerate().for_each(|(index, state)| startup.observe(index, state).unwrap());
         let health: &[_] = if has_setup { &[] } else { &[(1, "become healthy")] };
@@ -311,7 +318,8 @@ fn a_job_is_awaited_for_a_while_and_health_only_if_no_setup_follows() {
 #[test]
 fn a_container_that_fails_is_named_with_its_log() {
     let folder = tempfile::tempdir().unwrap();
-    let (project, containers) = (project(), containers(folder.path()));
+    let project = project();
+    let containers = containers(folder.path());
     std::fs::write(&containers[2].log, "no such flag\nusage\n".to_owned() + &"help\n".repeat(9))
         .unwrap();
     let mut startup = Startup::new(&project, &containers, &policies(["", "always", "no", "", ""]));
@@ -340,7 +348,8 @@ fn fake(folder: &Path, body: &str) -> Docker {
 
 #[test]
 fn only_dead_runs_are_removed_and_only_by_label() {
-    let (folder, own) = (tempfile::tempdir().unwrap(), Owner::current().unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let own = Owner::current().unwrap();
     let body = format!(
         r#"case "$*" in
         "network ls --filter label=harness.run "*) printf '%s\n' 'live {own}' 'old boot/1/1/1' 'far boot/1/1/1' 'odd x';;
@@ -396,19 +405,18 @@ extern "C" fn supervise_if_asked() {
 
 #[test]
 fn an_exit_is_reported_only_if_the_engine_confirms_it() {
-    let (folder, node) = (tempfile::tempdir().unwrap(), NodeId(1));
-    let guardian = Guardian {
-        supervisor: Supervisor::start_own(true, None).unwrap(),
+    let folder = tempfile::tempdir().unwrap();
+    let node = NodeId(1);
+    let supervisor = ProjectSupervisor {
+        process: Supervisor::start_own(true, None).unwrap(),
         docker: fake(folder.path(), ENGINE),
         removal: Removal::default(),
         reservations: Mutex::default(),
     };
-    let (disks, containers) = (
-        DiskSet::without_mounts(&BTreeMap::new()),
-        vec![container("db-1", Some(1), folder.path())],
-    );
+    let disks = DiskSet::without_mounts(&BTreeMap::new());
+    let containers = vec![container("db-1", Some(1), folder.path())];
     let launcher = Arc::new(ContainerLauncher::new(
-        guardian,
+        supervisor,
         disks,
         containers,
         vec![LaunchDetails::default()],

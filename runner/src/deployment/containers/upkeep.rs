@@ -64,17 +64,22 @@ pub(super) fn start(
     let containers = launcher.containers();
     let keep = |(index, policy): (usize, RestartPolicy)| {
         let shared = project.services[&containers[index].service].shares_network_of.as_ref();
-        let host = containers.iter().position(|one| Some(&one.service) == shared);
-        let host = host.filter(|_| matches!(launcher.phase(index), Phase::Up(_)));
-        Kept { index, policy, host: host.map(|host| (host, launcher.phase(host))), ended_at: None }
+        let host = containers.iter().position(|container| Some(&container.service) == shared);
+        let host = match host {
+            Some(host) if matches!(launcher.phase(index), Phase::Up(_)) => {
+                Some((host, launcher.phase(host)))
+            }
+            _ => None,
+        };
+        Kept { index, policy, host, ended_at: None }
     };
     let others =
         policies.into_iter().enumerate().filter(|(index, _)| containers[*index].node.is_none());
-    let (mut all, launcher): (Vec<Kept>, _) =
-        (others.map(keep).collect(), Arc::downgrade(launcher));
+    let mut all: Vec<Kept> = others.map(keep).collect();
+    let launcher = Arc::downgrade(launcher);
     let watch = move || {
         while let Some(launcher) =
-            launcher.upgrade().filter(|one| one.owner_pid().is_some() && !all.is_empty())
+            launcher.upgrade().filter(|launcher| launcher.owner_pid().is_some() && !all.is_empty())
         {
             all.iter_mut().for_each(|kept| attend(&launcher, kept));
             drop(launcher);
@@ -95,7 +100,8 @@ fn attend(launcher: &Arc<ContainerLauncher>, kept: &mut Kept) {
         Some(Action::Warn(None)) => "was lost during the run".to_owned(),
     };
     let container = &launcher.containers()[kept.index];
-    let (name, log) = (&container.name, container.log.display());
+    let name = &container.name;
+    let log = container.log.display();
     launcher
         .warnings
         .lock()
@@ -119,7 +125,8 @@ mod tests {
         for (name, code, wanted) in cases {
             let mut kept =
                 Kept { policy: RestartPolicy { name: name.to_owned() }, ..Kept::default() };
-            let (phase, now) = (|_| Phase::Ended(Some(ExitStatus::Code(code))), Instant::now());
+            let phase = |_| Phase::Ended(Some(ExitStatus::Code(code)));
+            let now = Instant::now();
             assert_ne!(kept.next(phase, now), Some(Action::Restart));
             assert_eq!(kept.next(phase, now + RESTART_PAUSE), wanted, "{name} {code}");
         }

@@ -35,7 +35,9 @@ fn shares_mounts() -> Option<bool> {
 pub(super) fn of_nodes(project: &Project) -> BTreeMap<&str, NodeId> {
     let mut users: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
     for (node, container) in &project.nodes {
-        for mount in project.services.get(&container.service).iter().flat_map(|one| &one.mounts) {
+        for mount in
+            project.services.get(&container.service).iter().flat_map(|service| &service.mounts)
+        {
             if let MountSource::Volume(key) = &mount.source {
                 users.entry(key).or_default().insert(*node);
             }
@@ -44,7 +46,7 @@ pub(super) fn of_nodes(project: &Project) -> BTreeMap<&str, NodeId> {
     let is_ordinary = |key: &str| {
         let volume = project.volumes.get(key);
         !matches!(key, "." | "..")
-            && volume.is_some_and(|one| !one.is_external && !one.has_own_driver)
+            && volume.is_some_and(|volume| !volume.is_external && !volume.has_own_driver)
     };
     users.retain(|key, nodes| is_ordinary(key) && nodes.len() == 1);
     users.into_iter().filter_map(|(key, nodes)| Some((key, *nodes.first()?))).collect()

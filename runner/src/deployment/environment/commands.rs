@@ -49,7 +49,8 @@ impl Deployment {
         is_dropped: &dyn Fn() -> bool,
     ) -> Result<String, String> {
         let lifecycle = self.tested_system().lifecycle();
-        let Some((lifecycle, limit)) = lifecycle.and_then(|one| Some((one, one.limit_of(call)?)))
+        let Some((lifecycle, limit)) =
+            lifecycle.and_then(|lifecycle| Some((lifecycle, lifecycle.limit_of(call)?)))
         else {
             return Ok(String::new());
         };
@@ -80,7 +81,7 @@ impl Deployment {
         let mut peers = self.live();
         peers.retain(|peer| *peer != node && !self.inner.process_log.lock().may_exit(*peer));
         let mut kinds =
-            self.tested_system().profile().nodes.kinds.iter().map(|one| &one.kind.nodes);
+            self.tested_system().profile().nodes.kinds.iter().map(|profile| &profile.kind.nodes);
         if let Some(own) = kinds.find(|nodes| nodes.contains(&node)) {
             peers.retain(|peer| own.contains(peer));
         }

@@ -116,7 +116,7 @@ impl<W: RunObserver> RealEnvironment<W> {
         let administrator = (deployment.tested_system().profile().administrator)().map(Arc::from);
         let (latest_members, timed_out, restores) = Default::default();
         let kinds = deployment.tested_system().profile().nodes.kinds.iter();
-        let kinds = kinds.map(|one| one.kind.clone()).collect();
+        let kinds = kinds.map(|profile| profile.kind.clone()).collect();
         Self {
             new_lines: NewLines::new(&deployment).into(),
             moments: None,

@@ -31,7 +31,8 @@ impl NewLines {
         let (path, known) = self.logs.get_mut(&node)?;
         let length = fs::metadata(&path).ok()?.len();
         let count = length.checked_sub(*known).filter(|new| *new > 0)?.min(READ_LIMIT_BYTES);
-        let (start, mut bytes) = (length - count, vec![0; count as usize]);
+        let start = length - count;
+        let mut bytes = vec![0; count as usize];
         File::open(path).ok()?.read_exact_at(&mut bytes, start).ok()?;
         let end = bytes.iter().rposition(|byte| *byte == b'\n')?;
         let is_first_cut = std::mem::replace(known, start + end as u64 + 1) < start;

@@ -18,7 +18,8 @@ impl Deployment {
     /// Stops a node and chooses the variant of its later starts. A system may support an upgrade only after a clean
     /// shutdown, so the node gets the time for one.
     fn switch(&self, node: NodeId, is_upgraded: bool) -> Result<ObservedProcess, DeployError> {
-        let (inner, system) = (&self.inner, &**self.tested_system());
+        let inner = &self.inner;
+        let system = &**self.tested_system();
         let old = inner.spec(node)?;
         // A shell that is the first process of a container ignores SIGTERM, and would use up a longer limit.
         let is_container = system.profile().nodes.containers.is_some();
@@ -29,7 +30,7 @@ impl Deployment {
         };
         let stopped = self.shut_down(node, limit)?;
         let mut new = old.clone();
-        new.settings.variant = inner.settings.node.variant.clone().filter(|_| is_upgraded);
+        new.settings.variant = if is_upgraded { inner.settings.node.variant.clone() } else { None };
         self.launcher().change_variant(system, &old, &new)?;
         inner.is_upgraded.lock().insert(node, is_upgraded);
         Ok(stopped.process)
@@ -45,7 +46,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             return Ok(None);
         };
         let lifecycle = deployment.tested_system().lifecycle();
-        let Some(command) = lifecycle.and_then(|one| one.version_command(&spec)) else {
+        let Some(command) = lifecycle.and_then(|lifecycle| lifecycle.version_command(&spec)) else {
             let limit = deadline.saturating_duration_since(Instant::now());
             return deployment.probe(address).version(limit).await;
         };
@@ -59,7 +60,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             .find(|line| !line.is_empty())
             .map(records::values::secrets::masked)
             .map(|line| records::values::text::label(&line, 200));
-        line.filter(|_| output.is_success()).map(Some).ok_or_else(|| output.failure())
+        if line.is_some() && output.is_success() { Ok(line) } else { Err(output.failure()) }
     }
 }
 
@@ -71,7 +72,7 @@ impl<W: RunObserver> Upgrades for RealEnvironment<W> {
     /// The version of a system is that of its main kind.
     fn changes_version(&self, node: NodeId) -> bool {
         let variant = self.deployment.inner.settings.node.variant.as_ref();
-        variant.is_some_and(|one| one.changes_version)
+        variant.is_some_and(|variant| variant.changes_version)
             && self.kinds.first().is_none_or(|main| main.nodes.contains(&node))
     }
 

@@ -45,7 +45,8 @@ impl Bundle {
         if sizes.sum::<u64>() > MAX_BYTES {
             return Err(io::Error::other(format!("it has more than {} GiB", MAX_BYTES >> 30)));
         }
-        let (mut digest, mut buffer) = (Sha256::new(), vec![0; 1 << 16]);
+        let mut digest = Sha256::new();
+        let mut buffer = vec![0; 1 << 16];
         for name in &files {
             let named = |error| io::Error::other(format!("{}: {error}", name.display()));
             let mut file = File::open(root.join(name)).map_err(named)?;
@@ -69,7 +70,9 @@ impl Bundle {
 fn collect(root: &Path, folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     let here = fs::canonicalize(root.join(folder))?;
     for entry in fs::read_dir(&here)? {
-        let (name, path) = entry.map(|entry| (entry.file_name(), entry.path()))?;
+        let entry = entry?;
+        let name = entry.file_name();
+        let path = entry.path();
         if name.as_bytes().starts_with(b".") || name == "__pycache__" {
             continue;
         }
@@ -93,11 +96,13 @@ pub(super) fn pack_folder(
     is_wanted: impl Fn(&Path) -> bool,
     out: impl Write,
 ) -> io::Result<()> {
-    let (mut entries, mut folders) = (Vec::new(), vec![PathBuf::new()]);
+    let mut entries = Vec::new();
+    let mut folders = vec![PathBuf::new()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(root.join(&folder))? {
             let entry = entry?;
-            let (name, kind) = (folder.join(entry.file_name()), entry.file_type()?);
+            let name = folder.join(entry.file_name());
+            let kind = entry.file_type()?;
             if (kind.is_file() || kind.is_dir() || kind.is_symlink()) && is_wanted(&entry.path()) {
                 folders.extend(kind.is_dir().then(|| name.clone()));
                 entries.push(name);
@@ -130,9 +135,14 @@ impl Spool {
 
     /// Unpacks the archive, and makes room for the next one. No entry can land outside of `folder`.
     pub(super) fn unpack(&self, folder: &Path) -> io::Result<()> {
-        io::Seek::rewind(&mut &self.0)?;
-        let unpack = |_| tar::Archive::new(io::BufReader::new(&self.0)).unpack(folder);
-        Confined::new(folder, 2).create_folder().and_then(unpack).and(self.0.set_len(0))
+        let mut file = &self.0;
+        io::Seek::rewind(&mut file)?;
+        let created = Confined::new(folder, 2).create_folder();
+        let unpacked =
+            created.and_then(|_| tar::Archive::new(io::BufReader::new(file)).unpack(folder));
+        // The spool is emptied even after an error.
+        let emptied = file.set_len(0);
+        unpacked.and(emptied)
     }
 }
 
@@ -143,7 +153,8 @@ mod tests {
 
     #[test]
     fn a_copy_has_what_nodes_need_and_its_name_changes_only_with_that() {
-        let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let folder = tempfile::tempdir().unwrap();
+        let other = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
             let path = folder.path().join(name);
             fs::create_dir_all(path.parent().unwrap())

@@ -91,8 +91,8 @@ mod tests {
                 let own = own.cast_signed();
                 (own + ahead * SECOND.cast_signed() + own / 1_000_000 * ppm).cast_unsigned()
             };
-            let (mut clock, times) =
-                (HostClock::default(), (50..3_000).map(|ask| ask * SECOND / 5));
+            let mut clock = HostClock::default();
+            let times = (50..3_000).map(|ask| ask * SECOND / 5);
             for asked in times.clone() {
                 // Questions take up to 1 ms. Answers wait behind logs, for up to 50 ms in two of three cases.
                 let read = asked + random.next_u64() % 1_000_000;
@@ -100,7 +100,8 @@ mod tests {
                 clock.add(asked, host_at(read), read + random.next_u64() % longest, 0);
             }
             let errors = times.skip(20).map(|own| clock.convert(host_at(own)).abs_diff(own));
-            let (worst, stated) = (errors.max().unwrap(), clock.offset().1);
+            let worst = errors.max().unwrap();
+            let stated = clock.offset().1;
             assert!(worst <= stated && stated < 3_000_000, "seed {seed}: {worst}, stated {stated}");
         }
     }

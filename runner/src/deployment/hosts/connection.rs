@@ -76,7 +76,8 @@ impl Connection {
     /// Starts the agent of a host.
     pub(super) fn open(host: &str) -> Result<Arc<Self>, Failure> {
         let (ssh, mut to_agent, mut from_agent) = Ssh::start(host)?;
-        (to_agent.limit, from_agent.get_mut().limit) = (HOST_SILENCE_LIMIT, HOST_SILENCE_LIMIT);
+        to_agent.limit = HOST_SILENCE_LIMIT;
+        from_agent.get_mut().limit = HOST_SILENCE_LIMIT;
         let connection = Arc::new(Self {
             host: host.to_owned(),
             address: ssh::configured_address(host),
@@ -89,7 +90,8 @@ impl Connection {
             calls: Mutex::new(Calls { last_id: 0, open: Some(BTreeMap::new()), ended: None }),
         });
         let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
-        let (reader, asker) = (Arc::clone(&connection), Arc::clone(&connection));
+        let reader = Arc::clone(&connection);
+        let asker = Arc::clone(&connection);
         let no_thread =
             |error| Failure::environment(format!("a thread cannot be started: {error}"));
         thread("host").spawn(move || reader.read(from_agent)).map_err(no_thread)?;
@@ -205,7 +207,9 @@ impl Connection {
                 self.note_stalls(Stalls::from_host(stalls), lost);
                 Ok(())
             }
-            (other, bytes) => self.listener.get().map_or(Ok(()), |one| one.take(other, &bytes)),
+            (other, bytes) => {
+                self.listener.get().map_or(Ok(()), |listener| listener.take(other, &bytes))
+            }
         };
         loop {
             if let Err(error) = take_one() {
@@ -215,7 +219,8 @@ impl Connection {
     }
 
     fn sample_clock(&self, limit: Duration) {
-        let (asked, own_wall) = (machine_time(), wall_time());
+        let asked = machine_time();
+        let own_wall = wall_time();
         let deadline = Instant::now() + limit;
         let answer =
             self.begin(Request::Time).wait_unless::<(u64, i64)>(&|| Instant::now() >= deadline);
@@ -237,7 +242,8 @@ pub(super) fn wall_time() -> i64 {
 impl Call<'_> {
     /// Waits for the result. After a timeout the state of the host is unknown, so the host counts as lost.
     pub(super) fn wait<T: DeserializeOwned>(self, limit: Duration) -> Result<T, LaunchError> {
-        let (connection, deadline) = (self.connection, Instant::now() + limit);
+        let connection = self.connection;
+        let deadline = Instant::now() + limit;
         self.wait_unless(&|| Instant::now() >= deadline).unwrap_or_else(|| {
             connection.lose(format!("a request has had no reply for {} s", limit.as_secs()));
             Err(connection.gone())

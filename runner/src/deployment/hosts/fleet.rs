@@ -88,11 +88,13 @@ impl Fleet {
             settings.folder.clone().ok_or_else(|| Failure::usage("hosts need a run folder"))?;
         let unwritable =
             |error| Failure::environment(format!("the run folder cannot be written: {error}"));
-        let (count, nodes) = (connections.len(), settings.nodes.len() as u16);
+        let count = connections.len();
+        let nodes = settings.nodes.len() as u16;
         let mut hosts = Vec::new();
         for (index, connection) in connections.into_iter().enumerate() {
             let spool = Spool::create(&folder.transfer()).map_err(unwritable)?;
-            let (nodes, dropped) = (placement(index, count, nodes), AtomicU64::new(0));
+            let nodes = placement(index, count, nodes);
+            let dropped = AtomicU64::new(0);
             hosts.push(Host { connection, nodes, spool, dropped });
         }
         let mut files = BTreeMap::new();

@@ -195,7 +195,10 @@ impl Launcher for HostLauncher {
 
     fn take_stalls(&self) -> (Stalls, Duration) {
         let stalls = self.fleet.hosts.iter().map(|host| host.connection.take_stalls());
-        stalls.reduce(|one, other| (one.0.worst(other.0), one.1.max(other.1))).unwrap_or_default()
+        let worst = stalls.reduce(|(stalls_a, delay_a), (stalls_b, delay_b)| {
+            (stalls_a.worst(stalls_b), delay_a.max(delay_b))
+        });
+        worst.unwrap_or_default()
     }
 
     fn loss(&self) -> watch::Receiver<Option<Failure>> {
@@ -292,7 +295,8 @@ impl HostProbe {
         &self,
         request: NodeRequest,
     ) -> BoxFuture<'_, Result<T, String>> {
-        let (fleet, node) = (Arc::clone(&self.fleet), self.node);
+        let fleet = Arc::clone(&self.fleet);
+        let node = self.node;
         Box::pin(async move {
             let asked = tokio::task::spawn_blocking(move || fleet.ask(node, request)).await;
             asked.map_err(|error| error.to_string())?.map_err(|error| error.to_string())

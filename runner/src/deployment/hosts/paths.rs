@@ -38,7 +38,10 @@ impl OtherParts for Agents {
 }
 
 /// A path on which nothing arrives: the numbers of the sending and the receiving part.
-type Path = (u16, u16);
+struct Path {
+    from: u16,
+    to: u16,
+}
 
 /// Waits until every path has carried a datagram. `ports` are those of the agents.
 ///
@@ -65,7 +68,8 @@ pub(super) fn check(
 
 /// Loses the run as soon as a path has been silent for too long, until the network is dropped.
 pub(super) fn watch(fleet: &Arc<Fleet>, network: &Arc<PacketNetwork>) -> io::Result<()> {
-    let (fleet, network): (Weak<Fleet>, _) = (Arc::downgrade(fleet), Arc::downgrade(network));
+    let fleet: Weak<Fleet> = Arc::downgrade(fleet);
+    let network = Arc::downgrade(network);
     let watch = move || {
         loop {
             std::thread::sleep(WATCH_INTERVAL);
@@ -120,18 +124,23 @@ fn silent(fleet: &Fleet, network: &PacketNetwork, time: Duration) -> Result<Vec<
         // A host stands for its paths in both directions.
         let towards_here =
             receptions[0].silences.iter().filter(|(from, _)| *from == reception.part);
-        let silences =
-            reception.silences.iter().chain(towards_here).filter_map(|(_, silence)| *silence);
-        silences
-            .filter(|silence| *silence > FRESH)
-            .for_each(|silence| host.connection.note_delay(silence));
+        for (_, silence) in reception.silences.iter().chain(towards_here) {
+            if let Some(silence) = *silence
+                && silence > FRESH
+            {
+                host.connection.note_delay(silence);
+            }
+        }
     }
-    let paths = receptions.iter().flat_map(|reception| {
-        let silent =
-            reception.silences.iter().filter(|(_, silence)| silence.is_none_or(|one| one > time));
-        silent.map(|(from, _)| (*from, reception.part))
-    });
-    Ok(paths.collect())
+    let mut paths = Vec::new();
+    for reception in &receptions {
+        for (from, silence) in &reception.silences {
+            if silence.is_none_or(|duration| duration > time) {
+                paths.push(Path { from: *from, to: reception.part });
+            }
+        }
+    }
+    Ok(paths)
 }
 
 /// Names the host that receives from the fewest others. A host answers this machine only after it has heard from it, so
@@ -141,8 +150,10 @@ fn describe(fleet: &Fleet, paths: &[Path]) -> String {
         Some(host) => host.connection.host.as_str(),
         None => "this machine",
     };
-    let senders = |to: u16| paths.iter().filter(move |path| path.1 == to).map(|path| name(path.0));
+    let senders =
+        |to: u16| paths.iter().filter(move |path| path.to == to).map(|path| name(path.from));
+    // Name the host that misses the most senders, and this machine only if no host misses any.
     let rank = |to: &u16| (*to != MAIN_PART, senders(*to).count());
-    let worst = paths.iter().map(|path| path.1).max_by_key(rank).unwrap_or(MAIN_PART);
+    let worst = paths.iter().map(|path| path.to).max_by_key(rank).unwrap_or(MAIN_PART);
     format!("at {} from {}", name(worst), Vec::from_iter(senders(worst)).join(", "))
 }

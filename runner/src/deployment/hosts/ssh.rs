@@ -200,7 +200,8 @@ fn next_mark(from: &mut BufReader<Pipe>) -> io::Result<String> {
 fn keep_last_lines(mut stream: impl BufRead, kept: &Mutex<VecDeque<String>>) {
     let mut line = Vec::new();
     while let Ok(1..) = (&mut stream).take(LINE_LIMIT_BYTES).read_until(b'\n', &mut line) {
-        let (mut kept, text) = (kept.lock(), String::from_utf8_lossy(&line).trim().to_owned());
+        let mut kept = kept.lock();
+        let text = String::from_utf8_lossy(&line).trim().to_owned();
         kept.extend(Some(text).filter(|text| !text.is_empty()));
         if kept.len() > KEPT_LINES {
             kept.pop_front();

@@ -49,7 +49,10 @@ pub(crate) fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
 /// Returns a connection to each host. Each agent has read the system and has no run yet.
 pub(super) fn take_connections(setup: &HostSetup) -> Result<Vec<Arc<Connection>>, Failure> {
     let kept = SURVEYED.lock().get_mut(setup).and_then(|(_, connections)| connections.take());
-    kept.map_or_else(|| Ok(connect_all(setup)?.into_iter().map(|(one, _)| one).collect()), Ok)
+    kept.map_or_else(
+        || Ok(connect_all(setup)?.into_iter().map(|(connection, _)| connection).collect()),
+        Ok,
+    )
 }
 
 fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, Failure> {
@@ -60,11 +63,13 @@ fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, F
         Ok((connection, facts))
     };
     let results: Vec<Result<_, Failure>> = side_by_side(setup.hosts.iter(), connect);
-    let connections: Vec<_> = results.iter().flatten().map(|(one, _)| Arc::clone(one)).collect();
-    let (mut fit, mut failures) = (Vec::new(), Vec::new());
+    let connections: Vec<_> =
+        results.iter().flatten().map(|(connection, _)| Arc::clone(connection)).collect();
+    let mut fit = Vec::new();
+    let mut failures = Vec::new();
     for result in results {
         match result.and_then(|(connection, facts)| Ok((connection, facts?))) {
-            Ok(one) => fit.push(one),
+            Ok(surveyed) => fit.push(surveyed),
             Err(failure) => failures.push(failure),
         }
     }
@@ -100,7 +105,8 @@ fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
                 .hint("a path means a file of this machine; a name alone is looked up on the PATH of each host")
         }),
     });
-    let (program, has_shards) = (program.transpose()?, setup.has_shards);
+    let program = program.transpose()?;
+    let has_shards = setup.has_shards;
     Ok((SystemCopy { system, program, arguments, isolation, has_shards }, bundles))
 }
 
@@ -119,14 +125,21 @@ fn examine(
         sent.map_err(|error| LaunchError::Refused(error.to_string()))?;
         connection.begin(Request::Store(bundle.name.clone())).wait(TRANSFER_LIMIT)
     };
-    let ask = |()| connection.begin(Request::Survey(system.clone())).wait(CALL_LIMIT);
+    let not_copied = |error: LaunchError| {
+        let why = format!("the system cannot be copied to the host {host}: {error}");
+        connection.loss().unwrap_or(Failure::environment(why))
+    };
+    for bundle in bundles {
+        send(bundle).map_err(not_copied)?;
+    }
     let answer: Result<HostFacts, Unfit> =
-        bundles.iter().try_for_each(send).and_then(ask).map_err(|error| {
-            let why = format!("the system cannot be copied to the host {host}: {error}");
-            connection.loss().unwrap_or(Failure::environment(why))
-        })?;
+        connection.begin(Request::Survey(system.clone())).wait(CALL_LIMIT).map_err(not_copied)?;
     let round_trip = connection.clock.lock().round_trip();
-    answer.map(|facts| HostFacts { round_trip, ..facts }).map_err(|(why, hints)| {
-        hints.into_iter().fold(Failure::usage(format!("on the host {host}: {why}")), Failure::hint)
-    })
+    match answer {
+        Ok(facts) => Ok(HostFacts { round_trip, ..facts }),
+        Err((why, hints)) => {
+            let failure = Failure::usage(format!("on the host {host}: {why}"));
+            Err(hints.into_iter().fold(failure, Failure::hint))
+        }
+    }
 }

@@ -47,7 +47,8 @@ impl NodeClocks {
 
     fn of(&self, node: NodeId) -> Arc<Tracked> {
         let create = || {
-            let lister = Arc::new(Mutex::new(Box::new(Vec::new) as Lister));
+            let no_processes: Lister = Box::new(Vec::new);
+            let lister = Arc::new(Mutex::new(no_processes));
             let shared = Arc::clone(&lister);
             Arc::new(Tracked { clock: NodeClock::new(move || shared.lock()()), lister })
         };

@@ -80,7 +80,8 @@ impl Place {
                 choose_offset(&content, reach, &mut random).and_then(|n| offsets.nth(n))
                 && let Some(file) = unless_refused(folder.edit(&path))?
             {
-                let (folder, bit) = (folder.clone(), random.below(8) as u8);
+                let folder = folder.clone();
+                let bit = random.below(8) as u8;
                 return Ok(Some(Self { folder, path, file, offset, bit }));
             }
         }
@@ -89,7 +90,8 @@ impl Place {
 
     /// Flips a bit at this place, with one sync.
     pub(super) fn flip(self) -> Result<(FlippedBit, Undo)> {
-        let (offset, byte) = (self.offset, read(&self.file, self.offset..self.offset + 1)?);
+        let offset = self.offset;
+        let byte = read(&self.file, self.offset..self.offset + 1)?;
         self.file.write_all_at(&[byte[0] ^ (1 << self.bit)], offset)?;
         Ok((
             FlippedBit { file: self.name(), offset, bit: self.bit },
@@ -99,7 +101,8 @@ impl Place {
 
     /// Cuts the file off at this place, with one sync.
     pub(super) fn truncate(self) -> Result<(TruncatedFile, Undo)> {
-        let (length, before) = (self.offset, self.file.metadata()?.len());
+        let length = self.offset;
+        let before = self.file.metadata()?.len();
         let original = read_from(&self.file, length)?;
         self.file.set_len(length)?;
         let truncated = TruncatedFile { file: self.name(), length, removed: before - length };
@@ -149,7 +152,8 @@ pub(super) fn wipe(folder: &Confined, since: SystemTime) -> Result<bool> {
     };
     let mut has_files = false;
     for (path, about) in folder.walk().map_err(advise)? {
-        let (path, about) = (folder.join(path).path(), about.map_err(advise)?);
+        let path = folder.join(path).path();
+        let about = about.map_err(advise)?;
         has_files |= about.is_file();
         if about.is_symlink() && leads_to_data(&path, &folder.path(), since) {
             let what =
@@ -166,14 +170,20 @@ pub(super) fn wipe(folder: &Confined, since: SystemTime) -> Result<bool> {
 fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
     let node = data.parent().and_then(|node| node.canonicalize().ok());
     // `canonicalize` leaves the namespace of a simulated disk, and so would not find the link itself.
-    let target = fs::read_link(link).and_then(|to| link.with_file_name(to).canonicalize()).ok();
-    let mut next =
-        Vec::from_iter(target.filter(|to| node.is_none_or(|node| !to.starts_with(node))));
+    let Ok(target) = fs::read_link(link).and_then(|to| link.with_file_name(to).canonicalize())
+    else {
+        return false;
+    };
+    if node.is_some_and(|folder| target.starts_with(folder)) {
+        return false;
+    }
+    let mut next = vec![target];
     for _ in 0..MAX_LINKED_FILES {
         let Some(path) = next.pop() else { break };
         let Ok(about) = path.symlink_metadata() else { continue };
         if about.is_dir() {
-            next.extend(fs::read_dir(path).into_iter().flatten().flatten().map(|one| one.path()));
+            let Ok(entries) = fs::read_dir(path) else { continue };
+            next.extend(entries.flatten().map(|entry| entry.path()));
         } else if about.is_file() && about.modified().is_ok_and(|time| time >= since) {
             return true;
         }
@@ -258,8 +268,8 @@ mod tests {
     /// Returns a folder with one preallocated log in a subfolder, and its path and content.
     fn live_log() -> (tempfile::TempDir, PathBuf, Vec<u8>) {
         let folder = tempfile::tempdir().unwrap();
-        let (path, content) =
-            (folder.path().join("wal/log"), [&[7, 0, 0, 9][..], &[0; 999]].concat());
+        let path = folder.path().join("wal/log");
+        let content = [&[7, 0, 0, 9][..], &[0; 999]].concat();
         fs::create_dir(folder.path().join("wal")).unwrap();
         fs::write(&path, &content).unwrap();
         std::os::unix::fs::symlink("wal/log", folder.path().join("link")).unwrap();
@@ -306,7 +316,8 @@ mod tests {
     fn data_behind_a_link_is_neither_damaged_nor_wiped() {
         for link in ["nodes", "nodes/n1", "nodes/n1/data", "nodes/n1/data/wal"] {
             let [run, user] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-            let (at, file) = (run.path().join(link), user.path().join("nodes/n1/data/wal/log"));
+            let at = run.path().join(link);
+            let file = user.path().join("nodes/n1/data/wal/log");
             for path in [&at, &file] {
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
             }
@@ -329,7 +340,8 @@ mod tests {
     #[test]
     fn a_file_that_is_larger_than_the_memory_is_cut_and_restored() {
         let folder = tempfile::tempdir().unwrap();
-        let (data, far) = (Confined::entry(folder.path()), 1 << 39);
+        let data = Confined::entry(folder.path());
+        let far = 1 << 39;
         let file = data.join("map").create().unwrap();
         file.set_len(2 * far).and(file.write_all_at(&[7], far)).unwrap();
         let (cut, undo) =

@@ -78,7 +78,9 @@ impl DiskSet {
 
     /// Makes everything on one node's simulated disk durable.
     pub(super) fn write_back_node(&self, node: NodeId) -> Result<(), String> {
-        if let Some(folder) = self.folders.get(&node).filter(|_| self.are_mounted()) {
+        if let Some(folder) = self.folders.get(&node)
+            && self.are_mounted()
+        {
             sync_all(&folder.path()).map_err(|error| format!("the disk of {node}: {error}"))?;
             self.ignore_syncs(node, self.request(node, DiskCommand::Look)?.figures.syncs);
         }
@@ -89,7 +91,8 @@ impl DiskSet {
     pub(in crate::deployment) fn without_mounts(nodes: &BTreeMap<NodeId, NodePaths>) -> Self {
         let folders = nodes.iter().map(|(node, paths)| (*node, confine(&paths.data))).collect();
         let (connections, mount_points, damage, other_syncs) = Default::default();
-        let (created, reach) = (SystemTime::now(), Reach::AtRest);
+        let created = SystemTime::now();
+        let reach = Reach::AtRest;
         Self { connections, folders, created, mount_points, reach, damage, other_syncs }
     }
 

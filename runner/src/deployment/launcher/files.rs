@@ -33,8 +33,10 @@ pub(super) fn write_all(
     }
     if !in_data && lifecycle.shares_folder() {
         // `setup` and each kind of node may run as another user.
-        let (shared, mode) = (shared_folder(&spec.data), Permissions::from_mode(0o777));
-        let created = confine(&shared).create_folder().and_then(|one| one.set_permissions(mode));
+        let shared = shared_folder(&spec.data);
+        let mode = Permissions::from_mode(0o777);
+        let created =
+            confine(&shared).create_folder().and_then(|folder| folder.set_permissions(mode));
         created.map_err(|error| failed(&shared, error))?;
     }
     let folder = if in_data { data } else { &work };
@@ -69,7 +71,8 @@ pub(super) fn write_changed(
     data: &Confined,
 ) -> Result<(), String> {
     let Some(workplace) = lifecycle.workplace(new.node, &new.data) else { return Ok(()) };
-    let (before, work) = (lifecycle.files(old), confine(&workplace.folder));
+    let before = lifecycle.files(old);
+    let work = confine(&workplace.folder);
     lifecycle.files(new).iter().filter(|file| !before.contains(file)).try_for_each(|file| {
         let folder = if file.is_data { data } else { &work };
         // A later power loss must not take the file away.
@@ -96,7 +99,7 @@ fn write(folder: &Confined, file: &NodeFile, account: Option<&Account>) -> io::R
     ))?;
     new.write_all(file.text.as_bytes())?;
     written.insert(0, new);
-    written.iter().try_for_each(|one| give(one, account))?;
+    written.iter().try_for_each(|path| give(path, account))?;
     Ok(written)
 }
 

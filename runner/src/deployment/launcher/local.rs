@@ -108,10 +108,11 @@ impl Launcher for LocalLauncher {
         let names = spec.host.as_ref().and_then(|host| host.names().cloned());
         let machine = spec.host.as_ref().and_then(|host| host.machine().cloned());
         let mut workplace = self.workplaces.get(&node).cloned();
-        if let Some(workplace) = &mut workplace {
-            let folder =
-                spec.upgraded_program().and_then(Path::parent).filter(|one| one.is_absolute());
-            workplace.needed.extend(folder.map(Path::to_owned));
+        if let Some(workplace) = &mut workplace
+            && let Some(folder) = spec.upgraded_program().and_then(Path::parent)
+            && folder.is_absolute()
+        {
+            workplace.needed.push(folder.to_owned());
         }
         let disk = self.disks.mount_point(node);
         let is_held = self.clocks.is_skewed(node);

@@ -71,8 +71,8 @@ impl Location for ClientsHost {
     ) -> io::Result<(RetriedCommand, Vec<PathBuf>)> {
         let folder = std::path::absolute(self.folder.program_assertions(execution))?;
         fs::create_dir(&folder)?;
-        let (file, stop_faults) =
-            (folder.join(SDK_FILE), std::path::absolute(self.folder.stop_faults())?);
+        let file = folder.join(SDK_FILE);
+        let stop_faults = std::path::absolute(self.folder.stop_faults())?;
         command.env.extend(assertions::variables(&file));
         command.env.push((STOP_FAULTS_VARIABLE.to_owned(), stop_faults.display().to_string()));
         Ok((RetriedCommand::on(self.host.clone(), command), assertions::files(file).into()))

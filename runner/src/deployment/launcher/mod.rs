@@ -105,7 +105,9 @@ pub trait Launcher: Send + Sync {
         spec: &NodeSpec,
         is_over: &dyn Fn() -> bool,
     ) -> ReadyCheck {
-        lifecycle.ready_command(spec).map_or(ReadyCheck::Passed, |one| one.attempt(is_over).into())
+        lifecycle
+            .ready_command(spec)
+            .map_or(ReadyCheck::Passed, |command| command.attempt(is_over).into())
     }
 
     /// Runs a command of a fault once, beside its node, and returns the last line that it printed. `None` if it was

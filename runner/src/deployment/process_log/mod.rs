@@ -187,7 +187,8 @@ impl ProcessLog {
         let Some(state) = self.nodes.get_mut(&node).filter(|state| state.pid == Some(pid)) else {
             return false;
         };
-        (state.addresses, state.ready_at) = (Some(addresses), Some(at));
+        state.addresses = Some(addresses);
+        state.ready_at = Some(at);
         self.push(NodeEvent::Ready { node, pid, at });
         true
     }
@@ -213,7 +214,8 @@ impl ProcessLog {
         }
         self.bad_disks.extend((intent == Intent::PermitExit).then_some(node));
         let state = self.nodes.get_mut(&node)?;
-        let over = state.intents.iter().any(|one| matches!(one, Intent::Stop | Intent::Force));
+        let over =
+            state.intents.iter().any(|intent| matches!(intent, Intent::Stop | Intent::Force));
         let intent = if over && intent == Intent::KillUnready { Intent::Force } else { intent };
         state.intents.push(intent);
         state.pid
@@ -259,7 +261,7 @@ impl ProcessLog {
     /// stays.
     pub(super) fn forget_intent(&mut self, node: NodeId, intent: Intent) {
         if let Some(state) = self.nodes.get_mut(&node)
-            && let Some(place) = state.intents.iter().rposition(|one| *one == intent)
+            && let Some(place) = state.intents.iter().rposition(|pending| *pending == intent)
         {
             state.intents.remove(place);
         }
@@ -267,7 +269,10 @@ impl ProcessLog {
 
     /// Returns the ID of the node's last process if it has ended and no other one is running.
     pub(super) fn ended_pid(&self, node: NodeId) -> Option<i32> {
-        self.last_exit(node).map(|exit| exit.pid).filter(|_| self.pid(node).is_none())
+        if self.pid(node).is_some() {
+            return None;
+        }
+        self.last_exit(node).map(|exit| exit.pid)
     }
 
     /// Returns why the node's last ended process ended.
@@ -301,7 +306,8 @@ impl ProcessLog {
         if self.is_restart_code(node, status) {
             state.intents.push(Intent::Restart);
         }
-        let is_ours = state.intents.iter().any(|one| matches!(one, Intent::Kill | Intent::Force));
+        let is_ours =
+            state.intents.iter().any(|intent| matches!(intent, Intent::Kill | Intent::Force));
         let is_killed = is_ours && status == ExitStatus::Signal(libc::SIGKILL);
         let log = if is_killed { Vec::new() } else { self.exit_lines(node, LOG_LINES) };
         let cause = cause(&state.intents, status, uncaught(&log));
@@ -309,7 +315,8 @@ impl ProcessLog {
         let is_starting =
             state.ready_at.is_none_or(|ready| at.0.saturating_sub(ready.0) < BACKGROUND_NANOS);
         if is_starting
-            && (&cause, status) == (&ExitCause::Unexplained, ExitStatus::Code(0))
+            && cause == ExitCause::Unexplained
+            && status == ExitStatus::Code(0)
             && self.outputs.get(&node).is_some_and(|(log, start)| has_left_processes(log, *start))
         {
             self.in_background.insert(node);
@@ -407,13 +414,15 @@ fn cause(intents: &[Intent], status: ExitStatus, error: Option<Uncaught>) -> Exi
     let crashed = trapped || status == ExitStatus::Code(101);
     let obeyed = status == ExitStatus::Code(0)
         || [libc::SIGTERM, libc::SIGINT, libc::SIGKILL].into_iter().any(is_signal);
-    let panicked = crashed || is_signal(libc::SIGABRT) || !obeyed && error == Some(Uncaught::Panic);
+    let logged_panic = !obeyed && error == Some(Uncaught::Panic);
+    let panicked = crashed || is_signal(libc::SIGABRT) || logged_panic;
     let gave_up = !crashed && matches!(status, ExitStatus::Code(code) if code != 0);
     let aborted =
         !trapped && matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
     // With damaged files, a node may also hang during its start.
     let permitted = intents.contains(&Intent::PermitExit) || intents.contains(&Intent::Leave);
     let stopped = intents.contains(&Intent::Stop);
+    // The first intent that explains the exit decides.
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
         Intent::Remove if panicked && gave_up && permitted => Some(ExitCause::Permitted),

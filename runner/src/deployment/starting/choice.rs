@@ -63,14 +63,16 @@ impl Deployment {
         Self::launch(settings, clock, on_wait, |settings, running| {
             let traffic = traffic::start(settings, running)?;
             let StartSettings { system, nodes, .. } = settings;
-            let host = traffic
-                .namespaces()
-                .zip(nodes.keys().next())
-                .and_then(|(all, node)| all.handle(*node));
-            supervisor.start_disks(true, host.as_ref().and_then(|host| host.descriptors().0))?;
+            let first_host = match (traffic.namespaces(), nodes.keys().next()) {
+                (Some(namespaces), Some(node)) => namespaces.handle(*node),
+                _ => None,
+            };
+            let user_namespace = first_host.as_ref().and_then(|host| host.descriptors().0);
+            supervisor.start_disks(true, user_namespace)?;
             let launcher = LocalLauncher::new(supervisor, &**system, nodes)?;
-            let has_own_faults =
-                system.lifecycle().is_some_and(|one| !one.longest_fault_commands().is_zero());
+            let has_own_faults = system
+                .lifecycle()
+                .is_some_and(|lifecycle| !lifecycle.longest_fault_commands().is_zero());
             if let Some(namespaces) = traffic.namespaces() {
                 launcher.attach_disks(namespaces)?;
             } else if settings.has_disks && has_own_faults {

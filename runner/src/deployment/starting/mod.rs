@@ -74,7 +74,8 @@ impl Inner {
         let (launcher, traffic) = create(&settings, running)?;
         // The reference is weak, because a thread of the launcher may keep the hook for longer than
         // the network may exist.
-        let (heard, carrier) = (Arc::clone(&process_log), Arc::downgrade(&traffic));
+        let heard = Arc::clone(&process_log);
+        let carrier = Arc::downgrade(&traffic);
         launcher.on_exit(Box::new(move |exit| {
             // Hold the lock until the traffic has forgotten the address. Otherwise `connect` could
             // register the address of a process that has already ended.
@@ -113,7 +114,7 @@ impl Inner {
         on_wait: OnWait<'_>,
     ) -> Result<Deployment, DeployError> {
         let deadline = Instant::now() + self.ready_limit();
-        if processes.iter().all(|one| self.traffic.fixed_addresses(one.node).is_some()) {
+        if processes.iter().all(|process| self.traffic.fixed_addresses(process.node).is_some()) {
             self.connect_all(&processes, deadline, on_wait)?;
         } else {
             processes.into_iter().try_for_each(|process| self.connect(process, deadline))?;

@@ -64,7 +64,8 @@ impl Inner {
         let limit = self.ready_limit();
         let deadline = Instant::now() + limit;
         while let Some(&first) = running.first() {
-            let nodes: Vec<String> = running.iter().map(|one| one.node.to_string()).collect();
+            let nodes: Vec<String> =
+                running.iter().map(|process| process.node.to_string()).collect();
             on_wait(format!("for `prepare` of {}", nodes.join(" ")));
             if Instant::now() >= deadline {
                 let reason =

@@ -44,7 +44,7 @@ impl Inner {
         deadline: Instant,
         on_wait: OnWait<'_>,
     ) -> Result<(), DeployError> {
-        let missing = processes.iter().map(|one| (one.node, String::new()));
+        let missing = processes.iter().map(|process| (process.node, String::new()));
         let missing = &Mutex::new(BTreeMap::from_iter(missing));
         let is_abandoned = AtomicBool::new(false);
         let is_over = &|| is_abandoned.load(Ordering::Relaxed) || Instant::now() >= deadline;
@@ -73,7 +73,8 @@ impl Inner {
         missing: &Missing,
         on_wait: OnWait<'_>,
     ) -> Result<(), DeployError> {
-        let (mut ready, mut late) = (Vec::new(), BTreeMap::new());
+        let mut ready = Vec::new();
+        let mut late = BTreeMap::new();
         while !missing.lock().is_empty() {
             if let Ok((process, result)) = results.recv_timeout(REPORT_INTERVAL) {
                 missing.lock().remove(&process.node);
@@ -149,8 +150,11 @@ impl Inner {
     }
 
     fn readiness(&self, node: NodeId, own: NodeAddresses) -> Result<Readiness<'_>, DeployError> {
-        let (lifecycle, spec) = (self.settings.system.lifecycle(), self.spec(node)?);
-        if let Some(lifecycle) = lifecycle.filter(|one| one.ready_command(&spec).is_some()) {
+        let lifecycle = self.settings.system.lifecycle();
+        let spec = self.spec(node)?;
+        if let Some(lifecycle) =
+            lifecycle.filter(|lifecycle| lifecycle.ready_command(&spec).is_some())
+        {
             return Ok(Readiness::Command(lifecycle, Box::new(spec)));
         }
         let profile = &self.settings.system.profile().nodes;

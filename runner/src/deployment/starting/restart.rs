@@ -79,8 +79,8 @@ impl Deployment {
     #[doc(hidden)]
     pub fn restart_limit(&self) -> Duration {
         let lifecycle = self.tested_system().lifecycle();
-        lifecycle.map_or(Duration::ZERO, |one| {
-            self.inner.restart_limit(one) + one.longest_fault_commands()
+        lifecycle.map_or(Duration::ZERO, |lifecycle| {
+            self.inner.restart_limit(lifecycle) + lifecycle.longest_fault_commands()
         })
     }
 

@@ -103,7 +103,8 @@ impl Sandbox {
         is_baseline: bool,
         form: usize,
     ) -> io::Result<Option<String>> {
-        let (data, began) = (self.folder.copy_of(&spec.data), Instant::now());
+        let data = self.folder.copy_of(&spec.data);
+        let began = Instant::now();
         self.folder.nodes.remove()?;
         data.create_folder()?;
         let mut command = StateCommand::Write { is_baseline, form, folder: data.path() };
@@ -137,11 +138,13 @@ impl Sandbox {
 
     /// Boots the node's machine, and starts its server on the folder.
     pub fn start(&self, spec: &NodeSpec) -> io::Result<SandboxServer<'_>> {
-        let (node, system) = (spec.node, &**self.live.tested_system());
+        let node = spec.node;
+        let system = &**self.live.tested_system();
         let network = self.traffic.packet_network().ok_or(io::ErrorKind::Unsupported)?;
         network.switch_power(node, PowerStep::Reset).map_err(Error::other)?;
         self.folder.log.remove()?;
-        let (earlier_packets, own) = (self.packets(), spec.addresses.map(|fixed| fixed.own));
+        let earlier_packets = self.packets();
+        let own = spec.addresses.map(|fixed| fixed.own);
         let pid = self.launcher.start(system, spec, Step::Restart).map_err(|error| {
             Error::other(format!("a sandbox needs Linux 5.12 and PID namespaces ({error})"))
         })?;
@@ -181,7 +184,8 @@ impl Sandbox {
         if let Some(what) = seen.limitations.keys().find(|what| what.is_refusal()) {
             return Some(format!("the simulated disk {what}"));
         }
-        let (nodes, run) = (&self.folder.nodes, self.folder.live.parent()?.canonicalize().ok()?);
+        let nodes = &self.folder.nodes;
+        let run = self.folder.live.parent()?.canonicalize().ok()?;
         let mut targets = nodes
             .walk()
             .unwrap_or_default()
@@ -283,20 +287,30 @@ impl Drop for SandboxServer<'_> {
     }
 }
 
+/// Returns whether a file has changed at or after `since`. A file that is gone has changed.
+fn has_changed(path: &Path, since: SystemTime) -> bool {
+    let Ok(metadata) = fs::metadata(path) else { return true };
+    let changed_at =
+        UNIX_EPOCH + Duration::new(metadata.ctime() as u64, metadata.ctime_nsec() as u32);
+    changed_at >= since
+}
+
 impl LaterChanges {
     fn copy(&mut self, from: &Path, to: &Confined, since: SystemTime) -> io::Result<()> {
-        let (entries, mut copied) = (Confined::entry(from).walk()?, 0);
+        let entries = Confined::entry(from).walk()?;
+        let mut copied = 0;
         for (path, about) in [(PathBuf::new(), fs::metadata(from))].into_iter().chain(entries) {
-            let (about, source, target) = (about?, from.join(&path), to.join(&path));
-            let has_changed = || {
-                let time =
-                    |now: fs::Metadata| Duration::new(now.ctime() as u64, now.ctime_nsec() as u32);
-                !fs::metadata(&source).is_ok_and(|now| UNIX_EPOCH + time(now) < since)
-            };
+            let about = about?;
+            let source = from.join(&path);
+            let target = to.join(&path);
             let copy = if about.is_dir() {
                 target.create_folder()?
             } else if about.is_file() {
-                let limit = if has_changed() { CHANGED_LIMIT_BYTES } else { COPY_LIMIT_BYTES };
+                let limit = if has_changed(&source, since) {
+                    CHANGED_LIMIT_BYTES
+                } else {
+                    COPY_LIMIT_BYTES
+                };
                 let mut copy = target.create()?;
                 // This read must not look like one of the live node.
                 let unseen = File::options().read(true).custom_flags(libc::O_NOATIME).open(&source);
@@ -305,7 +319,9 @@ impl LaterChanges {
                 }
                 copy
             } else {
-                fs::read_link(&source).map_or(Ok(()), |link| symlink(link, target.path()))?;
+                if let Ok(link) = fs::read_link(&source) {
+                    symlink(link, target.path())?;
+                }
                 continue;
             };
             if copied >= COPY_LIMIT_BYTES {
@@ -313,15 +329,16 @@ impl LaterChanges {
             }
             fchown(&copy, Some(about.uid()), Some(about.gid()))?;
             copy.set_permissions(Permissions::from_mode(about.mode() & 0o777))?;
-            // The first read moves this time.
+            // The first read of the copy updates its access time, which `used` looks at.
             copy.set_times(
                 FileTimes::new().set_accessed(UNIX_EPOCH).set_modified(about.modified()?),
             )?;
-            if has_changed() {
+            if has_changed(&source, since) {
                 let shows_reads =
                     about.is_file() && !fstatvfs(&copy)?.flags().contains(FsFlags::ST_NOATIME);
                 let is_watched = shows_reads && self.0.len() < WATCHED_LIMIT;
-                self.0.push((source, is_watched.then(|| File::open(target.path())).transpose()?));
+                let watched_copy = if is_watched { Some(File::open(target.path())?) } else { None };
+                self.0.push((source, watched_copy));
             }
         }
         Ok(())
@@ -341,7 +358,8 @@ mod tests {
 
     #[test]
     fn only_what_has_changed_since_the_state_casts_doubt() {
-        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let from = tempfile::tempdir().unwrap();
+        let to = tempfile::tempdir().unwrap();
         Confined::new(from.path(), 0).join("index").write("7").unwrap();
         let future = SystemTime::now() + Duration::from_secs(3600);
         for (since, is_doubted) in [(future, false), (UNIX_EPOCH, true)] {

@@ -59,13 +59,13 @@ impl Deployment {
     #[doc(hidden)]
     pub async fn await_services(&self) {
         let deadline = Instant::now() + self.restart_limit() * 2 + STEADY;
-        let is_open = |node| {
+        let is_awaited = |node| {
             let awaits_restart = self.inner.process_log.lock().awaits_restart(node);
             let services = self.inner.services.lock();
             let is_unsteady = awaits_restart || services.restarted.contains_key(&node);
             is_unsteady && !services.given_up.contains(&node)
         };
-        while self.nodes().into_iter().any(is_open) && Instant::now() < deadline {
+        while self.nodes().into_iter().any(is_awaited) && Instant::now() < deadline {
             tokio::time::sleep(POLL).await;
         }
     }

@@ -41,7 +41,8 @@ mod tests {
         };
         let mut run = SnapshotIntervals::default();
         assert_eq!(starts(&mut run, 1, &fixed), [10; 50]);
-        let (first, second) = (starts(&mut run, 1, &varied), starts(&mut run, 2, &varied));
+        let first = starts(&mut run, 1, &varied);
+        let second = starts(&mut run, 2, &varied);
         assert_ne!(first, second);
         assert_eq!(second, starts(&mut SnapshotIntervals::default(), 2, &varied));
         assert_eq!(BTreeSet::from_iter(first), [1, 4, 10, 100].into());

@@ -55,7 +55,8 @@ fn set_read_only(path: &Path, is_read_only: bool) -> nix::Result<()> {
     // A `struct mount_attr` begins with the attributes to set and those to clear.
     let (change, flags) =
         if is_read_only { ([READ_ONLY, 0, 0, 0], AT_RECURSIVE) } else { ([0, READ_ONLY, 0, 0], 0) };
-    let (at, size) = (libc::AT_FDCWD, size_of_val(&change));
+    let at = libc::AT_FDCWD;
+    let size = size_of_val(&change);
     // SAFETY: the C string and the array outlive the call, which only reads them.
     let done = path.with_nix_path(|path| unsafe {
         libc::syscall(libc::SYS_mount_setattr, at, path.as_ptr(), flags, change.as_ptr(), size)

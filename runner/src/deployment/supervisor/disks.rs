@@ -55,7 +55,9 @@ impl DiskProcess {
         disk: Option<PathBuf>,
     ) -> impl FnOnce(&mut Command) + use<> {
         let namespaces = self.namespaces.clone();
-        if let Some(network) = spawn.network.as_mut().filter(|_| namespaces.is_some()) {
+        if let Some(network) = spawn.network.as_mut()
+            && namespaces.is_some()
+        {
             // A process cannot enter its user namespace a second time.
             network.user = None;
         }

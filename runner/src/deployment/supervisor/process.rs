@@ -175,7 +175,8 @@ impl SupervisorProcess {
         let mut lines = Vec::new();
         for (pid, child) in &mut self.children {
             if let Some(line) = child.take_ready_line() {
-                let (node, pid) = (child.node, *pid);
+                let node = child.node;
+                let pid = *pid;
                 lines.push(Notice::Ready { node, pid, line });
             }
         }

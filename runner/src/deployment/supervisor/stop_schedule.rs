@@ -22,7 +22,8 @@ impl StopSchedule {
     /// Creates a schedule that begins with the process running.
     pub(super) fn start(share: CpuShare, now: Instant) -> Self {
         let time = |ms: u64| Duration::from_millis(ms.max(1));
-        let (run, stop) = (time(share.run_ms), time(share.stop_ms));
+        let run = time(share.run_ms);
+        let stop = time(share.stop_ms);
         Self { run, stop, running: true, until: now + run }
     }
 

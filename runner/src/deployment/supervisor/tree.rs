@@ -151,7 +151,8 @@ fn stop(pid: Pid) {
 
 /// Returns the descendants of a process, parents first. Calls `visit` on each before its children are listed.
 fn descendants(root: Pid, visit: impl Fn(Pid)) -> Vec<Pid> {
-    let (mut found, mut pending) = (Vec::new(), children(root));
+    let mut found = Vec::new();
+    let mut pending = children(root);
     while let Some(pid) = pending.pop() {
         visit(pid);
         found.push(pid);

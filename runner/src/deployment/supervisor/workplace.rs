@@ -32,7 +32,8 @@ pub(super) fn enter(workplace: &Workplace) -> io::Result<()> {
 /// Explains why a node may have failed to enter its workplace, as the end of a sentence.
 pub(super) fn explain(workplace: &Workplace) -> String {
     let Some(account) = &workplace.account else { return String::new() };
-    let (user, closed) = (&account.name, closed_ancestor(&workplace.folder, account));
+    let user = &account.name;
+    let closed = closed_ancestor(&workplace.folder, account);
     let closed = closed.map_or(String::new(), |closed| {
         let closed = closed.display();
         format!("; without mount namespaces, it also needs `--results` outside of {closed}")

@@ -102,7 +102,8 @@ impl Uplinks {
         containers: &[Container],
         settings: &StartSettings,
     ) -> Result<Arc<dyn Traffic>, DeployError> {
-        let (mut nodes, mut carried) = (BTreeMap::new(), Vec::new());
+        let mut nodes = BTreeMap::new();
+        let mut carried = Vec::new();
         for Container { role, addresses } in containers {
             let host = match role {
                 Role::Node(node) => {
@@ -179,7 +180,8 @@ mod tests {
     fn the_helper_brings_the_loader_and_the_libraries_that_the_program_needs() {
         let tail = |maps| {
             let arguments = helper_arguments("/a,\"b\"/harness", "/proc/7/fd/9", "db:1", maps);
-            let first = arguments.iter().position(|one| one.starts_with("--mount")).unwrap();
+            let first =
+                arguments.iter().position(|argument| argument.starts_with("--mount")).unwrap();
             arguments[first..].join("\n")
         };
         let mounts = r#"--mount=type=bind,"source=/a,""b""/harness",target=/.harness/program,readonly

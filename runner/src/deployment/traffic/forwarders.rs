@@ -131,7 +131,8 @@ async fn serve(mut target: ForwardTarget) {
 
 /// Forwards every connection to the node.
 async fn accept(target: &ForwardTarget) {
-    let (to, closing_limit) = (target.to, target.closing_limit);
+    let to = target.to;
+    let closing_limit = target.closing_limit;
     // This fails only if the process has no file descriptors left. The port then accepts no
     // connections.
     let Ok(listener) = target.listener.try_clone().and_then(TcpListener::from_std) else { return };

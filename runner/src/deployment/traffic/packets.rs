@@ -70,7 +70,8 @@ impl PacketTraffic {
             started
                 .map_err(|error| failed(&format!("cannot write {}: {error}", path.display())))?;
         }
-        let (namespaces, profile) = (network.namespaces(), settings.system.profile());
+        let namespaces = network.namespaces();
+        let profile = settings.system.profile();
         let hosts = [hosts, &[CLIENTS]].concat();
         let forwarders =
             open_ways(namespaces, &addresses, &hosts, profile).map_err(|error| failed(&error))?;

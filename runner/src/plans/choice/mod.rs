@@ -37,7 +37,7 @@ const SNAPSHOT_FACTORS: [u64; 3] = [1, 6, 30];
 pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
     let is_single = nodes == 1 && system.fault_budget(nodes).down > 0;
     match [Capability::Kill, Capability::Pause]
-        .map(|power| is_single && system.profile().faults.capabilities.contains(&power))
+        .map(|capability| is_single && system.profile().faults.capabilities.contains(&capability))
     {
         [true, true] => "kill,pause",
         [true, false] => "kill",
@@ -98,9 +98,14 @@ pub(super) fn swarm(
     let mut random = Random::new(seed.derive("swarm"), 0);
     let mut left = available.to_vec();
     random.shuffle(&mut left);
-    let first = left.pop();
-    let others: Vec<String> = left.into_iter().filter(|_| random.chance(50)).collect();
-    let chosen: BTreeSet<String> = first.into_iter().chain(others).take(fitting(time)).collect();
+    // One class is always drawn, and each other class half of the time.
+    let mut drawn = Vec::from_iter(left.pop());
+    for class in left {
+        if random.chance(50) {
+            drawn.push(class);
+        }
+    }
+    let chosen: BTreeSet<String> = drawn.into_iter().take(fitting(time)).collect();
     let mut intensities = BTreeMap::new();
     for class in &chosen {
         let choices = Intensity::ALL.map(|intensity| (1, intensity));
@@ -126,7 +131,8 @@ fn deal<T: Clone>(values: &[T], count: usize, seed: Seed, stream: u64) -> Vec<T>
         return Vec::new();
     }
     let seeds = values.len().div_ceil(count);
-    let (round, turn) = (seed.0 / seeds as u64, seed.0 % seeds as u64);
+    let round = seed.0 / seeds as u64;
+    let turn = seed.0 % seeds as u64;
     let mut values = values.to_vec();
     Random::new(round, stream).shuffle(&mut values);
     let first = usize::try_from(turn).unwrap_or(0) * count;

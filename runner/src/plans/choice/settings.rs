@@ -14,7 +14,9 @@ pub(in crate::plans) fn draw(
     has_thresholds: bool,
 ) -> Vec<String> {
     let mut choices = system.lifecycle().map(|file| file.choices().to_vec()).unwrap_or_default();
-    if let Some(thresholds) = system.profile().thresholds.filter(|_| has_thresholds) {
+    if let Some(thresholds) = system.profile().thresholds
+        && has_thresholds
+    {
         let has_one_version = request.hosts.is_none() && request.upgrade_to.is_none();
         choices.extend(thresholds(has_one_version.then(|| system.version()).as_deref()));
     }
@@ -26,15 +28,16 @@ pub(in crate::plans) fn draw(
 }
 
 fn is_given(choice: &Choice, request: &Request) -> bool {
+    if choice.is_snapshot_interval && request.snapshot_every.is_some() {
+        return true;
+    }
     // A server may know a flag by several spellings, and refuse two of them at once.
     let stem = |name: &str| name.replace(['-', '_'], "").replace("experimental", "");
     let upgraded = request.upgrade_to.iter().flat_map(|words| words.split(','));
     let typed = request.arguments.iter().map(String::as_str).take_while(|word| *word != "--");
     let mut names = typed.chain(upgraded).filter_map(|word| word.split('=').next());
-    choice.is_snapshot_interval && request.snapshot_every.is_some()
-        || names.any(|name| {
-            name == choice.name || choice.name.starts_with('-') && stem(name) == stem(&choice.name)
-        })
+    let is_flag = choice.name.starts_with('-');
+    names.any(|name| if is_flag { stem(name) == stem(&choice.name) } else { name == choice.name })
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
 fn half_of_all_clusters_have_five_nodes() {
     let sizes: Vec<u16> =
         (0..60).filter_map(|seed| nodes(super::SIZES, Seed(seed), |_| true)).collect();
-    let count = |size| sizes.iter().filter(|one| **one == size).count();
+    let count = |size| sizes.iter().filter(|drawn| **drawn == size).count();
     assert_eq!([3, 4, 5, 6].map(count), [10, 10, 30, 10]);
     assert!((0..60).all(|seed| nodes(super::SIZES, Seed(seed), |size| size < 4) == Some(3)));
     assert_eq!(nodes(super::SIZES, Seed(1), |_| false), None);

@@ -15,7 +15,8 @@ pub(super) fn chosen(
     system: &dyn System,
     nodes: u16,
 ) -> Result<Vec<NodeKind>, Failure> {
-    let (mut kinds, wanted) = (system.kinds(nodes), &request.faults_on);
+    let mut kinds = system.kinds(nodes);
+    let wanted = &request.faults_on;
     let known: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
     if let Some(name) = wanted.iter().find(|name| !known.contains(&name.as_str())) {
         return Err(Failure::unknown_name("kind", name, "--faults-on", &known));
@@ -51,7 +52,8 @@ pub(super) fn admit_any(
 
 /// Checks that a class that cuts off clients is aimed at a kind that has some.
 fn check_clients(class: &str, kind: &NodeKind, all: &[KindProfile]) -> Result<(), String> {
-    let has_none = |one: &KindProfile| one.kind.name == kind.name && one.ports.client.is_none();
+    let has_none =
+        |profile: &KindProfile| profile.kind.name == kind.name && profile.ports.client.is_none();
     match class == ClientCut.name() && all.iter().any(has_none) {
         true => Err(format!("the kind `{}` has no clients to cut off", kind.name)),
         false => Ok(()),
@@ -74,34 +76,48 @@ pub(super) fn check_each(
 ) -> Result<(), String> {
     let names = || Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str())).join(", ");
     for entry in &schedule.entries {
-        if let Some(name) = entry.kind().filter(|_| NodeKind::of(entry, kinds).is_none()) {
+        if let Some(name) = entry.kind()
+            && NodeKind::of(entry, kinds).is_none()
+        {
             return Err(format!("entry {}: there is no kind `{name}`, only {}", entry.id, names()));
         }
     }
-    let [_, _, ..] = kinds else { return kinds.iter().try_for_each(|one| check(schedule, one)) };
+    if let [only] = kinds {
+        return check(schedule, only);
+    }
     for kind in kinds {
-        let hits = |entry: &&Entry| NodeKind::of(entry, kinds).is_none_or(|own| own == kind);
-        let entries: Vec<&Entry> = schedule.entries.iter().filter(hits).collect();
-        let local = entries.iter().map(|entry| {
-            let is_foreign = |id| {
-                let earlier = schedule.entries.iter().find(|other| other.id == id);
-                earlier.is_some_and(|one| NodeKind::of(one, kinds) != NodeKind::of(entry, kinds))
-            };
-            let local = match entry.same_as.filter(|id| is_foreign(*id)) {
-                Some(id) => Err(format!("`same_as = {id}` is aimed at another kind")),
-                None => localize(entry, kind),
-            };
-            local.map_err(|why| format!("entry {}: {why}", entry.id))
-        });
-        let checked =
-            local.collect::<Result<_, _>>().and_then(|entries| check(&Schedule { entries }, kind));
+        let checked = schedule_of_kind(schedule, kind, kinds).and_then(|part| check(&part, kind));
         checked.map_err(|why| format!("among the nodes of kind `{}`: {why}", kind.name))?;
     }
     Ok(())
 }
 
+/// Returns the entries that hit `kind`, as a schedule for the nodes of that kind alone.
+fn schedule_of_kind(
+    schedule: &Schedule,
+    kind: &NodeKind,
+    kinds: &[NodeKind],
+) -> Result<Schedule, String> {
+    let mut entries = Vec::new();
+    for entry in &schedule.entries {
+        let hit_kind = NodeKind::of(entry, kinds);
+        if hit_kind.is_some_and(|hit| hit != kind) {
+            continue;
+        }
+        if let Some(id) = entry.same_as
+            && let Some(earlier) = schedule.entries.iter().find(|other| other.id == id)
+            && NodeKind::of(earlier, kinds) != hit_kind
+        {
+            return Err(format!("entry {}: `same_as = {id}` is aimed at another kind", entry.id));
+        }
+        entries.push(localize(entry, kind).map_err(|why| format!("entry {}: {why}", entry.id))?);
+    }
+    Ok(Schedule { entries })
+}
+
 fn localize(entry: &Entry, kind: &NodeKind) -> Result<Entry, String> {
-    let (chosen, nodes) = (entry.target.size(kind.nodes.len()), kind.nodes.len());
+    let chosen = entry.target.size(kind.nodes.len());
+    let nodes = kind.nodes.len();
     // Alone, such a majority would go on. Here it is the part that loses the other kinds.
     if entry.shape == Some(PartitionShape::Isolate)
         && chosen > kind.budget.down
@@ -116,19 +132,18 @@ impl Plan {
     /// Refuses a plan whose faults have nothing to hit: every class was left out, or a cut of clients meets none.
     pub(super) fn check_targets(&self) -> Result<(), Failure> {
         if self.faults.is_empty() && !self.omitted.is_empty() {
-            let core = self
-                .omitted
-                .iter()
-                .filter(|one| faults::registry::by_name(&one.fault).is_some_and(Fault::is_core));
+            let core = self.omitted.iter().filter(|omission| {
+                faults::registry::by_name(&omission.fault).is_some_and(Fault::is_core)
+            });
             return Err(Failure::usage(
                 "`--faults` would inject no fault: no class fits this system",
             )
-            .details(core.map(|one| format!("{}: {}", one.fault, one.reason)))
+            .details(core.map(|omission| format!("{}: {}", omission.fault, omission.reason)))
             .hint(
                 "more `--nodes` or wider claims allow some; `--faults none` runs without faults",
             ));
         }
-        let kinds = Vec::from_iter(self.kinds.iter().map(|one| one.kind.clone()));
+        let kinds = Vec::from_iter(self.kinds.iter().map(|profile| profile.kind.clone()));
         self.schedules().flat_map(|schedule| &schedule.entries).try_for_each(|entry| {
             let Some(kind) = NodeKind::of(entry, &kinds) else { return Ok(()) };
             check_clients(&entry.fault, kind, &self.kinds)
@@ -142,7 +157,8 @@ impl Plan {
         kinds: &[NodeKind],
         draw: impl Fn(&mut Self) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let (whole, mut lists) = (self.clone(), Vec::<Vec<Round>>::new());
+        let whole = self.clone();
+        let mut lists = Vec::<Vec<Round>>::new();
         for kind in kinds {
             let mut part = whole.clone();
             part.faults.retain(|class| {
@@ -152,10 +168,12 @@ impl Plan {
             if part.faults.is_empty() {
                 continue;
             }
-            (part.nodes, part.fault_budget) = (kind.nodes.len() as u16, kind.budget);
-            (part.seed, part.kinds) = (Seed(whole.seed.derive(&kind.name)), Vec::new());
+            part.nodes = kind.nodes.len() as u16;
+            part.fault_budget = kind.budget;
+            part.seed = Seed(whole.seed.derive(&kind.name));
+            part.kinds = Vec::new();
             draw(&mut part)?;
-            let is_measured = lists.iter().flatten().any(|one| one.name == Round::FAILOVER);
+            let is_measured = lists.iter().flatten().any(|listed| listed.name == Round::FAILOVER);
             for round in &mut part.rounds {
                 round.schedule.entries.iter_mut().for_each(|entry| kind.adopt(entry));
                 // All rounds follow one failover time, so only one kind may measure it.
@@ -177,9 +195,10 @@ impl Plan {
 
     /// Keeps the faults that would hit all nodes to the first kind of `--faults-on`.
     pub(super) fn confine(&mut self, request: &Request) {
-        let Some(name) = request.faults_on.first().filter(|_| !self.kinds.is_empty()) else {
+        if self.kinds.is_empty() {
             return;
-        };
+        }
+        let Some(name) = request.faults_on.first() else { return };
         let entries = self.rounds.iter_mut().flat_map(|round| &mut round.schedule.entries);
         entries.filter(|entry| entry.kind().is_none()).for_each(|entry| entry.set_kind(name));
     }

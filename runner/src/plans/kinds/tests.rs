@@ -54,7 +54,8 @@ fn a_schedule_is_checked_kind_by_kind() {
         let text: String = entries.iter().map(entry).collect();
         resolve(Request::default(), Some(&text), 1).err().unwrap_or_default()
     };
-    let (db, store) = ("fault = 'kill'", "fault = 'kill'; kind = 'store'; target = 'minority'");
+    let db = "fault = 'kill'";
+    let store = "fault = 'kill'; kind = 'store'; target = 'minority'";
     let split = "fault = 'partition'; shape = 'split'; how.side = ";
     assert_eq!(check(&[db, store]), "");
     assert_eq!(check(&[&format!("{split}['n7', 'n8']")]), "");
@@ -89,7 +90,11 @@ fn an_upgrade_must_restart_a_kind_that_it_changes() {
 fn clients_are_cut_off_only_from_a_kind_that_has_some() {
     let request = || Request { faults: Some("client-cut".into()), ..Request::default() };
     let plan = resolve(request(), None, 1).unwrap();
-    assert!(plan.schedules().flat_map(|one| &one.entries).all(|entry| entry.kind() == Some("db")));
+    assert!(
+        plan.schedules()
+            .flat_map(|schedule| &schedule.entries)
+            .all(|entry| entry.kind() == Some("db"))
+    );
     let named = resolve(Request { faults_on: vec!["store".into()], ..request() }, None, 1);
     let entry = "[[entry]]\nat = '1s'\nfor = '2s'\nfault = 'client-cut'\ntarget = 'n4'";
     for refused in [named, resolve(Request::default(), Some(entry), 1)] {

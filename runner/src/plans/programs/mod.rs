@@ -51,7 +51,7 @@ impl Plan {
             return Ok(());
         }
         let profile = self.system().profile();
-        if let Some(folder) = profile.programs.template.as_ref().filter(|one| !one.is_dir()) {
+        if let Some(folder) = profile.programs.template.as_ref().filter(|path| !path.is_dir()) {
             return Err(Failure::usage(format!(
                 "`programs.template`: {} is not a folder",
                 folder.display()
@@ -78,7 +78,8 @@ mod tests {
     use records::values::seed::Seed;
 
     fn resolve(workload: &str, check: Option<&str>) -> Result<Plan, String> {
-        let (workload, check) = (Some(workload.to_owned()), check.map(PathBuf::from));
+        let workload = Some(workload.to_owned());
+        let check = check.map(PathBuf::from);
         let request = Request { workload, check, ..Request::default() };
         Plan::resolve(&request, Seed(1)).map_err(|failure| failure.message)
     }

@@ -22,7 +22,8 @@ impl Subject {
         system: &dyn System,
     ) -> Result<(), Failure> {
         let Some(path) = path else { return Ok(()) };
-        let (name, clients) = (system.name(), &system.profile().clients);
+        let name = system.name();
+        let clients = &system.profile().clients;
         let refuse = |message: String| Err(Failure::usage(message).hint(HINT));
         if !clients.can_perform_model() {
             return refuse(format!(

@@ -20,7 +20,8 @@ pub(super) fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), F
         let is_earlier =
             |id: &u64| starts.get(id).is_some_and(|start| *start < entry.trigger.latest());
         if let Some(other) = entry.same_as.filter(|other| !is_earlier(other)) {
-            let (id, why) = (entry.id, "no entry with this id strikes earlier");
+            let id = entry.id;
+            let why = "no entry with this id strikes earlier";
             return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
         }
     }

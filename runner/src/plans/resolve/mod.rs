@@ -59,7 +59,8 @@ impl Plan {
         let (ref request, drawn_arguments) =
             subject.draw_settings(request, seed, is_drawn(request))?;
         let system = subject.load(request.selection(), programs::workload_name(request))?;
-        let (time, min_time) = (request.least_time(), request.min_time());
+        let time = request.least_time();
+        let min_time = request.min_time();
         let request = &Request { time, min_time, ..scaling::complete(request, &*system)? };
         let system = scaling::with_layers(system, request.layers())?;
         subject.under_test = Some(system.clone());
@@ -77,7 +78,8 @@ impl Plan {
         seed: Seed,
         subject: Subject,
     ) -> Result<Self, Failure> {
-        let (selection, profile) = (request.selection(), system.profile());
+        let selection = request.selection();
+        let profile = system.profile();
         let workload = requested_workload(request, system, &subject)?;
         let nodes = find_nodes(request, system, seed);
         check_sizes(request, system, nodes)?;
@@ -87,7 +89,8 @@ impl Plan {
         let (workload, consistency) = find_promise(request, system, workload, nodes)?;
         let bug = request.bug.as_ref().map(|name| find_bug(name, system, workload)).transpose()?;
         let round_timing = rounds::timing(request, system, nodes, &machines, timing);
-        let (timing, is_fast) = (round_timing.unwrap_or(timing), round_timing.is_some());
+        let timing = round_timing.unwrap_or(timing);
+        let is_fast = round_timing.is_some();
         let drift = find_lease_drift(request, system)?.or_else(|| bug.as_ref()?.lease_drift_ppm);
         let selected = find_faults(request, system, workload, &machines, nodes, seed, is_fast)?;
 
@@ -268,7 +271,8 @@ impl Plan {
     }
 
     fn check_schedule(&self) -> Result<(), Failure> {
-        let (system, machines) = (&**self.system(), self.machines()?);
+        let system = &**self.system();
+        let machines = self.machines()?;
         self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
         let mut kinds = system.kinds(self.nodes);
         for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
@@ -287,7 +291,8 @@ impl Plan {
         for entry in self.schedules().flat_map(|schedule| &schedule.entries) {
             if matches!(entry.target, faults::Target::Node(node) if !(1..=self.nodes).contains(&node.0))
             {
-                let (id, node) = (entry.id, entry.target);
+                let id = entry.id;
+                let node = entry.target;
                 return Err(Failure::usage(format!(
                     "entry {id}: there is no {node}; the nodes are n1 to n{nodes}"
                 )));
@@ -417,17 +422,22 @@ struct SelectedFaults {
 
 /// Returns the number of nodes: `--nodes` or the system's default. For `all` and `swarm`, the seed may choose it.
 fn find_nodes(request: &Request, system: &dyn System, seed: Seed) -> u16 {
+    if let Some(nodes) = request.nodes.or(system.profile().nodes.default_count) {
+        return nodes;
+    }
+    if !is_drawn(request) {
+        return USUAL_NODES;
+    }
     let is_possible = |nodes: u16| {
         // A system file may state a fixed number of failures, which assumes a cluster large enough to survive them.
-        let (down, most) =
-            (system.fault_budget(nodes).down, Budget::majority(usize::from(nodes)).down);
+        let down = system.fault_budget(nodes).down;
+        let most = Budget::majority(usize::from(nodes)).down;
         system.check(Setting::Nodes(nodes)).is_ok()
             && (1..=most).contains(&down)
             && request.slow_node.is_none_or(|slow| slow.0 <= nodes)
     };
     let sizes = rounds::sizes(request, system);
-    let drawn = || choice::nodes(sizes, seed, is_possible).filter(|_| is_drawn(request));
-    request.nodes.or(system.profile().nodes.default_count).or_else(drawn).unwrap_or(USUAL_NODES)
+    choice::nodes(sizes, seed, is_possible).unwrap_or(USUAL_NODES)
 }
 
 fn find_lease_drift(request: &Request, system: &dyn System) -> Result<Option<u32>, Failure> {
@@ -479,23 +489,21 @@ fn find_faults(
     if is_drawn(request) {
         let has_layers = |fault: &&&dyn Fault| scaling::check_fault(**fault, system).is_ok();
         let known = faults::registry::in_scope();
-        let classes = known.iter().filter(|one| one.name() != faults::Upgrade.name());
+        let classes = known.iter().filter(|class| class.name() != faults::Upgrade.name());
         for fault in classes.filter(has_layers) {
             // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
-            let wanted = fault
-                .left_out_of_all()
-                .filter(|_| !is_fast)
-                .map_or(Ok(()), |why| Err(why.to_owned()));
-            let named = system
-                .profile()
-                .faults
-                .why_only_by_name(fault.power())
-                .map_or(Ok(()), |why| Err(why.to_owned()));
-            match wanted.and_then(|()| applicable(*fault)).and(named) {
-                Ok(()) => {
+            let reason_to_omit = if !is_fast && let Some(why) = fault.left_out_of_all() {
+                Some(why.to_owned())
+            } else if let Err(why) = applicable(*fault) {
+                Some(why)
+            } else {
+                system.profile().faults.why_only_by_name(fault.power()).map(str::to_owned)
+            };
+            match reason_to_omit {
+                None => {
                     chosen.insert(fault.name().to_owned());
                 }
-                Err(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
+                Some(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
             }
         }
         let available: Vec<String> = chosen.into_iter().collect();

@@ -21,8 +21,8 @@ impl Plan {
         self.pacing.explores = self.pacing.strikes_moments && has_time && !is_tuned;
         if self.pacing.explores {
             // The time to converge or to drain at the end is fixed, so a backlog could look like a loss.
-            let has_backlog = self.workload().is_none_or(|one| {
-                one.properties().is_eventual || one.functions().contains(&"drain")
+            let has_backlog = self.workload().is_none_or(|workload| {
+                workload.properties().is_eventual || workload.functions().contains(&"drain")
             }) || self.consistency.as_deref() == Some("eventual");
             let has_no_clients = self.has_only_programs();
             self.pacing.keeps_rate = request.rate.is_some() || has_backlog || has_no_clients;
@@ -52,23 +52,26 @@ impl Plan {
 
     /// Returns whether the drawn rounds leave room for strikes. The rounds of shards are long, and have their own aims.
     fn has_room_for_strikes(&self) -> bool {
-        let has = |class: &str| self.faults.iter().any(|one| one == class);
-        let walks = self.nodes == 1 && has(faults::PowerLoss.name());
+        let has = |class: &str| self.faults.iter().any(|chosen| chosen == class);
+        let strikes_every_step = self.nodes == 1 && has(faults::PowerLoss.name());
         let can_strike = faults::Playback::striking_classes().any(has);
-        walks || (can_strike && self.time >= LEAST_TIME && self.shards.is_none())
+        strikes_every_step || (can_strike && self.time >= LEAST_TIME && self.shards.is_none())
     }
 
     /// Returns the name under which runs share their moments. Other settings or workloads reach other moments.
     pub fn catalog_name(&self) -> String {
-        let program = self.program.iter().map(|path| path.display().to_string());
+        let mut words = vec![self.system.clone(), self.workload.clone()];
+        words.extend(self.version.clone());
+        words.extend(self.bug.clone());
         let arguments = self.without_secrets().arguments;
-        let words = [&self.system, &self.workload]
-            .into_iter()
-            .chain(&self.version)
-            .chain(&self.bug)
-            .chain(arguments.iter().skip(self.drawn_arguments.len()));
-        let disks = self.has_disk_faults().then(|| "with disks".to_owned());
-        Vec::from_iter(words.cloned().chain(program).chain(disks)).join(" ")
+        words.extend(arguments.into_iter().skip(self.drawn_arguments.len()));
+        if let Some(program) = &self.program {
+            words.push(program.display().to_string());
+        }
+        if self.has_disk_faults() {
+            words.push("with disks".to_owned());
+        }
+        words.join(" ")
     }
 }
 

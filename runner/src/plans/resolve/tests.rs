@@ -28,7 +28,8 @@ fn resolve(words: &str) -> Result<Plan, String> {
 #[test]
 fn one_seed_gives_one_plan() {
     let words = "--faults partition,kill,pause --time 60s --seed 5eed-a0b3-9d44";
-    let (first, second) = (resolve(words).unwrap(), resolve(words).unwrap());
+    let first = resolve(words).unwrap();
+    let second = resolve(words).unwrap();
     let text = serde_json::to_string_pretty(&first).unwrap();
     assert_eq!(text, serde_json::to_string_pretty(&second).unwrap());
     assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), first);
@@ -37,9 +38,9 @@ fn one_seed_gives_one_plan() {
 
 #[test]
 fn the_order_of_names_does_not_matter() {
-    let one = resolve("--faults pause,kill").unwrap();
-    assert_eq!(one, resolve("--faults kill,pause,kill").unwrap());
-    assert_eq!(one.faults, ["kill", "pause"]);
+    let plan = resolve("--faults pause,kill").unwrap();
+    assert_eq!(plan, resolve("--faults kill,pause,kill").unwrap());
+    assert_eq!(plan.faults, ["kill", "pause"]);
 }
 
 /// A system file that claims to survive two failures needs at least five nodes.
@@ -289,7 +290,7 @@ fn what_a_system_does_not_claim_is_left_out_of_all_and_what_it_does_not_have_is_
         ("restore", "back it up"),
     ] {
         assert!(!all.faults.contains(&fault.to_owned()), "{fault}");
-        let told = all.omitted.iter().find(|one| one.fault == fault).unwrap();
+        let told = all.omitted.iter().find(|omission| omission.fault == fault).unwrap();
         assert!(told.reason.contains(why), "{told:?}");
     }
     assert_eq!(resolve(&format!("{nodes} --faults kill")).unwrap().faults, ["kill"]);
@@ -401,7 +402,9 @@ fn a_swarm_is_some_of_all_by_the_seed() {
     for seed in 1..60 {
         let plan = resolve(&format!("--faults swarm --time 60s --seed {seed}")).unwrap();
         assert_eq!(plan.swarm, all.faults);
-        assert!(!plan.faults.is_empty() && plan.faults.iter().all(|one| all.faults.contains(one)));
+        assert!(
+            !plan.faults.is_empty() && plan.faults.iter().all(|class| all.faults.contains(class))
+        );
         let classes = Vec::from_iter(plan.schedules().flat_map(faults::Schedule::classes));
         assert!(plan.faults.iter().all(|class| classes.contains(&class.as_str())));
         assert!(plan.intensities.keys().all(|class| plan.faults.contains(class)));
@@ -422,9 +425,9 @@ fn rounds_keep_typed_flags_that_equal_the_defaults() {
 #[test]
 fn shards_change_the_defaults_and_add_their_faults() {
     let mut plan = resolve("--shards 6 --faults all --workload append").unwrap();
-    let has = |plan: &Plan, class: &str| plan.faults.iter().any(|one| one == class);
+    let has = |plan: &Plan, class: &str| plan.faults.iter().any(|chosen| chosen == class);
     assert!(has(&plan, "split") && has(&plan, "move") && !has(&plan, "restore"));
-    assert!(plan.omitted.iter().any(|one| one.reason.contains("refuses backups")));
+    assert!(plan.omitted.iter().any(|omission| omission.reason.contains("refuses backups")));
     assert_eq!((plan.nodes, plan.keys, plan.rate_per_second), (5, 18, 100));
     assert_eq!(resolve("--bug moved-range-serves").unwrap().clients, plan.clients);
     assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (90, None));

@@ -52,19 +52,21 @@ fn of_processes(upgrade: &UpgradePlan, plan: &Plan) -> Result<(NodeVariant, Stri
     if !has_variants(&**system) {
         return Err(refuse(&format!("the nodes of system `{}` cannot be upgraded", system.name())));
     }
-    let value = |name: &str| system.lifecycle().and_then(|one| one.variable(name));
+    let value = |name: &str| system.lifecycle().and_then(|lifecycle| lifecycle.variable(name));
     if let Some(name) = upgrade.variables.keys().find(|name| value(name).is_none()) {
         return Err(refuse(&format!("system `{}` has no variable `{name}`", system.name()))
             .hint("a system file declares its variables under `variables`"));
     }
     let folder = plan.directory().unwrap_or_default();
     let anchored = |name: &String| if name.contains('/') { folder.join(name) } else { name.into() };
-    let (old, program) = (plan.selection(), upgrade.program.as_ref().map(anchored));
+    let old = plan.selection();
+    let program = upgrade.program.as_ref().map(anchored);
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let before = old.program.as_deref().or(system.profile().nodes.program.as_deref()).map(real);
-    let is_same = program.as_deref().is_none_or(|new| Some(real(new)) == before)
-        && upgrade.variables.iter().all(|(name, new)| value(name) == Some(new));
-    if is_same {
+    let old_program = old.program.as_deref().or(system.profile().nodes.program.as_deref());
+    let keeps_program =
+        program.as_deref().is_none_or(|new| Some(real(new)) == old_program.map(real));
+    let keeps_variables = upgrade.variables.iter().all(|(name, new)| value(name) == Some(new));
+    if keeps_program && keeps_variables {
         return Err(refuse("the nodes run this variant already"));
     }
     let mut new = Selection { program: program.clone().or(old.program.clone()), ..old };
@@ -83,12 +85,13 @@ fn of_containers(
     upgrade: &UpgradePlan,
     project: &Project,
 ) -> Result<(NodeVariant, String), Failure> {
-    let Some(image) = upgrade.program.clone().filter(|_| upgrade.variables.is_empty()) else {
-        return Err(refuse("containers can get another image, but no variables"));
+    let image = match &upgrade.program {
+        Some(image) if upgrade.variables.is_empty() => image.clone(),
+        _ => return Err(refuse("containers can get another image, but no variables")),
     };
     let id = image_id(&image).map_err(|why| refuse(&why).hint("pull or build the image first"))?;
     let nodes =
-        project.nodes.values().map(|one| (&one.service, &project.services[&one.service].image));
+        project.nodes.values().map(|node| (&node.service, &project.services[&node.service].image));
     let related = nodes.clone().find(|(_, old)| repository(old) == repository(&image));
     let old = related.or(nodes.clone().next()).map(|(_, old)| old);
     if old.and_then(|old| project.record.images.get(old)).is_some_and(|old| old.id == id) {
@@ -137,10 +140,12 @@ impl Plan {
         let changes = |kind: &NodeKind| {
             let program = upgrade.program.iter().map(|_| "bin");
             let mut names = upgrade.variables.keys().map(String::as_str).chain(program);
-            names.any(|name| system.lifecycle().is_some_and(|one| one.kind_uses(&kind.name, name)))
+            names.any(|name| {
+                system.lifecycle().is_some_and(|lifecycle| lifecycle.kind_uses(&kind.name, name))
+            })
         };
         // A script may read a variable that no command names. Then no kind is known to change.
-        let changed = self.kinds.iter().map(|one| &one.kind).find(|kind| changes(kind));
+        let changed = self.kinds.iter().map(|profile| &profile.kind).find(|kind| changes(kind));
         if chosen.is_empty() || changed.is_some() && !chosen.iter().any(changes) {
             let why = match changed {
                 Some(kind) => {
@@ -160,7 +165,9 @@ impl Plan {
         request: &Request,
         system: &dyn System,
     ) -> Result<(), Failure> {
-        let Some(upgrade) = self.upgrade.as_ref().filter(|one| one.is_drawn) else { return Ok(()) };
+        let Some(upgrade) = self.upgrade.as_ref().filter(|upgrade| upgrade.is_drawn) else {
+            return Ok(());
+        };
         let mut steps = Vec::new();
         for kind in self.kinds_to_upgrade(upgrade, request, system)? {
             let is_at_once = survives_outage(&kind)
@@ -189,7 +196,8 @@ impl Plan {
             back.iter_mut().for_each(|step| step.how["back"] = true.into());
             steps.extend(back.into_iter().rev());
         }
-        let (count, (first, last)) = (steps.len() as u32, STEP_PERCENTS);
+        let count = steps.len() as u32;
+        let (first, last) = STEP_PERCENTS;
         for (number, step) in (0..).zip(&mut steps) {
             // A single step comes in the middle.
             let (place, places) = if count == 1 { (1, 2) } else { (number, count - 1) };
@@ -290,8 +298,12 @@ mod tests {
             assert!(plan.rounds.iter().all(|round| !round.schedule.classes().contains(&"upgrade")));
             assert!(!plan.rounds.is_empty() && plan.faults.contains(&"upgrade".to_owned()));
             assert_eq!(plan.upgrade.as_ref().unwrap().versions, ["7", "7 (format=2)"]);
-            let step = |one: &faults::Entry| {
-                (one.trigger.earliest().as_secs(), one.target, Upgrade::is_downgrade(&one.how))
+            let step = |entry: &faults::Entry| {
+                (
+                    entry.trigger.earliest().as_secs(),
+                    entry.target,
+                    Upgrade::is_downgrade(&entry.how),
+                )
             };
             Vec::from_iter(plan.timed_faults().iter().map(step))
         };

@@ -105,7 +105,8 @@ impl Index {
         let time = now();
         self.is_behind = !is_last && self.stamps >= INITIAL_STAMPS + time.0 / NANOS_PER_STAMP;
         if !self.is_behind {
-            (self.length, self.stamps) = (length, self.stamps + 1);
+            self.length = length;
+            self.stamps += 1;
             // No check reads a stamp, and readers show lines without one.
             let _ = self.write(time);
         }

@@ -17,7 +17,8 @@ fn append(log: &LogFile, text: &str) {
 
 /// Returns each line as its time, its first eight bytes and its length.
 fn lines(log: &LogFile) -> Vec<String> {
-    let (mut reader, mut lines) = (LogReader::open(log, 8).unwrap(), Vec::new());
+    let mut reader = LogReader::open(log, 8).unwrap();
+    let mut lines = Vec::new();
     while let Some(line) = reader.next_line().unwrap() {
         let time = line.time.map_or("-".to_owned(), |time| time.0.to_string());
         lines.push(format!("{time} {} {}", String::from_utf8_lossy(&line.bytes), line.length));
@@ -96,7 +97,8 @@ fn a_file_is_followed_from_before_its_creation_with_and_without_inotify() {
         let log = LogFile { name: "n1".to_owned(), path: folder.path().join("a/b/log") };
         let mut watch = FileWatch::with(inotify, Duration::from_millis(1));
         watch.quiet_limit = 2 * PATIENCE;
-        let (path, (sender, texts)) = (log.path.clone(), std::sync::mpsc::channel());
+        let path = log.path.clone();
+        let (sender, texts) = std::sync::mpsc::channel();
         let follow = move |mut watch: FileWatch| {
             let mut last = None;
             while watch.wait(false, || vec![path.clone()]) {

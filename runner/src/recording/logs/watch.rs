@@ -123,7 +123,9 @@ impl FileWatch {
     pub fn wait(&mut self, has_work_left: bool, search: impl FnOnce() -> Vec<PathBuf>) -> bool {
         let Shared { inotify, is_stopped, stopped } = &*self.shared;
         let can_rest = self.is_complete && !has_work_left && !*is_stopped.lock();
-        if let Some(inotify) = inotify.as_ref().filter(|_| can_rest) {
+        if let Some(inotify) = inotify.as_ref()
+            && can_rest
+        {
             let limit = self.next_search.saturating_duration_since(Instant::now());
             let events = PollFd::new(inotify.0.as_fd(), PollFlags::POLLIN);
             // An interrupted wait only causes one more look.

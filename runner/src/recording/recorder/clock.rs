@@ -89,7 +89,8 @@ mod simulated {
     pub(super) async fn take_turns<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        let ((sender, sleeps), runtime) = (channel(), Handle::current());
+        let (sender, sleeps) = channel();
+        let runtime = Handle::current();
         let thread = std::thread::spawn(move || {
             let _runtime = runtime.enter();
             SLEEPS.set(Some(sender));

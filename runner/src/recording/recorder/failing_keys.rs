@@ -22,17 +22,26 @@ struct Failures {
 impl FailingKeys {
     /// Records an operation that has ended.
     pub(super) fn add(&mut self, key: Option<&str>, f: &'static str, kind: Kind, invoked: Nanos) {
-        // Another change may rightly be refused, but it must be answered.
-        let f = if matches!(f, "cas" | "delete") && kind != Kind::Fail { "write" } else { f };
-        let matters = matches!(f, "read" | "write") && (kind != Kind::Ok || !self.0.is_empty());
-        let Some(subject) = key.filter(|_| matters).map(|key| (key.to_owned(), f)) else { return };
+        let Some(key) = key else { return };
+        let f = match f {
+            "read" | "write" => f,
+            // A `cas` or `delete` may rightly be refused. With any other outcome, it counts as a write.
+            "cas" | "delete" if kind != Kind::Fail => "write",
+            _ => return,
+        };
+        // The usual case needs no copy of the key.
+        if kind == Kind::Ok && self.0.is_empty() {
+            return;
+        }
+        let subject = (key.to_owned(), f);
         if kind == Kind::Ok {
             self.0.remove(&subject);
             return;
         }
         let failures =
             self.0.entry(subject).or_insert(Failures { count: 0, first: invoked, last: invoked });
-        (failures.count, failures.last) = (failures.count + 1, failures.last.max(invoked));
+        failures.count += 1;
+        failures.last = failures.last.max(invoked);
     }
 
     /// Returns the keys that have failed several times over at least `span`, those with the most failures first.

@@ -85,9 +85,8 @@ impl LiveCounts {
     pub(super) fn take_throughput(&mut self) -> Throughput {
         let seconds = self.since.elapsed().as_secs_f64();
         self.latencies.sort_unstable();
-        let p99 = self.latencies.len().checked_sub(1).and_then(|last| {
-            self.latencies.get(last * 99 / 100).map(|nanos| Duration::from_nanos(nanos.0))
-        });
+        let p99_index = self.latencies.len().saturating_sub(1) * 99 / 100;
+        let p99 = self.latencies.get(p99_index).map(|nanos| Duration::from_nanos(nanos.0));
         let rate = if seconds > 0.0 { self.completed_since as f64 / seconds } else { 0.0 };
         self.latencies.clear();
         self.completed_since = 0;

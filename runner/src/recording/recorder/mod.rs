@@ -131,7 +131,10 @@ impl OpenOperation {
             Completion::Fail { error } => (Kind::Fail, error.as_str(), false),
             Completion::Info { error } => (Kind::Info, error.as_str(), false),
         };
-        let (f, key, input, invoked) = (self.f, self.key.as_deref(), &self.value, self.invoked);
+        let f = self.f;
+        let key = self.key.as_deref();
+        let input = &self.value;
+        let invoked = self.invoked;
         let asked = self.asked.or(node);
         Attempt { f, key, input, asked, node, invoked, ended, kind, error, found_nothing }
     }
@@ -296,7 +299,8 @@ impl Recorder {
             },
         )?;
         self.recovery.step(invoked, Input::Invoked);
-        let (f, key) = (invocation.f, invocation.key.clone());
+        let f = invocation.f;
+        let key = invocation.key.clone();
         Ok(OpenOperation { process, f, key, value, asked: node, invoked })
     }
 

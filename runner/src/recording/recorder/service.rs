@@ -35,8 +35,13 @@ impl Service {
 
     /// Returns whether an operation may change the state. A transaction that only reads does not.
     pub(super) fn is_write(&self, f: &str, value: &Value) -> bool {
-        let only_reads = || value.as_array().into_iter().flatten().all(|step| step[0] == "r");
-        !(self.reads.contains(&f) || f == "txn" && only_reads())
+        if self.reads.contains(&f) {
+            return false;
+        }
+        if f == "txn" {
+            return value.as_array().is_some_and(|steps| steps.iter().any(|step| step[0] != "r"));
+        }
+        true
     }
 
     /// Records an operation that has ended.
@@ -78,8 +83,10 @@ impl Service {
         let others = || named().filter(|(node, _)| *node != writer).map(|(_, latest)| latest);
         let has_refusals = others().any(|other| other.failed_write > other.ok_write);
         let span = if has_refusals { SOLE_WRITER_NANOS } else { UNCONTESTED_WRITER_NANOS };
-        let since = Some(Nanos(latest.ok_write?.0.saturating_sub(span)));
-        others().all(|other| other.ok_write <= since).then_some(writer)
+        let last_write = latest.ok_write?;
+        let since = Nanos(last_write.0.saturating_sub(span));
+        let has_other_writer = others().any(|other| other.ok_write > Some(since));
+        if has_other_writer { None } else { Some(writer) }
     }
 }
 
@@ -90,7 +97,8 @@ mod tests {
 
     #[test]
     fn a_node_leads_if_it_alone_accepts_writes_that_others_turn_down() {
-        let (mut service, second) = (Service::default(), |n: u64| Nanos(n * 1_000_000_000));
+        let mut service = Service::default();
+        let second = |n: u64| Nanos(n * 1_000_000_000);
         service.add(Some(NodeId(1)), true, Kind::Ok, second(1));
         assert_eq!(service.sole_writer(), Some(NodeId(1)), "no other node ever wrote");
         service.add(Some(NodeId(2)), true, Kind::Ok, second(5));

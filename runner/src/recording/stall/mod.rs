@@ -114,12 +114,16 @@ impl StallMonitor {
         // With the task as a second probe, a stall is recorded twice.
         let all_but_two = 1.0 - 2.5 / lateness.count().max(5) as f64;
         let p99 = lateness.quantile(all_but_two.min(0.99));
-        let (p50, max) = (lateness.quantile(0.5), lateness.max());
+        let p50 = lateness.quantile(0.5);
+        let max = lateness.max();
         let length = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
-        let processors = CpuTicks::read();
-        let used = self.last.zip(processors).map(|(from, to)| to.since(from));
+        let ticks = CpuTicks::read();
+        let used = match (self.last, ticks) {
+            (Some(before), Some(now)) => Some(now.since(before)),
+            _ => None,
+        };
         let used = used.filter(|used| used.total >= MIN_TICKS);
-        self.last = processors;
+        self.last = ticks;
         let idle = used.map(|used| used.share(used.idle));
         let steal = used.map(|used| used.share(used.steal));
         Stalls {

@@ -41,16 +41,20 @@ impl WaitMeter {
     /// shows what no thread counts: that the whole machine stood still.
     pub fn sample(&mut self, others: &[i32], stalls: &Stalls) -> MachineWait {
         let length = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
-        let (own, before) = (std::process::id().cast_signed(), std::mem::take(&mut self.threads));
-        let (mut lost, mut longest) = (0, 0);
+        let own = std::process::id().cast_signed();
+        let before = std::mem::take(&mut self.threads);
+        let mut lost = 0;
+        let mut longest = 0;
         for pid in faults::clock::process_tree(own).iter().chain(others) {
             let totals = thread_waits(*pid);
-            let waits = || {
-                totals.iter().map(|(id, total)| total.saturating_sub(*before.get(id).unwrap_or(&0)))
-            };
-            longest = waits().fold(longest, u64::max);
+            let mut process_wait = 0;
+            for (id, total) in &totals {
+                let wait = total.saturating_sub(*before.get(id).unwrap_or(&0));
+                longest = u64::max(longest, wait);
+                process_wait += wait;
+            }
             // In a test, this process also has threads that are no part of the run.
-            lost = lost.max(if *pid == own { longest } else { waits().sum() });
+            lost = lost.max(if *pid == own { longest } else { process_wait });
             self.threads.extend(totals);
         }
         let earlier = std::mem::replace(&mut self.disk_wait, disk_wait().unwrap_or_default());
@@ -99,7 +103,8 @@ mod tests {
     #[test]
     fn a_process_that_shares_its_processor_loses_time() {
         const WAIT: Duration = Duration::from_millis(100);
-        let (mut meter, mut one_processor) = (WaitMeter::start(), CpuSet::new());
+        let mut meter = WaitMeter::start();
+        let mut one_processor = CpuSet::new();
         one_processor.set(sched_getcpu().unwrap()).unwrap();
         let spin = "ulimit -t 5; while :; do :; done";
         let children = [(); 2].map(|()| Command::new("sh").args(["-c", spin]).spawn().unwrap());

@@ -76,8 +76,8 @@ pub(in super::super) fn released(new: &'static dyn systems::System) -> &'static 
     }
     let mut known = KNOWN.lock();
     // Values of different types have the same address if they have no size.
-    let identity = |one: &dyn Any| (std::ptr::from_ref(one).addr(), one.type_id());
-    if let Some(same) = known.iter().find(|one| identity(one.0) == identity(new)) {
+    let identity = |value: &dyn Any| (std::ptr::from_ref(value).addr(), value.type_id());
+    if let Some(same) = known.iter().find(|adapter| identity(adapter.0) == identity(new)) {
         return *same;
     }
     let current = Box::leak(Box::new(Current(new)));
@@ -136,7 +136,10 @@ impl<T: AsSystem> System for T {
 /// Returns the descriptions of the known bugs with stale reads and with leases.
 fn known_bugs(system: &dyn systems::System, version: &str) -> (Option<String>, Option<String>) {
     let mut found = (None, None);
-    for bug in built_in::find(system.name()).into_iter().flat_map(|one| (one.known_bugs)(version)) {
+    for bug in built_in::find(system.name())
+        .into_iter()
+        .flat_map(|built_in| (built_in.known_bugs)(version))
+    {
         match bug {
             KnownBug::StaleReadAfterPause(text) => found.0 = Some(text),
             KnownBug::EarlyLeaseExpiry(text) => found.1 = Some(text),
@@ -193,7 +196,7 @@ impl<T: AsSystem> ClientFactory for T {
 impl<T: AsSystem> FaultTolerance for T {
     methods! { it;
         fn powers() -> &[Capability] = &it.profile().faults.capabilities;
-        fn only_by_name(power: Capability) -> Option<&'static str> = it.profile().faults.why_only_by_name(power);
+        fn only_by_name(capability: Capability) -> Option<&'static str> = it.profile().faults.why_only_by_name(capability);
         fn fault_budget(nodes: u16) -> Budget = it.fault_budget(nodes);
         fn does_not_survive(class: &str) -> Option<&'static str> = it.profile().faults.why_not_survived(class);
         fn disk_promises() -> Promises = it.profile().faults.disk_promises;

@@ -180,7 +180,7 @@ pub trait ClientFactory {
 pub trait FaultTolerance {
     fn powers(&self) -> &[Capability];
 
-    fn only_by_name(&self, _power: Capability) -> Option<&'static str> {
+    fn only_by_name(&self, _capability: Capability) -> Option<&'static str> {
         None
     }
 

@@ -18,11 +18,14 @@ pub(super) fn protect(
     folders: &BTreeMap<String, String>,
     inputs: &Inputs,
 ) -> Result<Option<String>, Failure> {
-    let (keeps, is_legacy) = (inputs.keeps_data, project.compose.is_legacy);
+    let keeps = inputs.keeps_data;
+    let is_legacy = project.compose.is_legacy;
     let writes = Storage::new(project, folders).lasting_writes();
     let mut sentences =
         Vec::from_iter(writes.iter().map(|(name, place)| format!("`{name}` writes to {place}")));
-    if let Some((name, _)) = writes.first().filter(|_| !keeps) {
+    if let Some((name, _)) = writes.first()
+        && !keeps
+    {
         let why = format!(
             "{}: the test would change your data, and old data can make a correct system look wrong",
             sentences.remove(0)
@@ -74,7 +77,13 @@ fn folder_place(path: &Path) -> String {
 /// Describes a path that can be written to even through a read-only mount.
 fn socket_or_disk(path: &Path) -> Option<String> {
     let kind = path.metadata().ok()?.file_type();
-    let noun = kind.is_socket().then_some("socket").or(kind.is_block_device().then_some("disk"))?;
+    let noun = if kind.is_socket() {
+        "socket"
+    } else if kind.is_block_device() {
+        "disk"
+    } else {
+        return None;
+    };
     Some(format!("the {noun} {}", path.display()))
 }
 
@@ -90,14 +99,15 @@ impl<'a> Storage<'a> {
     pub(super) fn new(project: &'a Project, folders: &BTreeMap<String, String>) -> Self {
         let mut mounts = Vec::new();
         for node in project.nodes.values().filter(|node| node.replica == 1) {
-            let (name, service) = (node.service.as_str(), &project.services[&node.service]);
+            let name = node.service.as_str();
+            let service = &project.services[&node.service];
             match folders.get(name) {
                 Some(folder) => {
-                    let is_below = |one: &&Mount| {
-                        one.target != *folder && Path::new(&one.target).starts_with(folder)
+                    let is_below = |mount: &&Mount| {
+                        mount.target != *folder && Path::new(&mount.target).starts_with(folder)
                     };
                     let below =
-                        service.mounts.iter().filter(is_below).filter(|one| may_hold_data(one));
+                        service.mounts.iter().filter(is_below).filter(|mount| may_hold_data(mount));
                     mounts.extend(
                         below.map(Some).chain([holder(service, folder)]).map(|mount| (name, mount)),
                     );
@@ -124,33 +134,43 @@ impl<'a> Storage<'a> {
             nodes.filter(|node| node.mounts.iter().any(|mount| mount.source == *source)).count()
         };
         let is_own = |source: Option<&MountSource>| {
-            source.is_some_and(|one| {
-                matches!(one, MountSource::Volume(_))
-                    && self.lasting(one).is_none()
-                    && users(one) == 1
+            source.is_some_and(|source| {
+                matches!(source, MountSource::Volume(_))
+                    && self.lasting(source).is_none()
+                    && users(source) == 1
             })
         };
         let has_mounts = |service: &str| self.mounts.iter().any(|(name, _)| *name == service);
         self.sources().all(is_own)
-            && self.project.nodes.values().all(|one| has_mounts(&one.service))
+            && self.project.nodes.values().all(|node| has_mounts(&node.service))
     }
 
     /// Returns the services that write to a place of the user which cannot be made read-only: it holds data, or is a
     /// socket or a disk.
     fn lasting_writes(&self) -> BTreeSet<(&'a str, String)> {
         let own = self.mounts.iter().filter_map(|(name, mount)| Some((*name, (*mount)?)));
-        let data = own.chain(self.of_others()).filter(|(_, mount)| !mount.is_read_only);
-        let data = data.filter_map(|(name, mount)| Some((name, self.lasting(&mount.source)?)));
-        let special = self.project.services.iter().flat_map(|(name, service)| {
-            let paths = binds(service).map(|(path, _)| path).chain(&service.devices);
-            paths.filter_map(move |path| Some((name.as_str(), socket_or_disk(path)?)))
-        });
-        let volumes = self.project.services.iter().flat_map(|(name, service)| {
-            let is_volume = |one: &&Mount| matches!(one.source, MountSource::Volume(_));
-            let writable = service.mounts.iter().filter(is_volume).filter(|one| !one.is_read_only);
-            writable.filter_map(move |one| Some((name.as_str(), self.lasting(&one.source)?)))
-        });
-        data.chain(special).chain(volumes).collect()
+        let mut mounts = Vec::from_iter(own.chain(self.of_others()));
+        let mut writes = BTreeSet::new();
+        for (name, service) in &self.project.services {
+            for path in binds(service).map(|(path, _)| path).chain(&service.devices) {
+                if let Some(place) = socket_or_disk(path) {
+                    writes.insert((name.as_str(), place));
+                }
+            }
+            for mount in &service.mounts {
+                if matches!(mount.source, MountSource::Volume(_)) {
+                    mounts.push((name.as_str(), mount));
+                }
+            }
+        }
+        for (name, mount) in mounts {
+            if !mount.is_read_only
+                && let Some(place) = self.lasting(&mount.source)
+            {
+                writes.insert((name, place));
+            }
+        }
+        writes
     }
 
     /// Returns the mounts that may hold data in the running services that a node needs. The folders of other services
@@ -158,9 +178,12 @@ impl<'a> Storage<'a> {
     fn of_others(&self) -> impl Iterator<Item = (&'a str, &'a Mount)> {
         let services = &self.project.services;
         let nodes = BTreeSet::from_iter(self.project.nodes.values().map(|node| &node.service));
-        let (mut needed, mut next) = (BTreeSet::new(), Vec::from_iter(nodes.iter().copied()));
+        let mut needed = BTreeSet::new();
+        let mut next = Vec::from_iter(nodes.iter().copied());
         while let Some(name) = next.pop() {
-            if let Some(service) = services.get(name).filter(|_| needed.insert(name)) {
+            if let Some(service) = services.get(name)
+                && needed.insert(name)
+            {
                 next.extend(service.depends_on.keys());
             }
         }
@@ -204,7 +227,7 @@ fn may_hold_data(mount: &Mount) -> bool {
             // A single file is configuration. The engine creates a missing path as a folder.
             MountSource::Bind(path) => path.is_dir() || !path.exists(),
             MountSource::Tmpfs => {
-                !SCRATCH.iter().any(|one| Path::new(&mount.target).starts_with(one))
+                !SCRATCH.iter().any(|scratch| Path::new(&mount.target).starts_with(scratch))
             }
             MountSource::Volume(_) | MountSource::Anonymous => true,
         }

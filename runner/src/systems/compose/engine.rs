@@ -75,7 +75,8 @@ pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
 /// Returns whether a service has test templates, in its image or mounted.
 pub(super) fn has_templates(programs: &Programs, project: &Project) -> bool {
     let mut mounts = project.services.values().flat_map(|service| &service.mounts);
-    let images: BTreeSet<&str> = project.services.values().map(|one| one.image.as_str()).collect();
+    let images: BTreeSet<&str> =
+        project.services.values().map(|service| service.image.as_str()).collect();
     let is_in = |image: &&str| {
         let run = ["run", "--rm", "--network=none", "--entrypoint=sh", "--", image, "-c"];
         programs.ask_docker(&[&run[..], &[&format!("test -d {TEMPLATES}")]].concat()).is_ok()
@@ -90,10 +91,14 @@ pub(super) fn inspect(programs: &Programs, project: &Project) -> Images {
         let found: Vec<Value> = serde_json::from_str(&answer).ok()?;
         Some(names.iter().map(|name| (*name).to_owned()).zip(found).collect::<Images>())
     };
-    let names: BTreeSet<&str> = project.services.values().map(|one| one.image.as_str()).collect();
+    let names: BTreeSet<&str> =
+        project.services.values().map(|service| service.image.as_str()).collect();
     let names = Vec::from_iter(names);
-    // The call fails if any image is missing.
-    ask(&names).unwrap_or_else(|| names.iter().filter_map(|name| ask(&[name])).flatten().collect())
+    if let Some(images) = ask(&names) {
+        return images;
+    }
+    // The call fails if any image is missing, so ask for each image alone.
+    names.iter().filter_map(|name| ask(&[name])).flatten().collect()
 }
 
 /// Returns all images of the project. They are built or pulled first if they are missing or their `pull_policy` asks
@@ -124,7 +129,8 @@ pub(super) fn fetch(
             programs::run_visibly(command.args(["-p", &project.name, verb]).args(due.keys()));
         images = inspect(programs, project);
         let compose = project.compose.program.join(" ");
-        if let Some((name, service)) = due.iter().find(|(_, one)| !images.contains_key(&one.image))
+        if let Some((name, service)) =
+            due.iter().find(|(_, service)| !images.contains_key(&service.image))
         {
             let image = &service.image;
             return Err(Failure::usage(format!(
@@ -139,7 +145,7 @@ pub(super) fn fetch(
                 .hint("mend the error above, or remove `pull_policy` to test the image that exists")
         })?;
     }
-    match project.services.iter().find(|(_, one)| !images.contains_key(&one.image)) {
+    match project.services.iter().find(|(_, service)| !images.contains_key(&service.image)) {
         Some((name, Service { image, .. })) => Err(Failure::usage(format!(
             "the image `{image}` of service `{name}` is missing, and it has `pull_policy: never`"
         ))

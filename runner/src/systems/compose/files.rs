@@ -70,7 +70,8 @@ impl Inputs {
     /// Reads a compose file, or a system file, and the files that it and the `words` name.
     pub(super) fn read(file: &str, words: &[String]) -> Result<Self, Failure> {
         let keys = own_keys(file);
-        let (has_own_file, folder) = (keys.is_some(), Path::new(file).parent());
+        let has_own_file = keys.is_some();
+        let folder = Path::new(file).parent();
         let mut inputs =
             Self { keys_file: file.into(), keys: keys.unwrap_or_default(), ..Self::default() };
         let mut paths = match inputs.keys.take_names("compose").map_err(|why| inputs.wrong(&why))? {
@@ -121,7 +122,8 @@ impl Inputs {
         words: &[String],
         paths: &mut Vec<PathBuf>,
     ) -> Result<Option<bool>, Failure> {
-        let (mut words, mut keeps_data) = (split_options(words).into_iter(), None);
+        let mut words = split_options(words).into_iter();
+        let mut keeps_data = None;
         while let Some(word) = words.next() {
             let wrong = |why: &str| Failure::usage(format!("`{word}` after `--` {why}"));
             let mut value = || words.next().ok_or_else(|| wrong("needs a value"));
@@ -203,9 +205,11 @@ impl Inputs {
 
     /// Returns the active profiles. Compose 1 prints the services of all profiles.
     pub(super) fn active_profiles(&self) -> Vec<String> {
-        match self.setting("COMPOSE_PROFILES").filter(|_| self.profiles.is_empty()) {
-            Some(names) => names.split(',').map(str::to_owned).collect(),
-            None => self.profiles.clone(),
+        match self.setting("COMPOSE_PROFILES") {
+            Some(names) if self.profiles.is_empty() => {
+                names.split(',').map(str::to_owned).collect()
+            }
+            _ => self.profiles.clone(),
         }
     }
 

@@ -42,7 +42,8 @@ pub(super) struct Keys(BTreeMap<String, (usize, Value)>);
 impl Keys {
     /// Returns the keys of a system file, or `None` if it is not TOML or names no compose file.
     pub(super) fn from_toml(text: &str) -> Option<Self> {
-        let (table, values) = (DeTable::parse(text).ok()?, toml::from_str::<Value>(text).ok()?);
+        let table = DeTable::parse(text).ok()?;
+        let values = toml::from_str::<Value>(text).ok()?;
         values.get("compose")?;
         let keys = table.get_ref().keys().map(|key| {
             let line = records::values::settings_file::line_of(text, key.span().start);
@@ -89,9 +90,10 @@ impl Keys {
     pub(super) fn take_names(&mut self, key: &str) -> Result<Option<Vec<String>>, String> {
         let Some((line, value)) = self.0.remove(key) else { return Ok(None) };
         let list = if value.is_string() { json!([value]) } else { value };
-        let names = serde_json::from_value::<Vec<String>>(list).ok().filter(|all| !all.is_empty());
-        let wrong = || format!("line {line}: `{key}`: expected a name, or a list of names");
-        names.map(Some).ok_or_else(wrong)
+        match serde_json::from_value::<Vec<String>>(list) {
+            Ok(names) if !names.is_empty() => Ok(Some(names)),
+            _ => Err(format!("line {line}: `{key}`: expected a name, or a list of names")),
+        }
     }
 
     /// Removes a key that is `true` or `false`.
@@ -103,9 +105,13 @@ impl Keys {
     /// Refuses the keys that make no sense for containers, or for the client of this built-in system.
     pub(super) fn check(&self, built_in: Option<&str>) -> Result<(), String> {
         for (key, (line, value)) in &self.0 {
-            let tables = yaml::entries(value).filter(|_| key == "kind");
-            let inner = tables.flat_map(|(_, table)| yaml::entries(table).map(|(key, _)| key));
-            for key in [key].into_iter().chain(inner) {
+            let mut keys = vec![key];
+            if key == "kind" {
+                for (_, table) in yaml::entries(value) {
+                    keys.extend(yaml::entries(table).map(|(inner, _)| inner));
+                }
+            }
+            for key in keys {
                 if let Some((_, why)) =
                     REFUSED.iter().find(|(keys, _)| keys.contains(&key.as_str()))
                 {
@@ -114,7 +120,9 @@ impl Keys {
                     ));
                 }
             }
-            if let Some(name) = built_in.filter(|_| BUILT_IN.contains(&key.as_str())) {
+            if let Some(name) = built_in
+                && BUILT_IN.contains(&key.as_str())
+            {
                 return Err(format!(
                     "line {line}: `{key}` needs a `client` of your own; without one, system `{name}` decides it"
                 ));
@@ -145,7 +153,7 @@ fn inline(value: &Value) -> String {
         Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(inline)).join(", ")),
         Value::Object(members) => {
             let members =
-                members.iter().map(|(key, one)| format!("{} = {}", json!(key), inline(one)));
+                members.iter().map(|(key, member)| format!("{} = {}", json!(key), inline(member)));
             format!("{{ {} }}", Vec::from_iter(members).join(", "))
         }
         scalar => scalar.to_string(),

@@ -26,9 +26,11 @@ impl Kinds {
         for (name, table) in inputs.keys.get("kind").into_iter().flat_map(super::yaml::entries) {
             let mut names = super::yaml::texts(&table["services"]);
             if names.is_empty() {
-                let alike = services.iter().filter(|one| stem(&one.name) == *name);
-                names =
-                    nodes::in_order(alike.collect()).iter().map(|one| one.name.clone()).collect();
+                let alike = services.iter().filter(|service| stem(&service.name) == *name);
+                names = nodes::in_order(alike.collect())
+                    .iter()
+                    .map(|service| service.name.clone())
+                    .collect();
             }
             if names.is_empty() {
                 let why = format!("`kind.{name}`: no service has this name; list its `services`");

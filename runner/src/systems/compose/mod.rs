@@ -71,7 +71,8 @@ pub(super) fn create_with(
         let resolved = scope.spawn(|| resolve(programs, &inputs));
         (engine::check(programs), resolved.join().expect("errors are returned"))
     });
-    let (engine, (mut project, resolved)) = (engine?, resolved?);
+    let engine = engine?;
+    let (mut project, resolved) = resolved?;
     provisions::read(&resolved, &mut project)?;
     let is_built = |name: &str| !resolved["services"][name]["build"].is_null();
     let images = engine::fetch(programs, &project, is_built)?;
@@ -95,10 +96,11 @@ fn resolve(programs: &Programs, inputs: &Inputs) -> Result<(Project, Value), Fai
         lines: inputs.lines(),
         ..Project::default()
     };
-    (project.record.compose, project.record.sha256) = (version, inputs.hash.clone());
+    project.record.compose = version;
+    project.record.sha256 = inputs.hash.clone();
     let active = inputs.active_profiles();
     let is_active = |profiles: &[String]| {
-        !is_legacy || profiles.is_empty() || profiles.iter().any(|one| active.contains(one))
+        !is_legacy || profiles.is_empty() || profiles.iter().any(|profile| active.contains(profile))
     };
     resolved::read(&resolved, is_active, &mut project)?;
     Ok((project, resolved))
@@ -136,7 +138,8 @@ pub struct Outline {
 
 /// Looks at a compose file. It needs no engine, and fetches no image.
 pub fn outline(file: &str) -> Result<Outline, Failure> {
-    let (programs, inputs) = (Programs::default(), Inputs::read(file, &[])?);
+    let programs = Programs::default();
+    let inputs = Inputs::read(file, &[])?;
     let (mut project, resolved) = resolve(&programs, &inputs)?;
     let images = engine::check(&programs).map(|_| engine::inspect(&programs, &project));
     let services = configure(&mut project, &resolved, &images.unwrap_or_default());

@@ -26,7 +26,8 @@ enum Role {
 
 /// Returns the built-in system that recognises a service as its server.
 pub(super) fn recognize(service: &ServiceConfig) -> Option<(&'static str, Recognizer)> {
-    let offers = all().iter().filter_map(|one| Some((one.name(), one.profile().recognizer?)));
+    let offers =
+        all().iter().filter_map(|system| Some((system.name(), system.profile().recognizer?)));
     offers.into_iter().find(|(_, recognizer)| recognizer.knows(service))
 }
 
@@ -72,13 +73,17 @@ pub(super) fn unknown(project: &Project, name: &str) -> Failure {
 
 /// Returns how many containers the services have.
 pub(super) fn count(services: &[impl Borrow<ServiceConfig>]) -> u16 {
-    services.iter().fold(0, |sum, one| sum.saturating_add(one.borrow().service.replicas))
+    services.iter().fold(0, |sum, config| sum.saturating_add(config.borrow().service.replicas))
 }
 
 /// Sorts services by name, with `db2` before `db10`.
 pub(super) fn in_order(mut services: Vec<&ServiceConfig>) -> Vec<&ServiceConfig> {
-    services.sort_by_key(|one| {
-        (one.name.trim_end_matches(|c: char| c.is_ascii_digit()), one.name.len(), &one.name)
+    services.sort_by_key(|config| {
+        (
+            config.name.trim_end_matches(|c: char| c.is_ascii_digit()),
+            config.name.len(),
+            &config.name,
+        )
     });
     services
 }
@@ -107,23 +112,16 @@ pub(super) fn guess(
     taken: &[ServiceConfig],
     client: Option<&str>,
 ) -> Result<Vec<Vec<ServiceConfig>>, Failure> {
-    let is_free = |one: &&ServiceConfig| {
-        obstacle(one, client).is_none() && taken.iter().all(|other| other.name != one.name)
+    let is_free = |config: &&ServiceConfig| {
+        obstacle(config, client).is_none() && taken.iter().all(|other| other.name != config.name)
     };
-    let mut groups: BTreeMap<&str, Vec<&ServiceConfig>> = BTreeMap::new();
-    for service in services.iter().filter(is_free) {
-        if role(service, services) == Role::Server {
-            groups.entry(&service.origin).or_default().push(service);
-        }
-    }
-    let mut groups: Vec<_> = groups.into_values().flat_map(split_by_system).map(in_order).collect();
-    let has_servers = |group: &Vec<&ServiceConfig>| !group.iter().all(|one| is_workload(one));
-    if groups.iter().any(has_servers) {
-        groups.retain(has_servers);
-    }
+    let groups = server_groups(services.iter().filter(is_free), services);
+    // Groups of several containers come first. Without any, the only group or a recognized one will do.
     let mut likely: Vec<_> = groups.iter().filter(|group| count(group) > 1).collect();
     if likely.is_empty() {
-        likely.extend(groups.iter().filter(|one| groups.len() == 1 || recognize(one[0]).is_some()));
+        likely.extend(
+            groups.iter().filter(|group| groups.len() == 1 || recognize(group[0]).is_some()),
+        );
     }
     let owned = |group: &[&ServiceConfig]| Vec::from_iter(group.iter().copied().cloned());
     if let ([only], []) = (&likely[..], taken) {
@@ -131,29 +129,53 @@ pub(super) fn guess(
     }
     let servers = likely.iter().copied().filter(|group| !is_proxy(group[0]));
     let (stores, own): (Vec<_>, Vec<_>) = servers.partition(|group| recognize(group[0]).is_some());
-    if own.len() == 1 && !(stores.is_empty() && taken.is_empty()) {
+    let has_other_kinds = !stores.is_empty() || !taken.is_empty();
+    if own.len() == 1 && has_other_kinds {
         let mut kinds = Vec::from_iter(own.into_iter().chain(stores).map(|group| owned(group)));
         let is_node =
-            |one: &ServiceConfig| kinds.iter().flatten().any(|node| node.name == one.name);
-        let proxies = services.iter().filter(is_free).filter(|one| is_proxy(one) && !is_node(one));
+            |config: &ServiceConfig| kinds.iter().flatten().any(|node| node.name == config.name);
+        let proxies =
+            services.iter().filter(is_free).filter(|config| is_proxy(config) && !is_node(config));
         let proxies = in_order(proxies.collect());
-        kinds.extend(proxies.into_iter().map(|one| vec![one.clone()]));
+        kinds.extend(proxies.into_iter().map(|proxy| vec![proxy.clone()]));
         return Ok(kinds);
     }
     let names = |group: &[&ServiceConfig]| {
-        group.iter().map(|one| one.name.as_str()).collect::<Vec<_>>().join(",")
+        group.iter().map(|config| config.name.as_str()).collect::<Vec<_>>().join(",")
     };
-    let example =
-        likely.first().copied().or(groups.first()).map_or("a,b,c".into(), |one| names(one));
+    let example = match likely.first().copied().or(groups.first()) {
+        Some(group) => names(group),
+        None => "a,b,c".to_owned(),
+    };
     Err(Failure::usage("cannot tell which services are the nodes")
-        .details(groups.iter().map(|one| format!("{}: {}", names(one), one[0].service.image)))
+        .details(groups.iter().map(|group| format!("{}: {}", names(group), group[0].service.image)))
         .hint(format!("name them at the end of the command, as in `-- nodes={example}`")))
+}
+
+/// Groups the servers among `candidates` by origin and system. Groups of workloads count only if there is no other.
+fn server_groups<'a>(
+    candidates: impl Iterator<Item = &'a ServiceConfig>,
+    services: &[ServiceConfig],
+) -> Vec<Vec<&'a ServiceConfig>> {
+    let mut groups: BTreeMap<&str, Vec<&ServiceConfig>> = BTreeMap::new();
+    for service in candidates {
+        if role(service, services) == Role::Server {
+            groups.entry(&service.origin).or_default().push(service);
+        }
+    }
+    let mut groups: Vec<_> = groups.into_values().flat_map(split_by_system).map(in_order).collect();
+    let has_servers = |group: &Vec<&ServiceConfig>| !group.iter().all(|config| is_workload(config));
+    if groups.iter().any(has_servers) {
+        groups.retain(has_servers);
+    }
+    groups
 }
 
 /// Splits the services of an image that runs a cluster of a known system beside a cluster of another one, as the image
 /// of Patroni does with etcd.
 fn split_by_system(group: Vec<&ServiceConfig>) -> Vec<Vec<&ServiceConfig>> {
-    let (known, others): (Vec<_>, Vec<_>) = group.iter().partition(|one| recognize(one).is_some());
+    let (known, others): (Vec<_>, Vec<_>) =
+        group.iter().partition(|config| recognize(config).is_some());
     if count(&known) > 1 && count(&others) > 1 { vec![known, others] } else { vec![group] }
 }
 
@@ -163,17 +185,18 @@ pub(super) fn jobs(
     nodes: &[ServiceConfig],
     client: Option<&str>,
 ) -> Vec<String> {
-    let is_job = |one: &&ServiceConfig| {
-        let has_role = client == Some(&one.name) || nodes.iter().any(|node| node.name == one.name);
-        role(one, services) == Role::Job && !(has_role || one.service.has_health_check)
+    let is_job = |config: &&ServiceConfig| {
+        let has_role =
+            client == Some(&config.name) || nodes.iter().any(|node| node.name == config.name);
+        role(config, services) == Role::Job && !(has_role || config.service.has_health_check)
     };
-    services.iter().filter(is_job).map(|one| one.name.clone()).collect()
+    services.iter().filter(is_job).map(|job| job.name.clone()).collect()
 }
 
 /// Returns the services whose entry points look like workloads.
 pub(super) fn drivers(services: &[ServiceConfig], nodes: &[ServiceConfig]) -> Vec<String> {
-    let others = services.iter().filter(|one| nodes.iter().all(|node| node.name != one.name));
-    others.filter(|one| is_workload(one)).map(|one| one.name.clone()).collect()
+    let others = services.iter().filter(|config| nodes.iter().all(|node| node.name != config.name));
+    others.filter(|config| is_workload(config)).map(|driver| driver.name.clone()).collect()
 }
 
 fn is_workload(config: &ServiceConfig) -> bool {
@@ -192,24 +215,28 @@ fn is_idle(config: &ServiceConfig) -> bool {
 /// Guesses what a service is for, by comparing it with the other services of its image.
 fn role(config: &ServiceConfig, services: &[ServiceConfig]) -> Role {
     let service = &config.service;
-    let siblings = services.iter().filter(|one| one.origin == config.origin);
+    let siblings = services.iter().filter(|other| other.origin == config.origin);
     let siblings: Vec<_> =
-        siblings.filter(|one| one.name != config.name && !is_idle(one)).collect();
-    let awaited = siblings.iter().copied().filter(|one| service.depends_on.contains_key(&one.name));
+        siblings.filter(|other| other.name != config.name && !is_idle(other)).collect();
+    let awaited =
+        siblings.iter().copied().filter(|sibling| service.depends_on.contains_key(&sibling.name));
     let awaited: Vec<_> = awaited.collect();
-    let keeps_data = service.mounts.iter().any(|one| matches!(one.source, MountSource::Volume(_)));
+    let keeps_data =
+        service.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)));
     let is_known = recognize(config).is_some();
-    let may_be_job = !(awaited.is_empty() || is_known || keeps_data || service.replicas > 1);
-    let has_servers = siblings.iter().any(|one| !is_marked(one) && !one.service.is_one_shot);
+    let may_be_job = !awaited.is_empty() && !is_known && !keeps_data && service.replicas <= 1;
+    let has_servers =
+        siblings.iter().any(|sibling| !is_marked(sibling) && !sibling.service.is_one_shot);
     if is_idle(config) {
         Role::Companion
-    } else if may_be_job && !awaited.iter().any(|one| shares_program(config, one)) {
+    } else if may_be_job && !awaited.iter().any(|sibling| shares_program(config, sibling)) {
         Role::Job
     } else if !is_known && is_marked(config) && has_servers {
         Role::Companion
     } else if may_be_job && count(&awaited) > 1 && is_only_caller(config, &siblings) {
         Role::Job
-    } else if only_waits(config) && !siblings.iter().any(|one| one.programs() == config.programs())
+    } else if only_waits(config)
+        && !siblings.iter().any(|sibling| sibling.programs() == config.programs())
     {
         Role::Companion
     } else {
@@ -225,11 +252,13 @@ fn only_waits(config: &ServiceConfig) -> bool {
     programs.iter().any(waits)
         && programs.iter().all(|name| waits(name) || idles(name))
         && config.service.replicas == 1
-        && !(config.is_declared_server || config.words.iter().any(|word| word == "--"))
+        && !config.is_declared_server
+        && !config.words.iter().any(|word| word == "--")
 }
 
-fn shares_program(one: &ServiceConfig, other: &ServiceConfig) -> bool {
-    let (own, theirs) = (one.programs(), other.programs());
+fn shares_program(config: &ServiceConfig, other: &ServiceConfig) -> bool {
+    let own = config.programs();
+    let theirs = other.programs();
     own == theirs || !own.is_disjoint(&theirs)
 }
 
@@ -255,8 +284,11 @@ fn has_word(config: &ServiceConfig, is_wanted: impl Fn(&str) -> bool) -> bool {
 /// a server.
 fn is_only_caller(config: &ServiceConfig, siblings: &[&ServiceConfig]) -> bool {
     let alike = |to: &ServiceConfig| {
-        let alike = siblings.iter().copied().filter(|one| one.subcommand() == to.subcommand());
+        let alike =
+            siblings.iter().copied().filter(|sibling| sibling.subcommand() == to.subcommand());
         count(&Vec::from_iter(alike))
     };
-    !config.is_declared_server && alike(config) == 0 && siblings.iter().any(|one| alike(one) > 1)
+    !config.is_declared_server
+        && alike(config) == 0
+        && siblings.iter().any(|sibling| alike(sibling) > 1)
 }

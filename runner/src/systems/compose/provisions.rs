@@ -19,7 +19,7 @@ const READ_LIMIT: Duration = Duration::from_secs(60);
 /// Adds the files and hooks to each service of the project.
 pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failure> {
     let granted = project.services.keys().flat_map(|name| grants(resolved, name));
-    let names = Vec::from_iter(granted.filter_map(|one| text(&one.source["environment"])));
+    let names = Vec::from_iter(granted.filter_map(|grant| text(&grant.source["environment"])));
     let variables = variables(&project.compose, &names)?;
     let mut all = Vec::new();
     for name in project.services.keys() {
@@ -40,7 +40,9 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
                 Ok(Some(_)) if keys["read_only"] == true => {
                     Some(Err(refuse("nothing can be copied into a `read_only` container".into())))
                 }
-                content => content.map(|one| Some(grant.file(one?))).map_err(refuse).transpose(),
+                content => {
+                    content.map(|content| Some(grant.file(content?))).map_err(refuse).transpose()
+                }
             }
         });
         all.push(Provisions {
@@ -50,7 +52,11 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
             pre_stop: hooks("pre_stop", &Value::Null),
         });
     }
-    project.services.values_mut().zip(all).for_each(|(service, one)| service.provisions = one);
+    project
+        .services
+        .values_mut()
+        .zip(all)
+        .for_each(|(service, provisions)| service.provisions = provisions);
     Ok(())
 }
 
@@ -71,7 +77,8 @@ fn grants<'a>(resolved: &'a Value, service: &'a str) -> impl Iterator<Item = Gra
         items(&resolved["services"][service][key]).filter_map(move |entry| {
             let name = text(&entry["source"]).or_else(|| text(entry))?;
             let target = Path::new(folder).join(text(&entry["target"]).unwrap_or(name.clone()));
-            let (target, source) = (target.display().to_string(), &resolved[key][&name]);
+            let target = target.display().to_string();
+            let source = &resolved[key][&name];
             Some(Grant { key, name, target, entry, source })
         })
     })
@@ -87,8 +94,11 @@ impl Grant<'_> {
         let stated = |key: &str| text(&self.source[key]);
         let for_swarms =
             ["driver", "template_driver"].into_iter().find(|key| stated(key).is_some());
-        if let Some(key) = for_swarms.or(resolved::is_external(self.source).then_some("external")) {
+        if let Some(key) = for_swarms {
             return Err(format!("`{key}` works only in a swarm"));
+        }
+        if resolved::is_external(self.source) {
+            return Err("`external` works only in a swarm".to_owned());
         }
         match (stated("file"), stated("environment")) {
             // Compose 1 ignores `configs`.

@@ -73,7 +73,7 @@ fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failur
     } else if keys["enable_ipv4"] == false {
         return refuse("enable_ipv4", "has no IPv4", "");
     }
-    let fixed = |inner| items(&keys["ipam"]["config"]).filter_map(move |one| text(&one[inner]));
+    let fixed = |inner| items(&keys["ipam"]["config"]).filter_map(move |pool| text(&pool[inner]));
     Ok(Network {
         subnets: fixed("subnet").collect(),
         gateways: fixed("gateway").filter_map(|address| address.parse().ok()).collect(),
@@ -101,7 +101,7 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
     }
     let borrowed = texts(&keys["volumes_from"]);
     if let Some(entry) =
-        borrowed.iter().find(|one| one.starts_with("container:") && !one.ends_with(":ro"))
+        borrowed.iter().find(|entry| entry.starts_with("container:") && !entry.ends_with(":ro"))
     {
         let why =
             format!("`{name}` writes to the volumes of `{entry}`: the test would change your data");
@@ -162,7 +162,8 @@ fn writable_device(entry: &Value) -> Option<PathBuf> {
         }
         None => (entry["source"].as_str(), entry["permissions"].as_str()),
     };
-    source.filter(|_| permissions.is_none_or(|letters| letters.contains('w'))).map(PathBuf::from)
+    let is_writable = permissions.is_none_or(|letters| letters.contains('w'));
+    if is_writable { source.map(PathBuf::from) } else { None }
 }
 
 /// Returns whether a service has a health check, of its own or from its image.

@@ -16,10 +16,11 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
     let mut variables = read_variables(env_files, &inherited);
     let is_used =
         |name: &str| ["$", "${"].iter().any(|sign| all_text.contains(&format!("{sign}{name}")));
-    let passed = inherited
-        .iter()
-        .filter(|(name, _)| *name != "PWD" && is_confidential(name) && is_used(name));
-    variables.extend(passed.map(|(name, value)| (name.clone(), value.clone())));
+    for (name, value) in &inherited {
+        if name != "PWD" && is_confidential(name) && is_used(name) {
+            variables.push((name.clone(), value.clone()));
+        }
+    }
     for (name, keys) in entries(&resolved["secrets"]) {
         let file = text(&keys["file"]).and_then(|path| read_file(Path::new(&path)));
         let variable = text(&keys["environment"]).unwrap_or_default();
@@ -38,7 +39,9 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
             let is_set = |file: &&Value| {
                 let own = &file["services"][service]["environment"];
                 own.get(name).is_some()
-                    || texts(own).iter().any(|one| one.split('=').next() == Some(name))
+                    || texts(own)
+                        .iter()
+                        .any(|assignment| assignment.split('=').next() == Some(name))
             };
             if is_confidential(name) || !written.iter().any(is_set) {
                 finder.add(name, &text(value).unwrap_or_default(), is_confidential(name));
@@ -54,7 +57,8 @@ fn read_variables(
     files: &[PathBuf],
     inherited: &BTreeMap<String, String>,
 ) -> Vec<(String, String)> {
-    let (mut variables, mut known) = (Vec::new(), inherited.clone());
+    let mut variables = Vec::new();
+    let mut known = inherited.clone();
     let texts = files.iter().filter_map(|path| read_file(path));
     for (name, value) in texts.flat_map(|text| parse_variables(&text)) {
         let unescaped = value.replace("$$", "\0");
@@ -67,7 +71,8 @@ fn read_variables(
             let (inner, rest) = braced.unwrap_or(part.split_at(end));
             let (variable, default) = inner.split_once([':', '-']).unwrap_or((inner, ""));
             let default = default.trim_start_matches('-');
-            let inserted = known.get(variable).filter(|_| expanded.len() <= VALUE_LIMIT_BYTES);
+            let inserted =
+                if expanded.len() <= VALUE_LIMIT_BYTES { known.get(variable) } else { None };
             expanded.extend([inserted.map_or(default, String::as_str), rest]);
         }
         let expanded = expanded.replace('\0', "$");
@@ -101,8 +106,8 @@ fn parse_variables(mut text: &str) -> Vec<(String, String)> {
     let mut variables = Vec::new();
     while !text.is_empty() {
         let (line, mut rest) = text.split_once('\n').unwrap_or((text, ""));
-        if let Some((name, value)) =
-            line.split_once(['=', ':']).filter(|_| !line.trim_start().starts_with('#'))
+        if let Some((name, value)) = line.split_once(['=', ':'])
+            && !line.trim_start().starts_with('#')
         {
             let name = name.split_whitespace().last().unwrap_or_default();
             let value = value.trim_start();

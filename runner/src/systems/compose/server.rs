@@ -66,8 +66,10 @@ pub(crate) struct ServiceConfig {
 
 impl ServiceConfig {
     pub(super) fn new(name: &str, service: &Service, resolved: &Value, image: &Value) -> Self {
-        let (keys, defaults) = (&resolved["services"][name], &image["Config"]);
-        let (entrypoint, command) = (words(&keys["entrypoint"]), words(&keys["command"]));
+        let keys = &resolved["services"][name];
+        let defaults = &image["Config"];
+        let entrypoint = words(&keys["entrypoint"]);
+        let command = words(&keys["command"]);
         let has_entrypoint = !keys["entrypoint"].is_null();
         let has_own_program =
             has_entrypoint || command.first().is_some_and(|word| !word.starts_with('-'));
@@ -114,24 +116,28 @@ impl ServiceConfig {
 
     /// Returns the names of the programs that the words start.
     pub(super) fn programs(&self) -> BTreeSet<&str> {
-        let of = |command| {
-            let mut words = <[String]>::iter(command);
-            while let Some(word) = words.next() {
-                let name = word.rsplit('/').next().unwrap_or_default();
-                let is_skipped =
-                    WRAPPERS.contains(&name) || name.contains("entrypoint") || word.contains('=');
-                if USER_WRAPPERS.contains(&name) {
-                    words.next();
-                } else if let Some(letters) = word.strip_prefix('-') {
-                    // Only the options of a wrapper may precede the program.
-                    letters.chars().all(|c| "-celux".contains(c)).then_some(())?;
-                } else if !is_skipped {
-                    return Some(name);
+        self.words.split(|word| word == ";").filter_map(Self::program_of).collect()
+    }
+
+    /// Returns the name of the program that one command runs behind its wrappers.
+    fn program_of(command: &[String]) -> Option<&str> {
+        let mut words = command.iter();
+        while let Some(word) = words.next() {
+            let name = word.rsplit('/').next().unwrap_or_default();
+            let is_skipped =
+                WRAPPERS.contains(&name) || name.contains("entrypoint") || word.contains('=');
+            if USER_WRAPPERS.contains(&name) {
+                words.next();
+            } else if let Some(letters) = word.strip_prefix('-') {
+                // Only the options of a wrapper may precede the program.
+                if !letters.chars().all(|c| "-celux".contains(c)) {
+                    return None;
                 }
+            } else if !is_skipped {
+                return Some(name);
             }
-            None
-        };
-        self.words.split(|word| word == ";").filter_map(of).collect()
+        }
+        None
     }
 
     /// Returns the program with its script and subcommand: the words before the first option, address or number.
@@ -140,29 +146,38 @@ impl ServiceConfig {
             let name = word.rsplit('/').next().unwrap_or_default();
             WRAPPERS.contains(&name) || name.contains("entrypoint") || name.starts_with('-')
         };
-        let words = &self.words[self.words.iter().take_while(is_wrapper).count()..];
+        let wrappers = self.words.iter().take_while(is_wrapper).count();
+        let words = &self.words[wrappers..];
         let is_argument = |word: &String| {
             word.starts_with('-')
                 || word.contains(|c: char| c.is_ascii_digit() || ":=,;".contains(c))
         };
-        let end = words.iter().skip(1).position(is_argument).map_or(words.len(), |at| at + 1);
+        // The first word is the program, even if it looks like an argument.
+        let end = (1..words.len()).find(|at| is_argument(&words[*at])).unwrap_or(words.len());
         &words[..end]
     }
 
     /// Returns a variable that is not empty. `NAME_FILE` may name a secret that holds it, as in many images.
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
-        let from_file = || {
-            let inside = Path::new(self.environment.get(&format!("{name}_FILE"))?);
-            let inline = &self.service.provisions.files;
-            if let Some(file) = inline.iter().find(|file| Path::new(&file.target) == inside) {
-                return Some(String::from_utf8_lossy(&file.content).into_owned());
-            }
-            let (target, source) = self.files.iter().rfind(|(at, _)| inside.starts_with(at))?;
-            let path = source.iter().chain(inside.strip_prefix(target).ok()?).collect::<PathBuf>();
-            records::values::settings_file::read_settings(&path).ok()
-        };
-        let from_file = || Some(from_file()?.trim_end_matches('\n').to_owned());
-        self.environment.get(name).filter(|value| !value.is_empty()).cloned().or_else(from_file)
+        if let Some(value) = self.environment.get(name)
+            && !value.is_empty()
+        {
+            return Some(value.clone());
+        }
+        let path = self.environment.get(&format!("{name}_FILE"))?;
+        let content = self.read_file(Path::new(path))?;
+        Some(content.trim_end_matches('\n').to_owned())
+    }
+
+    /// Reads the provided or mounted file that the container sees at the path `inside`.
+    fn read_file(&self, inside: &Path) -> Option<String> {
+        let inline = &self.service.provisions.files;
+        if let Some(file) = inline.iter().find(|file| Path::new(&file.target) == inside) {
+            return Some(String::from_utf8_lossy(&file.content).into_owned());
+        }
+        let (target, source) = self.files.iter().rfind(|(at, _)| inside.starts_with(at))?;
+        let path = source.iter().chain(inside.strip_prefix(target).ok()?).collect::<PathBuf>();
+        records::values::settings_file::read_settings(&path).ok()
     }
 
     /// Returns the last value of an option, given as `OPTION=VALUE` or `OPTION VALUE`. An option without a value has
@@ -196,7 +211,7 @@ fn words(command: &Value) -> Vec<String> {
 fn tcp_port(entry: &Value) -> Option<u16> {
     let short = text(&entry["target"]).or_else(|| text(entry))?;
     let port = short.rsplit(':').next()?.trim_end_matches("/tcp").parse().ok();
-    port.filter(|_| entry["protocol"] != "udp")
+    if entry["protocol"] == "udp" { None } else { port }
 }
 
 fn files(service: &Service, keys: &Value, resolved: &Value) -> BTreeMap<PathBuf, PathBuf> {
@@ -219,6 +234,10 @@ impl ServiceConfig {
         let resolved = super::resolved::parse(&format!("services: {services}")).unwrap();
         let mut project = super::Project::default();
         super::resolved::read(&resolved, |_| true, &mut project).unwrap();
-        project.services.iter().map(|(name, one)| Self::new(name, one, &resolved, image)).collect()
+        project
+            .services
+            .iter()
+            .map(|(name, service)| Self::new(name, service, &resolved, image))
+            .collect()
     }
 }

@@ -64,7 +64,7 @@ const ENTRY_KEYS: [(&str, &str); 7] = [
 const LOST_BY_REPLICAS: &str = "driver_opts gw_priority interface_name mac_address";
 
 fn is_among(key: &str, keys: &str) -> bool {
-    keys.split_whitespace().any(|one| one == key)
+    keys.split_whitespace().any(|listed| listed == key)
 }
 
 /// Returns the keys of a mapping that ask for something. Extensions do not.
@@ -101,10 +101,12 @@ fn obstacle(key: &str, value: &Value, replicas: u16) -> Option<(String, &'static
         Some(_) => {}
     }
     let foreign = text(value).filter(|mode| mode.starts_with("container:"));
-    if let Some(mode) = foreign.filter(|_| matches!(key, "pid" | "ipc")) {
+    if let Some(mode) = foreign
+        && matches!(key, "pid" | "ipc")
+    {
         return Some((format!("{key}: {mode}"), "that container is no part of the run"));
     }
-    let (_, known) = ENTRY_KEYS.iter().find(|(one, _)| *one == key)?;
+    let (_, known) = ENTRY_KEYS.iter().find(|(name, _)| *name == key)?;
     let all = items(value).chain(entries(value).map(|(_, entry)| entry));
     all.flat_map(stated).find_map(|(inner, _)| {
         let why = match inner.as_str() {
@@ -154,7 +156,7 @@ mod tests {
     fn an_unknown_key_and_an_impossible_value_are_named() {
         let refused = |keys: Value, replicas| {
             let failure = check(&Project::default(), "a", &keys, replicas).err();
-            failure.map(|one| one.message.split('`').nth(3).unwrap().to_owned())
+            failure.map(|failure| failure.message.split('`').nth(3).unwrap().to_owned())
         };
         let named = json!({"networks": {"n": {"interface_name": "db0"}}});
         for (keys, wanted) in [

@@ -39,7 +39,7 @@ pub(super) fn create(
     mut inputs: Inputs,
     mut project: Project,
     services: &[ServiceConfig],
-    client: ClientKind,
+    mut client: ClientKind,
     has_templates: &dyn Fn(&Project) -> bool,
 ) -> Result<Box<dyn System + Send>, Failure> {
     let program = inputs.keys.get("client");
@@ -48,17 +48,21 @@ pub(super) fn create(
     let kinds = Kinds::choose(&project, services, &inputs, client_service)?;
     let mut chosen = kinds.all();
     project.client_service = client_service.map(str::to_owned);
-    let is_own = !own["workload"].is_null() || !own["template"].is_null();
+    let has_own_workload = !own["workload"].is_null() || !own["template"].is_null();
     project.drivers = nodes::drivers(services, &chosen);
-    let has_programs = is_own || client == ClientKind::Unused;
-    let adapted =
-        (program.is_none() && client != ClientKind::Rust).then(|| adapt(&mut chosen, selection));
-    let (adapted, client) = match adapted.transpose() {
-        Ok(adapted) => (adapted, client),
-        Err(_) if has_programs || has_templates(&project) => (None, ClientKind::Unused),
-        Err(failure) => return Err(with_driver_hint(failure, &project)),
-    };
-    let (built_in, adapter) = adapted.unzip();
+    let has_programs = has_own_workload || client == ClientKind::Unused;
+    let mut built_in = None;
+    let mut adapter = None;
+    if program.is_none() && client != ClientKind::Rust {
+        match adapt(&mut chosen, selection) {
+            Ok((name, found)) => {
+                built_in = Some(name);
+                adapter = Some(found);
+            }
+            Err(_) if has_programs || has_templates(&project) => client = ClientKind::Unused,
+            Err(failure) => return Err(with_driver_hint(failure, &project)),
+        }
+    }
     inputs.keys.check(built_in).map_err(|why| inputs.wrong(&why))?;
     number_nodes(&mut project, &chosen);
     project.jobs = nodes::jobs(services, &chosen, project.client_service.as_deref());
@@ -76,25 +80,25 @@ pub(super) fn create(
     let has_ports = inputs.keys.get("ports").is_some() || inputs.keys.has_serving_kind();
     let is_port_unknown = client == ClientKind::Unused && port.is_none() && !has_ports;
     kinds.complete(&mut inputs.keys);
-    let mut described =
-        describe(&mut inputs, &project, port.or(is_port_unknown.then_some(1)), client)?;
+    // A description needs a port, so an unknown port gets a placeholder.
+    let port = if is_port_unknown { Some(1) } else { port };
+    let mut described = describe(&mut inputs, &project, port, client)?;
     described.add_protocol(selection.isolation, client).map_err(|why| inputs.wrong(&why))?;
     let profile = described.profile_mut();
     profile.nodes.is_port_unknown = is_port_unknown;
     if let Some(adapter) = &adapter {
         adopt(profile, adapter);
     }
-    if is_own && inputs.keys.get("client").is_none() || client == ClientKind::Unused {
+    if has_own_workload && inputs.keys.get("client").is_none() || client == ClientKind::Unused {
         profile.clients.default_workload = PROGRAMS;
     }
     if client == ClientKind::Unused {
         profile.clients.workloads.clear();
     }
     limit_faults(profile, &storage, inputs.keys.get("powers").is_some());
-    profile
-        .faults
-        .impossible
-        .extend(why_not_replaceable(&project, &storage).map(|why| ("upgrade", why)));
+    if let Some(why) = why_not_replaceable(&project, &storage) {
+        profile.faults.impossible.push(("upgrade", why));
+    }
     // A shell that is the first process of a container ignores SIGTERM.
     profile.nodes.is_killed_at_the_end = true;
     profile.nodes.containers = Some(Arc::clone(&project));
@@ -119,7 +123,7 @@ pub(super) fn adapt(
     let names = Vec::from_iter(chosen.iter().map(|node| node.name.as_str())).join(", ");
     let found = chosen.first().and_then(nodes::recognize);
     let Some((name, recognizer)) =
-        found.filter(|(_, one)| chosen.iter().all(|node| one.knows(node)))
+        found.filter(|(_, recognizer)| chosen.iter().all(|node| recognizer.knows(node)))
     else {
         return Err(Failure::usage(format!("the harness has no client for the nodes {names}"))
             .hint(OWN_CLIENT)
@@ -149,7 +153,7 @@ fn number_nodes(project: &mut Project, chosen: &[ServiceConfig]) {
 /// Returns the one port that all nodes publish or expose.
 pub(super) fn only_port(chosen: &[ServiceConfig]) -> Option<u16> {
     let ports: BTreeSet<u16> = chosen.iter().flat_map(|node| node.ports.clone()).collect();
-    ports.first().copied().filter(|_| ports.len() == 1)
+    if ports.len() == 1 { ports.first().copied() } else { None }
 }
 
 /// Returns a name as that of a system or of a kind of node.
@@ -217,7 +221,7 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
     // The other abilities need nodes that the built-in system starts itself.
     let abilities =
         [Capability::Cut, Capability::Kill, Capability::Pause, Capability::Disk, Capability::Clock];
-    profile.faults.capabilities.retain(|one| abilities.contains(one));
+    profile.faults.capabilities.retain(|capability| abilities.contains(capability));
     profile.faults.try_backup = None;
     profile.faults.not_survived.extend(excluded);
     // The entry points of images do not sync what they create.
@@ -232,9 +236,9 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
 }
 
 /// Leaves out the faults that containers do not allow. The key `powers` overrides the guess about data in memory.
-fn limit_faults(profile: &mut Profile, storage: &Storage<'_>, has_powers: bool) {
+fn limit_faults(profile: &mut Profile, storage: &Storage<'_>, lists_capabilities: bool) {
     let faults = &mut profile.faults;
-    if storage.is_in_memory() && !has_powers {
+    if storage.is_in_memory() && !lists_capabilities {
         let why = "a node keeps its data on tmpfs, and rightly loses it when it is killed";
         faults.rule_out(Capability::Kill, why);
         faults.rule_out(Capability::Disk, why);
@@ -256,7 +260,8 @@ fn why_not_replaceable(project: &Project, storage: &Storage<'_>) -> Option<&'sta
     } else if project.nodes.values().any(|node| node.replica > 1) {
         Some("Compose replaces all replicas of a service together")
     } else {
-        let mut shared = project.services.values().filter_map(|one| one.shares_network_of.as_ref());
+        let mut shared =
+            project.services.values().filter_map(|service| service.shares_network_of.as_ref());
         shared.any(is_node).then_some("another service uses the network of a node's container")
     }
 }
@@ -295,7 +300,8 @@ impl System for ComposeSystem {
     }
 
     fn check_prerequisites(&self) -> Result<Installation, Failure> {
-        let stated = self.described.check_prerequisites()?.version.filter(|one| one != "unknown");
+        let stated =
+            self.described.check_prerequisites()?.version.filter(|version| version != "unknown");
         let version = Some(stated.unwrap_or_else(|| self.version.clone()));
         Ok(Installation { version, warning: self.warning.clone() })
     }

@@ -71,7 +71,7 @@ impl Machine {
         let arguments = words.split_whitespace().map(str::to_owned).collect();
         let selection =
             Selection { arguments, ..Selection::named(self.path(file).to_str().unwrap()) };
-        create_with(&programs, &selection, client).map(|one| &*Box::leak(one) as _)
+        create_with(&programs, &selection, client).map(|system| &*Box::leak(system) as _)
     }
 
     fn system(&self, words: &str) -> &'static dyn System {
@@ -144,7 +144,7 @@ fn a_protocol_brings_its_client_and_its_probe() {
 fn both_versions_of_compose_give_the_same_project() {
     let old = Machine::new(FILE).with("config", RECORDED[0]).with("legacy", "1.29.2");
     let [old, new] =
-        [old, Machine::new(FILE).with("config", RECORDED[1])].map(|one| one.system(""));
+        [old, Machine::new(FILE).with("config", RECORDED[1])].map(|machine| machine.system(""));
     for (system, built) in [(old, "shop_tools"), (new, "shop-tools")] {
         let project = project(system);
         assert_eq!((system.name(), port(system)), ("shop", 7001));
@@ -172,7 +172,8 @@ fn both_versions_of_compose_give_the_same_project() {
     }
     let last = &project(old).services["store10"];
     assert_eq!(last.networks["back"].address, "10.5.0.3".parse().ok());
-    let mounts = last.mounts.iter().map(|one| format!("{:?} {}", one.source, one.is_read_only));
+    let mounts =
+        last.mounts.iter().map(|mount| format!("{:?} {}", mount.source, mount.is_read_only));
     let wanted =
         r#"Volume("data10") false, Bind("/shop/store.conf") true, Anonymous false, Tmpfs false"#;
     assert_eq!(Vec::from_iter(mounts).join(", "), wanted);
@@ -309,10 +310,12 @@ fn a_cluster_with_its_store_and_its_proxy_is_three_kinds() {
     };
     let kinds = |keys: &str, words: &str| {
         let system = machine(keys).system(words);
-        let describe = |one: &KindProfile| {
-            let services = one.kind.nodes.iter().map(|node| &*project(system).nodes[node].service);
-            let (services, port) = (Vec::from_iter(services).join(" "), one.ports.client);
-            format!("{}: {services} {port:?} {}", one.kind.name, one.kind.budget.down)
+        let describe = |profile: &KindProfile| {
+            let services =
+                profile.kind.nodes.iter().map(|node| &*project(system).nodes[node].service);
+            let services = Vec::from_iter(services).join(" ");
+            let port = profile.ports.client;
+            format!("{}: {services} {port:?} {}", profile.kind.name, profile.kind.budget.down)
         };
         Vec::from_iter(system.profile().nodes.kinds.iter().map(describe)).join("; ")
     };
@@ -383,7 +386,10 @@ fn where_the_data_lies_decides_about_faults_and_consent() {
         ("volumes: ['ram:/data']", [false, false]),
     ] {
         let has = &machine(mount).system("").profile().faults.capabilities;
-        assert_eq!([Capability::Kill, Capability::Disk].map(|one| has.contains(&one)), abilities);
+        assert_eq!(
+            [Capability::Kill, Capability::Disk].map(|capability| has.contains(&capability)),
+            abilities
+        );
     }
     assert_has(&machine("volumes_from: ['container:mine:rw']").refusal(""), "`container:mine:rw`");
     let configured = machine("volumes: ['/dev/null:/a.conf']").system("");
@@ -409,7 +415,7 @@ fn no_service_can_change_anything_of_the_user_unless_asked() {
     };
     let mounts = machine("", "volumes: ['/:/d', '/etc/passwd:/f', '/usr:/usr:ro']");
     let [guarded, asked] = ["nodes=a", "nodes=a keep_data=true"].map(|words| mounts.system(words));
-    let protected = project(guarded).services["c"].protected.iter().map(|one| one.entry());
+    let protected = project(guarded).services["c"].protected.iter().map(|mount| mount.entry());
     assert_eq!(Vec::from_iter(protected), ["/:/d:ro", "/etc/passwd:/f:ro"]);
     assert_eq!(project(asked).services["c"].protected, []);
     let spelled = machine("", "volumes: ['/usr:/u/:z']").with("legacy", "1.29.2");

@@ -52,7 +52,8 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, event: Event<'a>, span: Span) -> Result<Value, String> {
-        let (before, line) = (self.count, span.start.line());
+        let before = self.count;
+        let line = span.start.line();
         self.count += 1;
         if self.path.len() > MAX_DEPTH || self.count > MAX_VALUES {
             return Err(format!("line {line}: too many values, or too deeply nested"));
@@ -101,7 +102,8 @@ impl<'a> Reader<'a> {
                 (event @ (Event::Scalar(..) | Event::Alias(_)), at) => (self.value(event, at)?, at),
                 (_, at) => return Err(format!("line {}: expected a key", at.start.line())),
             };
-            let (key, next) = (text(&key).unwrap_or_default(), self.next()?);
+            let key = text(&key).unwrap_or_default();
+            let next = self.next()?;
             let value = self.member(key.clone(), at, next)?;
             if key != "<<" {
                 members.insert(key, value);

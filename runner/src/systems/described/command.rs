@@ -101,7 +101,7 @@ impl Command {
     /// Returns whether the command uses a value, as a placeholder or from its environment.
     pub(super) fn uses(&self, name: &str) -> bool {
         match self {
-            Self::Words(_) => self.placeholders().any(|one| one == name),
+            Self::Words(_) => self.placeholders().any(|placeholder| placeholder == name),
             Self::Line(line) => template::has_word(line, &variable_of(name)),
             Self::InService(_, command) => command.uses(name),
         }
@@ -188,7 +188,8 @@ mod tests {
     #[test]
     fn words_are_filled_and_lines_are_not() {
         let values = Values::of_file(Path::new("/here"), None, &[]).with_node(&spec(2));
-        let (more, none) = (["-v".to_owned()], BTreeMap::new());
+        let more = ["-v".to_owned()];
+        let none = BTreeMap::new();
         let command = words(&["{here}/go", "--me={node}/{number}", "{args}", "{each_peer:{node}}"]);
         let made = command.unwrap().to_node_command(&values, &more, &none);
         assert_eq!(made.program, Path::new("/here/go"));

@@ -97,7 +97,10 @@ impl Lifecycle {
         project: Option<Arc<Project>>,
     ) -> Self {
         let users = description.kinds.iter().filter_map(|kind| kind.user.clone());
-        let accounts = users.filter(|_| is_root()).filter_map(|user| {
+        let accounts = users.filter_map(|user| {
+            if !is_root() {
+                return None;
+            }
             Account::find(&user).filter(|account| account.uid != 0).map(|account| (user, account))
         });
         let accounts = accounts.collect();
@@ -191,7 +194,9 @@ impl Lifecycle {
         let mut needed = vec![folder.clone(), data.to_owned(), self.description.here.clone()];
         let bin = self.variant.bin.as_deref().filter(|bin| bin.is_absolute());
         needed.extend(bin.and_then(Path::parent).map(Path::to_owned));
-        needed.extend(self.shares_folder().then(|| shared_folder(data)));
+        if self.shares_folder() {
+            needed.push(shared_folder(data));
+        }
         self.has_folders.then(|| Workplace { folder, account: self.account(node).cloned(), needed })
     }
 
@@ -227,7 +232,8 @@ impl Lifecycle {
 
     /// Returns the command of a node's first start.
     pub(super) fn start(&self, spec: &NodeSpec) -> NodeCommand {
-        let (command, values) = (self.start_command(spec), self.node_values(spec));
+        let command = self.start_command(spec);
+        let values = self.node_values(spec);
         let first = self.keys_of(spec).into_iter().flat_map(|keys| &keys.first_args);
         let mut more: Vec<String> = first.flat_map(|word| values.fill_word(word)).collect();
         more.extend_from_slice(self.unplaced_args(spec, command));
@@ -306,7 +312,11 @@ impl Lifecycle {
 
     /// Returns the classes of the file that delete the data of nodes.
     pub(super) fn deleting_classes(&self) -> impl Iterator<Item = &'static OwnClass> {
-        self.description.own_faults.iter().map(|fault| fault.class).filter(|one| one.deletes_data())
+        self.description
+            .own_faults
+            .iter()
+            .map(|fault| fault.class)
+            .filter(|class| class.deletes_data())
     }
 
     /// Returns the name of a class that deletes the data folder of nodes that never use it, if the file has one.
@@ -321,7 +331,7 @@ impl Lifecycle {
     /// Returns whether the nodes of a kind get a value in a command, a configuration file or their environment.
     pub(crate) fn kind_uses(&self, kind: &str, name: &str) -> bool {
         let kinds = &self.description.kinds;
-        kinds.iter().filter(|one| one.name == kind).any(|kind| {
+        kinds.iter().filter(|candidate| candidate.name == kind).any(|kind| {
             let environment = kind.environment.values().chain(kinds[0].environment.values());
             let mut texts = kind.files.iter().map(|file| &file.text).chain(environment);
             texts.any(|text| template::names(text).contains(&name))
@@ -343,7 +353,7 @@ impl Lifecycle {
     /// ends what `inject` has left.
     pub(crate) fn limit_of(&self, call: &CommandCall) -> Option<Duration> {
         let is_needed = call.step == faults::CommandStep::Heal || self.find_command(call).is_some();
-        self.find_fault(call).filter(|_| is_needed).map(|fault| fault.limit)
+        if is_needed { self.find_fault(call).map(|fault| fault.limit) } else { None }
     }
 
     /// Returns a command of a fault, which runs beside its node. `peer` is the address of another node.
@@ -397,7 +407,8 @@ impl Lifecycle {
 
     fn check_user_of(&self, kind: &KindKeys) -> Result<Option<String>, Failure> {
         let Some(user) = &kind.user else { return Ok(None) };
-        let (system, here) = (&self.description.name, &self.description.here);
+        let system = &self.description.name;
+        let here = &self.description.here;
         let found = Account::find(user);
         if found.as_ref().is_some_and(|account| account.uid == nix::unistd::geteuid().as_raw()) {
             return Ok(None);
@@ -441,7 +452,7 @@ impl Lifecycle {
         let kind = values.node().map(|node| self.description.kind_of(node));
         environment.extend(kind.into_iter().flat_map(|kind| kind.environment.clone()));
         if let Some((project, service)) = self.project.as_ref().zip(command.service()) {
-            let own = values.node().filter(|_| service == OWN_CONTAINER);
+            let own = if service == OWN_CONTAINER { values.node() } else { None };
             let own = own.and_then(|node| project.nodes.get(&node)).cloned();
             let container = own.unwrap_or(Container { service: service.to_owned(), replica: 1 });
             // The engine refuses an empty ID, whereas a name could be that of the user's own container.
@@ -523,66 +534,4 @@ fn anchored(program: PathBuf) -> PathBuf {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::values::tests::spec;
-    use super::super::{ClientKind, file};
-    use super::*;
-
-    pub(super) fn lifecycle(more: &str, words: &[&str]) -> Lifecycle {
-        let text = format!("name = 'a'\nabout = 'b'\nclient = 'c'\nports.client = 1\n{more}");
-        let description = file::parse(&text, Path::new("/here"), ClientKind::Program).unwrap();
-        let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        let variant = Variant::parse(&words, None, &description.lifecycle.variables).unwrap();
-        Lifecycle::new(description, variant, None)
-    }
-
-    #[test]
-    fn only_the_first_start_of_one_node_gets_its_first_args() {
-        let text = "start = ['go', '{node}']\nnode.n1.first_args = ['--new']";
-        let plain = lifecycle(text, &["-v"]);
-        assert_eq!(plain.start(&spec(1)).args, ["n1", "--new", "-v"]);
-        assert_eq!(plain.start(&spec(2)).args, ["n2", "-v"]);
-        assert_eq!(plain.restart(&spec(1)).args, ["n1", "-v"]);
-        let more = "restart = ['go', '{args}', 'again']\nnode.n2.restart = ['go', 'own']";
-        let again = lifecycle(&format!("{text}\n{more}"), &["-v"]);
-        assert_eq!(again.restart(&spec(1)).args, ["-v", "again"]);
-        assert_eq!(again.restart(&spec(2)).args, ["own", "-v"]);
-    }
-
-    #[test]
-    fn the_command_line_overrides_a_node_and_a_node_overrides_the_default() {
-        let text = "start = ['go']\nfiles.c = '{a} {b} {c} {args}'\nvariables = { a = 1, b = true, c = 'x' }\n\
-            node.n2.variables = { a = 2, b = false }";
-        let chosen = lifecycle(text, &["a=3", "-v"]);
-        assert_eq!(chosen.files(&spec(1))[0].text, "3 true x -v");
-        assert_eq!(chosen.files(&spec(2))[0].text, "3 false x -v");
-        assert!(chosen.start(&spec(1)).args.is_empty(), "the file has taken the arguments");
-        assert!(
-            chosen.file_values().environment().any(|one| one == ("HARNESS_A".into(), "3".into()))
-        );
-    }
-
-    #[test]
-    fn a_file_without_these_keys_keeps_the_working_directory() {
-        for (more, has_folder) in [
-            ("", false),
-            ("start_limit = '5m'", false),
-            ("ready = 1", true),
-            ("setup = 'x'", true),
-            ("environment.HOME = '{folder}'", true),
-        ] {
-            let lifecycle = lifecycle(&format!("start = ['./go']\n{more}"), &[]);
-            assert_eq!(lifecycle.has_folders(), has_folder, "{more}");
-            assert_eq!(lifecycle.start(&spec(1)).program.is_absolute(), has_folder, "{more}");
-        }
-    }
-
-    #[test]
-    fn names_are_found_in_words_and_in_lines() {
-        let text = "start = 'go wal $A_TOKEN'\nready = ['grep', 'up', 'logs/{node}.log']\n\
-            probe = 'tail <$HARNESS_FOLDER/roles'";
-        let file = lifecycle(text, &[]);
-        assert_eq!(file.polled_names(&spec(2)), ["tail", "roles", "grep", "up", "n2.log"]);
-        assert!(file.mentions("A_TOKEN"));
-    }
-}
+mod tests;

@@ -113,7 +113,8 @@ pub(super) fn create_for(
         return Err(unusable(name, why));
     }
     let words = description.claims.take_overrides(&selection.arguments).map_err(Failure::usage)?;
-    let (words, bin) = (&words, selection.program.clone());
+    let words = &words;
+    let bin = selection.program.clone();
     let variant = Variant::parse(words, bin, &description.lifecycle.variables)?;
     let mut system = DescribedSystem::new(name, description, variant, None);
     system.add_protocol(selection.isolation, client).map_err(|why| unusable(name, &why))?;
@@ -229,7 +230,8 @@ impl DescribedSystem {
         isolation: Option<Isolation>,
         client: ClientKind,
     ) -> Result<(), String> {
-        let (file, typed) = (&self.description, self.lifecycle.typed_variables());
+        let file = &self.description;
+        let typed = self.lifecycle.typed_variables();
         let Some(table) = &file.protocol else { return Ok(()) };
         let create = standard::find(table)?;
         let mut settings = ProtocolSettings {
@@ -248,7 +250,8 @@ impl DescribedSystem {
             self.profile.clients = standard::clients(&*protocol, table, file)?;
         }
         self.profile.secrets = settings.secrets();
-        let (main, nodes) = (file.main(), &mut self.profile.nodes);
+        let main = file.main();
+        let nodes = &mut self.profile.nodes;
         nodes.is_main_probe_built_in =
             protocol.has_roles() && main.probe.is_none() && main.ports.client.is_some();
         nodes.may_have_replicas = nodes.is_main_probe_built_in;
@@ -282,7 +285,9 @@ impl DescribedSystem {
     ) -> Result<(), Failure> {
         let values = self.lifecycle.file_values();
         let mut programs = commands.filter_map(|command| command.program(&values));
-        let Some(program) = programs.find(|one| !one.contains('{') && !is_executable(one)) else {
+        let Some(program) =
+            programs.find(|program| !program.contains('{') && !is_executable(program))
+        else {
             return Ok(());
         };
         let system = &self.description.name;
@@ -345,7 +350,9 @@ impl System for DescribedSystem {
     fn probe(&self, spec: Option<&NodeSpec>, probe_address: SocketAddr) -> Box<dyn Probe> {
         let is_built_in =
             spec.is_some_and(|spec| !self.profile.nodes.is_probed_by_program(spec.node));
-        if let Some(protocol) = self.protocol.as_ref().filter(|_| is_built_in) {
+        if let Some(protocol) = self.protocol.as_ref()
+            && is_built_in
+        {
             return protocol.probe(probe_address);
         }
         let command = spec.and_then(|spec| self.description.kind_of(spec.node).probe.as_ref());
@@ -360,9 +367,12 @@ impl System for DescribedSystem {
     fn stop(&self, spec: &NodeSpec, probe_address: SocketAddr, pid: i32, limit: Duration) {
         if let Some(command) = &self.description.kind_of(spec.node).stop {
             // The port of a built-in probe is not in the node's network, where the command runs.
-            let own =
-                spec.addresses.filter(|_| !self.profile.nodes.is_probed_by_program(spec.node));
-            let address = own.map_or(probe_address, |fixed| fixed.own.client);
+            let address = match spec.addresses {
+                Some(fixed) if !self.profile.nodes.is_probed_by_program(spec.node) => {
+                    fixed.own.client
+                }
+                _ => probe_address,
+            };
             let values = self.lifecycle.node_values(spec).with_probe_address(address).with_pid(pid);
             // Errors are ignored, because a node that is still running receives SIGTERM next.
             let _ = process::run(&self.lifecycle.beside(spec, command, &values), limit);
@@ -431,7 +441,7 @@ fn profile(file: &Description) -> Profile {
             ..ClientProfile::default()
         },
         faults: FaultProfile {
-            capabilities: file.powers.clone(),
+            capabilities: file.capabilities.clone(),
             not_survived: file.does_not_survive.iter().map(listed).collect(),
             disk_promises: file.file_system,
             recovery: match file.claims_recovery {
@@ -449,7 +459,10 @@ fn profile(file: &Description) -> Profile {
 
 /// Returns `kv` if it is among the workloads, or else the first one.
 fn default_workload(workloads: &[&'static str]) -> &'static str {
-    workloads.first().filter(|_| !workloads.contains(&"kv")).unwrap_or(&"kv")
+    match workloads.first() {
+        Some(&first) if !workloads.contains(&"kv") => first,
+        _ => "kv",
+    }
 }
 
 /// Returns whether the program exists and is executable. A name without a folder is looked up on

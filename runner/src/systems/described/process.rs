@@ -63,7 +63,8 @@ pub fn command_bound_to_thread(program: PathBuf) -> Command {
 }
 
 fn command_reporting_to(program: &Program, success: Option<RawFd>) -> Command {
-    let (command, host) = (&program.command, program.host.clone());
+    let command = &program.command;
+    let host = program.host.clone();
     let mut process = Command::new(&command.program);
     process
         .args(&command.args)
@@ -160,13 +161,15 @@ pub(super) fn run_lasting(
 ) -> std::io::Result<Option<(CommandOutput, Background)>> {
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
-    let ((wanted, is_wanted), (report, reported)) = (mpsc::channel::<()>(), mpsc::sync_channel(2));
+    let (wanted, is_wanted) = mpsc::channel::<()>();
+    let (report, reported) = mpsc::sync_channel(2);
     let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
         let has_succeeded = Cell::new(false);
         let output = capture(&program, Some(theirs.as_raw_fd()), &|output| {
             // The output is complete one read after the success.
             if has_succeeded.replace((&ours).read_exact(&mut [0]).is_ok()) {
-                let (stdout, stderr) = (output.stdout.clone(), output.stderr.clone());
+                let stdout = output.stdout.clone();
+                let stderr = output.stderr.clone();
                 let ending = Ending::Exited(ExitStatus::default());
                 let _ = report.send(CommandOutput { ending, stdout, stderr });
             }
@@ -381,7 +384,8 @@ mod tests {
 
     #[test]
     fn lines_are_logged_before_the_command_ends() {
-        let (log, start) = (RefCell::new(Vec::new()), Instant::now());
+        let log = RefCell::new(Vec::new());
+        let start = Instant::now();
         let append =
             |bytes: &[u8]| log.borrow_mut().push(String::from_utf8_lossy(bytes).into_owned());
         let is_over = || !log.borrow().is_empty() || start.elapsed() > PATIENCE;

@@ -61,7 +61,8 @@ pub(super) fn init(
     let mut init =
         json!({ "type": "init", "node": node, "nodes": nodes, "attempt_ms": attempt_ms });
     // Key-value workloads omit these fields, because older clients may reject them.
-    if let Some(workload) = workloads::by_name(workload).filter(|one| !one.is_key_value()) {
+    if let Some(workload) = workloads::by_name(workload).filter(|workload| !workload.is_key_value())
+    {
         init["workload"] = json!(workload.name());
         init["initial"] = workload.initial();
     }
@@ -191,9 +192,12 @@ impl ErrorCodes {
         if wrong_answer(error).is_some() {
             return "other";
         }
-        let is_short = error.len() <= ERROR_CODE_LIMIT_BYTES;
-        let exact = is_short.then(|| intern(&mut self.exact, error)).flatten();
-        exact.or_else(|| intern(&mut self.shortened, &shortened(error))).unwrap_or("other")
+        if error.len() <= ERROR_CODE_LIMIT_BYTES
+            && let Some(code) = intern(&mut self.exact, error)
+        {
+            return code;
+        }
+        intern(&mut self.shortened, &shortened(error)).unwrap_or("other")
     }
 }
 

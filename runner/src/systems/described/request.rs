@@ -6,8 +6,9 @@ use workloads::{Invocation, KvAnswer, KvOperation, MISMATCH};
 /// Returns whether the `ok` of a function needs no value.
 fn has_no_result(f: &str) -> bool {
     let mut workloads = workloads::all().iter();
-    workloads
-        .any(|one| one.functions().contains(&f) && one.properties().without_result.contains(&f))
+    workloads.any(|workload| {
+        workload.functions().contains(&f) && workload.properties().without_result.contains(&f)
+    })
 }
 
 /// An operation in the client protocol.

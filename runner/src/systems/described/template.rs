@@ -127,7 +127,7 @@ impl Names<'_> {
                 Err("a list of nodes cannot hold another one".to_owned())
             }
             Piece::List(NodeList { kind: Some(kind), .. })
-                if !self.kinds.iter().any(|one| one == kind) =>
+                if !self.kinds.iter().any(|known| known == kind) =>
             {
                 Err(format!("there is no kind `{kind}`; there are {}", self.kinds.join(", ")))
             }
@@ -154,7 +154,7 @@ impl Names<'_> {
     }
 
     fn has(self, name: &str) -> bool {
-        self.known().any(|one| one == name)
+        self.known().any(|known| known == name)
             || self.scope >= Scope::Cluster && addressed_node(name).is_some()
     }
 
@@ -174,7 +174,7 @@ impl Names<'_> {
 
 /// Returns whether the harness gives this name a value in some command.
 pub(super) fn is_built_in(name: &str) -> bool {
-    PLACEHOLDERS.iter().any(|(one, _)| *one == name)
+    PLACEHOLDERS.iter().any(|(placeholder, _)| *placeholder == name)
         || is_certificate(name)
         || addressed_node(name).is_some()
 }
@@ -207,15 +207,22 @@ pub(super) fn names(text: &str) -> Vec<&str> {
 
 /// Splits a text into placeholders and what lies between them.
 pub(super) fn pieces(text: &str) -> Vec<Piece<'_>> {
-    let (mut pieces, mut from) = (Vec::new(), 0);
+    let mut pieces = Vec::new();
+    let mut from = 0;
     for (at, _) in text.match_indices('{') {
-        if let Some((piece, length)) = (at >= from).then(|| placeholder(&text[at..])).flatten() {
-            pieces.extend((at > from).then(|| Piece::Text(&text[from..at])));
+        if at >= from
+            && let Some((piece, length)) = placeholder(&text[at..])
+        {
+            if at > from {
+                pieces.push(Piece::Text(&text[from..at]));
+            }
             pieces.push(piece);
             from = at + length;
         }
     }
-    pieces.extend((from < text.len()).then(|| Piece::Text(&text[from..])));
+    if from < text.len() {
+        pieces.push(Piece::Text(&text[from..]));
+    }
     pieces
 }
 
@@ -242,7 +249,7 @@ fn list_at(text: &str) -> Option<(Piece<'_>, usize)> {
     let (form, kind) = head.split_once('.').map_or((head, None), |(form, kind)| (form, Some(kind)));
     let (separator, rest) = match (form, rest.strip_prefix('(')) {
         ("all" | "peers", Some(rest)) => {
-            rest.split_once("):").map(|(one, rest)| (Some(one), rest))?
+            rest.split_once("):").map(|(kind, rest)| (Some(kind), rest))?
         }
         ("all" | "peers", None) => (Some(","), rest.strip_prefix(':')?),
         ("each" | "each_peer", _) => (None, rest.strip_prefix(':')?),

@@ -109,7 +109,8 @@ impl Values {
     /// Returns the address for a node that is not in the cluster. Nothing listens there.
     fn unused_address(&self, node: NodeId) -> Option<IpAddr> {
         let IpAddr::V4(any) = self.addresses.values().next()? else { return None };
-        let ([a, b, beside, _], [c, d]) = (any.octets(), node.0.to_be_bytes());
+        let [a, b, beside, _] = any.octets();
+        let [c, d] = node.0.to_be_bytes();
         Some(Ipv4Addr::new(a, b, if c == 0 { beside } else { c }, d).into())
     }
 
@@ -155,7 +156,7 @@ impl Values {
     }
 
     fn items(&self, list: NodeList<'_>) -> Vec<String> {
-        let left_out = self.own.filter(|_| list.is_of_peers).map(|(own, _)| own);
+        let left_out = if list.is_of_peers { self.own.map(|(own, _)| own) } else { None };
         let listed = self.of_kind(list.kind).filter(|(node, _)| Some(**node) != left_out);
         listed
             .map(|(node, known)| self.clone().with_listed(*node, *known).fill(list.item))

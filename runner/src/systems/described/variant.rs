@@ -29,7 +29,8 @@ impl Variant {
         declared: &BTreeMap<String, String>,
     ) -> Result<Self, Failure> {
         let mut variant = Self { bin, ..Self::default() };
-        let (mut words, mut follows_option) = (words.iter(), false);
+        let mut words = words.iter();
+        let mut follows_option = false;
         for word in words.by_ref().take_while(|word| *word != "--") {
             match word.split_once('=').filter(|(name, _)| is_variable_name(name)) {
                 Some((name, value)) if declared.contains_key(name) => {

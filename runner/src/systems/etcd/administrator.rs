@@ -167,7 +167,7 @@ impl Administrator for EtcdAdministrator {
         Box::pin(within(limit, async move {
             let mut stub = Stub::new(api::channel(address, limit));
             let listed =
-                list(&mut stub).await?.into_iter().find(|one| self.member(one) == Some(to));
+                list(&mut stub).await?.into_iter().find(|member| self.member(member) == Some(to));
             let id =
                 listed.ok_or_else(|| Status::not_found("the leader does not list the member"))?.id;
             stub.call(PathAndQuery::from_static(MOVE_LEADER), MemberRequest { id }).await
@@ -185,7 +185,8 @@ mod tests {
 
     #[test]
     fn a_member_is_known_by_its_address_and_its_name() {
-        let (administrator, node) = (EtcdAdministrator::default(), NodeId(2));
+        let administrator = EtcdAdministrator::default();
+        let node = NodeId(2);
         administrator.added.lock().insert(node, 7);
         let life = |name: String| {
             let peer_urls = vec!["http://10.77.0.2:2380".to_owned()];

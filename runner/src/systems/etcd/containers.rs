@@ -27,7 +27,8 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
         return Err("the members listen for clients on different ports".to_owned());
     };
     check_one_cluster(nodes)?;
-    let (mut hosts, mut number) = (BTreeMap::new(), 1);
+    let mut hosts = BTreeMap::new();
+    let mut number = 1;
     for node in nodes.iter() {
         // Replicas share their names.
         if node.service.replicas == 1 {
@@ -69,19 +70,20 @@ fn client_port(node: &ServiceConfig) -> Result<u16, String> {
 
 /// Separate clusters hold different data, so a history of them all would look wrong.
 fn check_one_cluster(nodes: &[ServiceConfig]) -> Result<(), String> {
-    let list = |node| setting(node, "initial-cluster");
-    let members =
-        |node| list(node).map(|all| BTreeSet::from_iter(all.split(',').map(str::to_owned)));
-    let lists: Vec<_> = nodes.iter().filter_map(members).collect();
+    let mut lists: Vec<BTreeSet<String>> = Vec::new();
+    for node in nodes {
+        if let Some(members) = setting(node, "initial-cluster") {
+            lists.push(members.split(',').map(str::to_owned).collect());
+        }
+    }
     let is_alone = |node: &ServiceConfig| {
         node.words.len() > 1
             && node.words.iter().all(|word| !word.ends_with(".sh"))
             && CLUSTER_SETTINGS.iter().all(|name| setting(node, name).is_none())
     };
     let are_apart = lists.iter().any(|list| list.is_disjoint(&lists[0]));
-    if (nodes.len() > 1 || nodes[0].service.replicas > 1)
-        && (are_apart || nodes.iter().any(is_alone))
-    {
+    let are_several = nodes.len() > 1 || nodes[0].service.replicas > 1;
+    if are_several && (are_apart || nodes.iter().any(is_alone)) {
         let why = "the members do not form one cluster; name those of one with `-- nodes=a,b,c`";
         return Err(why.to_owned());
     }

@@ -275,14 +275,16 @@ fn check_timing(timing: Timing) -> Result<(), Failure> {
         }
     }
     if timing.election < timing.heartbeat * MIN_HEARTBEATS {
-        let (election, heartbeat) = (text(timing.election), text(timing.heartbeat));
+        let election = text(timing.election);
+        let heartbeat = text(timing.heartbeat);
         return Err(Failure::usage(format!(
                 "`--election {election}` with heartbeats of {heartbeat}: etcd asks for at least {MIN_HEARTBEATS} heartbeats in an election timeout"
             ))
             .hint(format!("give `--election` at least {}", text(timing.heartbeat * MIN_HEARTBEATS))));
     }
     if timing.election > LONGEST_ELECTION {
-        let (election, most) = (text(timing.election), text(LONGEST_ELECTION));
+        let election = text(timing.election);
+        let most = text(LONGEST_ELECTION);
         return Err(Failure::usage(format!("`--election {election}`: etcd takes at most {most}")));
     }
     Ok(())

@@ -53,12 +53,16 @@ impl Members {
 
 /// Maps each member ID to its node, by the member's peer address.
 fn nodes(list: &MemberListResponse, hosts: Option<&Hosts>) -> BTreeMap<u64, NodeId> {
-    let node = |url: &String| {
-        let host = url.split_once("://")?.1.split(':').next()?;
+    let node_of_url = |url: &String| {
+        let (_scheme, authority) = url.split_once("://")?;
+        let host = authority.split(':').next()?;
         hosts.and_then(|hosts| hosts.get(host).copied()).or_else(|| node_at(url))
     };
-    let of = |member: &api::Member| Some((member.id, member.peer_urls.iter().find_map(node)?));
-    list.members.iter().filter_map(of).collect()
+    let identify = |member: &api::Member| {
+        let node = member.peer_urls.iter().find_map(node_of_url)?;
+        Some((member.id, node))
+    };
+    list.members.iter().filter_map(identify).collect()
 }
 
 /// Returns the node with this peer URL. Accepts both the address in the node's namespace and the
@@ -167,7 +171,8 @@ impl Probe for EtcdProbe {
             for _ in 0..REVISION_LOOKS {
                 tokio::time::sleep(REVISION_PAUSE).await;
                 let header = within(limit, stub.status(StatusRequest {})).await?.header;
-                let revision = header.map_or(0, |one| one.revision) / REVISION_STEP * REVISION_STEP;
+                let revision =
+                    header.map_or(0, |header| header.revision) / REVISION_STEP * REVISION_STEP;
                 if revision > self.compared {
                     self.compared = revision;
                     return within(limit, replica::at(&mut stub, revision, replica::KEYS))

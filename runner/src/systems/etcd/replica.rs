@@ -82,14 +82,14 @@ fn digest(index: u64, keys: &[StoredKey], limit: usize) -> ReplicaState {
     let of_workload = keys.partition_point(|stored| stored.key.as_slice() < ballast::PREFIX);
     let (first, further) = keys.split_at(of_workload.min(KEYS));
     let mut digests = BTreeMap::from([("data".to_owned(), hash(first))]);
-    digests.extend((limit == MOST_KEYS).then(|| ("further data".to_owned(), hash(further))));
+    if limit == MOST_KEYS {
+        digests.insert("further data".to_owned(), hash(further));
+    }
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let pairs = keys[..of_workload].iter().map(|stored| (text(&stored.key), text(&stored.value)));
-    ReplicaState {
-        index,
-        digests,
-        content: (of_workload < limit.min(SHOWN_KEYS)).then(|| pairs.collect()),
-    }
+    let shows_content = of_workload < limit.min(SHOWN_KEYS);
+    let content = if shows_content { Some(pairs.collect()) } else { None };
+    ReplicaState { index, digests, content }
 }
 
 #[cfg(test)]

@@ -23,10 +23,12 @@ pub(super) fn describe(line: &[u8]) -> Content {
     let kind = body.get("type").and_then(Value::as_str).unwrap_or("message");
     let has = |parts: &[&str]| parts.iter().any(|part| kind.to_lowercase().contains(part));
     let is_empty_append = body.get("entries").and_then(Value::as_array).is_some_and(Vec::is_empty);
-    let weight = match (has(&ROUTINE) || is_empty_append, has(&NOTABLE)) {
-        (true, _) => Weight::Routine,
-        (false, true) => Weight::Notable,
-        (false, false) => Weight::Ordinary,
+    let weight = if has(&ROUTINE) || is_empty_append {
+        Weight::Routine
+    } else if has(&NOTABLE) {
+        Weight::Notable
+    } else {
+        Weight::Ordinary
     };
     let mut values = Vec::new();
     collect_values(&parsed["body"], &mut values);

@@ -144,7 +144,8 @@ impl RequestFormat {
 pub(super) fn topology(nodes: &[String]) -> Value {
     let side = (1..).find(|side| side * side >= nodes.len()).unwrap_or(1);
     let at = |row: Option<usize>, column: Option<usize>| {
-        let (row, column) = (row?, column.filter(|column| *column < side)?);
+        let row = row?;
+        let column = column.filter(|column| *column < side)?;
         nodes.get(row * side + column)
     };
     let mut neighbours = Map::new();

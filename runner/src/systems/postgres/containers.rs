@@ -30,7 +30,8 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
             names[0]
         ));
     }
-    let (primary, port) = (&nodes[0], port_of(&nodes[0]));
+    let primary = &nodes[0];
+    let port = port_of(&nodes[0]);
     if nodes.iter().any(|node| port_of(node) != port) {
         return Err("the servers listen on different ports".to_owned());
     }
@@ -38,7 +39,9 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
     let mut system =
         Postgres::new(&Selection { arguments: Vec::new(), ..selection.clone() }, false);
     let connections = setting(primary, "max_connections").or_else(|| primary.option("-N"));
-    system.arguments.extend(connections.map(|most| format!("max_connections={most}")));
+    if let Some(most) = connections {
+        system.arguments.push(format!("max_connections={most}"));
+    }
     // These servers may keep too little log for a replica to catch up.
     system.profile.faults.recovery.is_claimed = false;
     system.login = Some(login.clone());
@@ -148,7 +151,7 @@ mod tests {
         let found = adapt(&mut nodes, &Selection::default()).unwrap();
         assert_eq!((&*nodes[0].name, found.port, &*found.data["b"]), ("b", 5433, "/d"));
         let mut apart = services("{orders: {image: a}, users: {image: a}}");
-        assert!(apart.iter().all(|one| RECOGNIZER.knows(one)));
+        assert!(apart.iter().all(|service| RECOGNIZER.knows(service)));
         let refusal = adapt(&mut apart, &Selection::default()).err().unwrap();
         assert!(refusal.contains("one primary and its replicas"), "{refusal}");
     }

@@ -27,7 +27,8 @@ impl Installation {
     /// newest version.
     pub(super) fn find(typed: Option<&Path>) -> Result<Self, Failure> {
         let name = typed.unwrap_or(Path::new("postgres"));
-        let server = locate(name).or_else(|| newest_of_debian().filter(|_| typed.is_none()));
+        let server =
+            if typed.is_some() { locate(name) } else { locate(name).or_else(newest_of_debian) };
         let missing =
             |path: &Path| unusable(format!("PostgreSQL's program `{}` is missing", path.display()));
         let server = server.ok_or_else(|| missing(name))?;
@@ -77,8 +78,9 @@ fn locate(program: &Path) -> Option<PathBuf> {
 
 fn newest_of_debian() -> Option<PathBuf> {
     let versions = std::fs::read_dir(DEBIAN_FOLDER).ok()?.flatten();
-    let servers = versions
-        .map(|one| (major(&one.file_name().to_string_lossy()), one.path().join("bin/postgres")));
+    let servers = versions.map(|folder| {
+        (major(&folder.file_name().to_string_lossy()), folder.path().join("bin/postgres"))
+    });
     servers.filter(|(_, server)| server.is_file()).max().map(|(_, server)| server)
 }
 

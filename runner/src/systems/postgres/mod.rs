@@ -91,8 +91,8 @@ impl Postgres {
     }
 
     fn check_clients(&self, clients: usize, nodes: u16) -> Result<(), Failure> {
-        let (needed, most) =
-            (clients + CONNECTIONS_PER_NODE * usize::from(nodes), self.max_connections());
+        let needed = clients + CONNECTIONS_PER_NODE * usize::from(nodes);
+        let most = self.max_connections();
         if needed <= most {
             return Ok(());
         }

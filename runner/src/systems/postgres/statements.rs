@@ -193,7 +193,9 @@ async fn on_rows(sql: &mut Connection, mut steps: Vec<Value>) -> Result<Value, S
         steps.iter().filter_map(|step| step[1].as_u64().or(step[1][1].as_u64())).sum();
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };
     for step in &mut steps {
-        let (row, low, high) = (&step[1], &step[1][0], &step[1][1]);
+        let row = &step[1];
+        let low = &step[1][0];
+        let high = &step[1][1];
         if step[0] == "insert" {
             sql.change(&format!("insert into {NUMBERS} values ({row}, {row})")).await?;
         } else if step[0] == "delete" {

@@ -57,7 +57,8 @@ impl Administrator for ReferenceAdministrator {
         Box::pin(async move {
             let change = match change {
                 Change::Add { member, address } => {
-                    let (id, address) = (encode_id(member), address.to_string());
+                    let id = encode_id(member);
+                    let address = address.to_string();
                     change_request::Change::AddLearner(AddLearner { id, address })
                 }
                 Change::Promote(member) => change_request::Change::Promote(encode_id(member)),
@@ -138,8 +139,8 @@ mod tests {
     #[test]
     fn a_number_tells_the_node_and_its_life() {
         for (node, life) in [(1, 0), (9, 0), (3, 1), (3, 9)] {
-            let one = Member { node: NodeId(node), life };
-            assert_eq!(decode_id(encode_id(one)), Some(one));
+            let original = Member { node: NodeId(node), life };
+            assert_eq!(decode_id(encode_id(original)), Some(original));
         }
         assert_eq!((decode_id(0), decode_id(2000)), (None, None));
     }

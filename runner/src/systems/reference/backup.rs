@@ -79,7 +79,9 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
     source.nodes.sort_by_key(|node| Some(*node) != first);
     source.timeout = SOURCE_LIMIT;
     source.follow = trial.mode != BackupMode::Copy;
-    let (mut from, mut chosen, following) = ((trial.now)(), None, Notify::new());
+    let mut from = (trial.now)();
+    let mut chosen = None;
+    let following = Notify::new();
     let progress = |progress: Progress| {
         if matches!(progress, Progress::Following { .. }) {
             following.notify_one();
@@ -206,7 +208,8 @@ async fn restore_and_read(
     };
     let mut node = RestoredNode::start(*id, data, folder.0.join("log"))?;
     let address = node.address().await?;
-    let (mut keys, mut range) = (BTreeMap::new(), proto::Range::default());
+    let mut keys = BTreeMap::new();
+    let mut range = proto::Range::default();
     range.set_consistency(Consistency::Linearizable);
     loop {
         let Some(page) = read_range(address, range.clone(), RESTORE_LIMIT).await else {
@@ -216,9 +219,9 @@ async fn restore_and_read(
         };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         keys.extend(page.entries.iter().map(|entry| (text(&entry.key), text(&entry.value))));
-        match page.entries.last().filter(|_| page.more) {
-            Some(last) => range.start = [&last.key[..], &[0]].concat().into(),
-            None => return Ok(keys),
+        match page.entries.last() {
+            Some(last) if page.more => range.start = [&last.key[..], &[0]].concat().into(),
+            _ => return Ok(keys),
         }
     }
 }

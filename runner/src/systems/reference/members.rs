@@ -256,7 +256,8 @@ mod tests {
         for code in [ErrorCode::NotLeader, ErrorCode::DefinitelyNotApplied] {
             assert_eq!(error(code), Err(CallError::Definite(String::new())));
         }
-        let (code, reason) = (ErrorCode::DefinitelyNotApplied.into(), Reason::ChangePending.into());
+        let code = ErrorCode::DefinitelyNotApplied.into();
+        let reason = Reason::ChangePending.into();
         let refused = outcome(Some(proto::Error { code, reason, ..proto::Error::default() }));
         assert_eq!(refused, Err(CallError::Refused(String::new())));
         for code in [ErrorCode::UnknownOutcome, ErrorCode::Unspecified] {
@@ -267,7 +268,8 @@ mod tests {
     #[test]
     fn an_unspecified_address_is_completed_with_the_host_of_the_member() {
         let addresses = |peer: &str| {
-            let (peer_address, client_address) = (peer.to_owned(), "0.0.0.0:7001".to_owned());
+            let peer_address = peer.to_owned();
+            let client_address = "0.0.0.0:7001".to_owned();
             let member = MemberStatus { peer_address, client_address, ..MemberStatus::default() };
             let member = member_view(&member, [127, 0, 0, 9].into());
             [member.peer, member.client].map(|address| address.unwrap().to_string())

@@ -111,7 +111,9 @@ fn describe_append(Append { base, entries, commit }: &Append) -> Content {
 /// Describes an entry, and adds what it writes to `values`.
 fn describe_entry(entry: &Entry, values: &mut Vec<String>) -> String {
     if let Some(members) = &entry.configuration {
-        let (voters, outgoing, learners) = (&members.voters, &members.outgoing, &members.learners);
+        let voters = &members.voters;
+        let outgoing = &members.outgoing;
+        let learners = &members.learners;
         return format!("voters {voters:?}, outgoing {outgoing:?}, learners {learners:?}");
     }
     let Some(command) = &entry.command else { return "no-op".to_owned() };

@@ -107,11 +107,13 @@ impl System for Reference {
             // addresses of its peers (`--dial`).
             let name = if spec.incarnation == 0 { "peer" } else { "dial" };
             flag(name, format!("{}={address}", number(*peer, 0)));
-            for life in (1..=INCARNATIONS).filter(|_| settings.replaceable) {
-                flag("dial", format!("{}={address}", number(*peer, life)));
+            if settings.replaceable {
+                for life in 1..=INCARNATIONS {
+                    flag("dial", format!("{}={address}", number(*peer, life)));
+                }
             }
         }
-        let own = spec.host.as_ref().map_or(Ipv4Addr::LOCALHOST, |_| netns::address(spec.node));
+        let own = if spec.host.is_some() { netns::address(spec.node) } else { Ipv4Addr::LOCALHOST };
         flag("listen-peer", format!("{own}:0"));
         flag("listen-client", format!("{own}:0"));
         flag("ready-fd", READY_FD.to_string());
@@ -119,10 +121,8 @@ impl System for Reference {
         flag("election", format!("{}ms", settings.election.as_millis()));
         flag("segment-size", settings.segment_bytes.to_string());
         let least = if settings.layers.shards.is_some() { SHARDED_MESSAGE_BYTES_MIN } else { 256 };
-        flag(
-            "message-size",
-            (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(least, 1 << 20).to_string(),
-        );
+        let message_bytes = (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(least, 1 << 20);
+        flag("message-size", message_bytes.to_string());
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-every", entries.to_string());
         }
@@ -172,7 +172,8 @@ impl System for Reference {
 fn profile() -> Profile {
     use Capability::{Clock, Cut, Disk, Kill, Membership, Message, Pause, Snapshot, Transfer};
     let about = "the Raft key-value cluster of this workspace, one `harness node` process a node";
-    let (heartbeat, election) = (Duration::from_millis(15), Duration::from_millis(45));
+    let heartbeat = Duration::from_millis(15);
+    let election = Duration::from_millis(45);
     Profile {
         recognizer: Some(containers::RECOGNIZER),
         scaling: Some(Scaling {

@@ -148,7 +148,10 @@ fn of_response(response: &StatusResponse) -> Result<NodeStatus, String> {
         last: response.last,
         counters: Some(Counters {
             truncations: response.truncations,
-            snapshots_installed: response.snapshot.as_ref().map_or(0, |one| one.installed),
+            snapshots_installed: response
+                .snapshot
+                .as_ref()
+                .map_or(0, |snapshots| snapshots.installed),
             leaderless_elections: response.leaderless_elections,
         }),
     })

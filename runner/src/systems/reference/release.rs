@@ -25,8 +25,10 @@ impl Release {
     /// The program may be older than backups, shards and relays, and no other host has it.
     pub(super) fn new(program: PathBuf) -> Self {
         let mut profile = super::profile();
-        (profile.scaling, profile.faults.try_backup) = (None, None);
-        (profile.nodes.program, profile.nodes.can_run_on_hosts) = (Some(program.clone()), false);
+        profile.scaling = None;
+        profile.faults.try_backup = None;
+        profile.nodes.program = Some(program.clone());
+        profile.nodes.can_run_on_hosts = false;
         Self { program, profile }
     }
 }

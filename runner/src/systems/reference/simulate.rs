@@ -202,12 +202,12 @@ pub fn shrink(failed: &Episode, mut invalid: impl FnMut(History) -> bool) -> Opt
     let (plan, layers) = failed.replay.clone()?;
     let plan = Plan { trace: TRACE_STEPS, ..plan };
     let promise = failed.broken.as_ref().map(|(promise, ..)| promise);
-    let still = |outcome: &Outcome| match (promise, &outcome.violation) {
+    let fails_alike = |outcome: &Outcome| match (promise, &outcome.violation) {
         (Some(promise), Some(violation)) => *promise == violation.promise.to_string(),
         (Some(_), None) | (None, Some(_)) => false,
         (None, None) => translate(&outcome.history).is_ok_and(&mut invalid),
     };
-    let (small, outcome) = simulator::shrink_with(&plan, layers, MAX_SHRINK_RUNS, still)?;
+    let (small, outcome) = simulator::shrink_with(&plan, layers, MAX_SHRINK_RUNS, fails_alike)?;
     let describe = |(time, action): &simulator::Timed| {
         format!("{:>8.3} s  {action}", *time as f64 / SECOND as f64)
     };

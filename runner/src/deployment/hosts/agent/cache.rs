@@ -42,7 +42,8 @@ impl Cache {
     /// Opens the cache in which `run` lies, and removes what is no longer needed.
     pub(super) fn open(run: &Path) -> io::Result<Self> {
         let root = root_of(run)?;
-        let (spool, lock) = (Spool::create(&run.join("arriving"))?, File::open(run)?);
+        let spool = Spool::create(&run.join("arriving"))?;
+        let lock = File::open(run)?;
         // Where locks do not work, no other agent gets one either, and so none removes this run.
         let _ = lock.try_lock();
         let cache = Self { root: root.to_owned(), spool, run: run.to_owned(), _lock: lock };

@@ -75,12 +75,14 @@ fn serve(folder: &Path) -> io::Result<()> {
     let mut output = pipe(io::stdout().as_fd().try_clone_to_owned()?);
     // Nodes without a folder of their own run in the working directory, which must not be the user's home.
     std::env::set_current_dir(folder)?;
-    let (folder, cache) = (RunFolder::at(folder), Cache::open(folder)?);
+    let cache = Cache::open(folder)?;
+    let folder = RunFolder::at(folder);
     // If that is forbidden, the survey says what the host lacks.
     let _ = faults::disk::namespace::IdMaps::new().gain_capabilities();
     writeln!(output, "{MARK}ready")?;
     let outbox = Arc::new(Outbox::new(output));
-    let (heart, mut monitor) = (Arc::clone(&outbox), StallMonitor::start()?);
+    let heart = Arc::clone(&outbox);
+    let mut monitor = StallMonitor::start()?;
     std::thread::Builder::new().name("heartbeat".to_owned()).spawn(move || {
         let mut meter = WaitMeter::start();
         let mut heartbeat = || {
@@ -111,7 +113,8 @@ fn serve(folder: &Path) -> io::Result<()> {
 
 impl Agent {
     fn begin(&'static self, id: u64, request: Request) -> io::Result<()> {
-        let (mut calls, is_cancelled) = (self.calls.lock(), Arc::new(AtomicBool::new(false)));
+        let mut calls = self.calls.lock();
+        let is_cancelled = Arc::new(AtomicBool::new(false));
         if calls.len() == MAX_CALLS {
             return Err(io::Error::other(format!("{MAX_CALLS} requests have not ended")));
         }
@@ -133,18 +136,21 @@ impl Agent {
             Request::Has(name) => value(self.cache.has(&name)),
             Request::Store(name) => reply(self.cache.store(&name)),
             Request::Survey(copy) => {
-                let surveyed = survey::survey(&copy, &self.cache).map(|(system, facts)| {
-                    self.system.get_or_init(|| system);
-                    facts
-                });
-                value(surveyed.map_err(|failure| (failure.message, failure.hints)))
+                let answer = match survey::survey(&copy, &self.cache) {
+                    Ok((system, facts)) => {
+                        self.system.get_or_init(|| system);
+                        Ok(facts)
+                    }
+                    Err(failure) => Err((failure.message, failure.hints)),
+                };
+                value(answer)
             }
             Request::Listen => {
                 reply(listen().and_then(|socket| self.socket.lock().insert(socket).local_addr()))
             }
             Request::Deploy(orders) => {
-                let given = self.system.get().zip(self.socket.lock().take());
-                let (system, socket) = given.ok_or_else(too_early)?;
+                let socket = self.socket.lock().take().ok_or_else(too_early)?;
+                let system = self.system.get().ok_or_else(too_early)?;
                 let nodes = Nodes::deploy(&**system, *orders, socket, &self.folder, &self.outbox);
                 reply(nodes.map(|nodes| _ = self.nodes.set(nodes)))
             }

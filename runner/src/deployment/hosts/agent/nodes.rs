@@ -70,7 +70,8 @@ impl Nodes {
         supervisor.mask(&system.secrets())?;
         let launcher = LocalLauncher::new(supervisor, system, &paths)?;
         launcher.attach_disks(network.namespaces())?;
-        let (followed, harness) = (Arc::clone(&tails), Arc::clone(outbox));
+        let followed = Arc::clone(&tails);
+        let harness = Arc::clone(outbox);
         launcher.on_exit(Box::new(move |ProcessExit { node, pid, status }| {
             let exited = FromAgent::Exited { node, pid, status };
             // If the harness is gone, the main thread notices that too.
@@ -101,12 +102,14 @@ impl Nodes {
     ) -> Reply {
         let missing = |what: &str| Refusal::Refused(format!("{node} has no {what} on its host"));
         let paths = self.paths.get(&node).ok_or_else(|| missing("place"))?;
-        let (launcher, system, disks) = (&self.launcher, self.system, self.disks());
+        let launcher = &self.launcher;
+        let system = self.system;
+        let disks = self.disks();
         let lifecycle = || system.lifecycle().ok_or_else(|| missing("system file"));
         let clocks = || launcher.clocks().ok_or_else(|| missing("clocks of its own"));
         let probe_address = self.ports.probes.get(&node).copied().ok_or_else(|| missing("probe"));
-        let (process, spec) =
-            (|pid| NodeProcess { node, pid }, |spec| self.spec(node, paths, spec));
+        let process = |pid| NodeProcess { node, pid };
+        let spec = |spec| self.spec(node, paths, spec);
         match request {
             NodeRequest::WriteFiles { spec: given, in_data } => {
                 reply(launcher.write_files(lifecycle()?, &spec(given), in_data))
@@ -199,21 +202,20 @@ impl Nodes {
 
     fn spec(&self, node: NodeId, paths: &NodePaths, given: PortableSpec) -> NodeSpec {
         let PortableSpec { incarnation, addresses, peers, settings } = given;
-        let (data, bug_counters) = (paths.data.clone(), paths.marks.clone());
+        let data = paths.data.clone();
+        let bug_counters = paths.marks.clone();
         let host = self.network.namespaces().handle(node);
         NodeSpec { node, incarnation, addresses, peers, data, bug_counters, settings, host }
     }
 
     fn send_files(&self, node: NodeId, paths: &NodePaths, kind: FileKind) -> io::Result<()> {
-        let (ring, assertions) = (
-            self.folder.node_ring(node),
-            assertions::files(assertion_file(self.system, &paths.data)),
-        );
+        let ring = self.folder.node_ring(node);
+        let assertions = assertions::files(assertion_file(self.system, &paths.data));
         let is_wanted = |path: &Path| {
             let is_data = path.starts_with(&paths.data) || path.starts_with(&ring);
             is_data == (kind == FileKind::Data)
                 && path != paths.log
-                && !assertions.iter().any(|one| one == path)
+                && !assertions.iter().any(|file| file == path)
         };
         let out = protocol::chunks(|bytes| self.outbox.send(&FromAgent::Archive, bytes));
         archive::pack_folder(&self.folder.node(node), is_wanted, out)

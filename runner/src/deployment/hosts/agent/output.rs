@@ -57,13 +57,15 @@ impl Tails {
         outbox: Arc<Outbox>,
     ) -> io::Result<Arc<Self>> {
         let mut paths = Vec::new();
-        let follow = |(node, log, sdk_file): (NodeId, PathBuf, PathBuf)| {
-            let files = assertions::files(sdk_file);
-            paths.extend(files.iter().chain([&log]).cloned());
-            let tails = Mutex::new(files.map(Tail::new));
-            ((node, (log, Mutex::new(0))), (node, tails))
-        };
-        let (logs, assertions) = files.map(follow).unzip();
+        let mut logs = BTreeMap::new();
+        let mut assertions = BTreeMap::new();
+        for (node, log, sdk_file) in files {
+            let assertion_files = assertions::files(sdk_file);
+            paths.extend(assertion_files.iter().cloned());
+            paths.push(log.clone());
+            logs.insert(node, (log, Mutex::new(0)));
+            assertions.insert(node, Mutex::new(assertion_files.map(Tail::new)));
+        }
         let waited = Mutex::new((Duration::ZERO, Instant::now()));
         let tails =
             Arc::new(Self { logs, assertions, library: LibraryWatch::start(), outbox, waited });
@@ -83,7 +85,10 @@ impl Tails {
     /// Sends what a node has written before its exit, because the harness quotes the last lines as the reason.
     pub(super) fn send_last_lines(&self, node: NodeId) -> io::Result<()> {
         let mut waited = self.waited.lock();
-        let (used, began) = (waited.0.saturating_sub(waited.1.elapsed() / 2), Instant::now());
+        let (used_then, last_wait) = *waited;
+        // The allowance for waiting comes back at half the speed of the clock.
+        let used = used_then.saturating_sub(last_wait.elapsed() / 2);
+        let began = Instant::now();
         while used + began.elapsed() < BACKLOG_LIMIT && self.send(Some(node))? {}
         *waited = (used + began.elapsed(), Instant::now());
         self.finish_assertions(node)
@@ -109,9 +114,11 @@ impl Tails {
         read: impl Fn(&mut Tail, &mut dyn FnMut(&[u8])),
     ) -> io::Result<()> {
         let Some(tails) = self.assertions.get(&node) else { return Ok(()) };
-        let (file, mut tails) = (OutputFile::Assertions, tails.lock());
+        let file = OutputFile::Assertions;
+        let mut tails = tails.lock();
         let message = FromAgent::Output { node, file, time: machine_time() };
-        let (mut lines, mut sent) = (Vec::new(), Ok(()));
+        let mut lines = Vec::new();
+        let mut sent = Ok(());
         let send = |lines: &[u8]| {
             lines.chunks(CHUNK_BYTES).try_for_each(|chunk| self.outbox.send(&message, chunk))
         };
@@ -129,7 +136,8 @@ impl Tails {
 
     /// Sends what one node, or else every node, has logged so far. Returns whether more is left of a very long backlog.
     fn send(&self, only: Option<NodeId>) -> io::Result<bool> {
-        let (file, mut has_more) = (OutputFile::Log, false);
+        let file = OutputFile::Log;
+        let mut has_more = false;
         for (&node, (path, sent)) in &self.logs {
             if only.is_some_and(|only| only != node) {
                 continue;

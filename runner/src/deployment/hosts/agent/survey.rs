@@ -25,7 +25,9 @@ pub(super) fn survey(
         },
         ClientKind::Unused,
     )?;
-    if let Some(scaling) = system.profile().scaling.filter(|_| copy.has_shards) {
+    if let Some(scaling) = system.profile().scaling
+        && copy.has_shards
+    {
         system = SharedSystem::Static(scaling.sharded);
     }
     let Installation { version, warning } = system.check_side(Side::Nodes)?;
@@ -36,6 +38,7 @@ pub(super) fn survey(
     let obstacle =
         |fault: &&dyn Fault| Some((fault.name().to_owned(), fault.check_prerequisites().err()?));
     let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
-    let (cache, round_trip) = (cache.root.clone(), Duration::ZERO);
+    let cache = cache.root.clone();
+    let round_trip = Duration::ZERO;
     Ok((system, HostFacts { version, warning, obstacles, cache, round_trip }))
 }

@@ -122,7 +122,7 @@ struct PendingRequest {
 fn serve(mut search: SocketSearch, requests: &Receiver<Request>, stats: &Mutex<LookupStats>) {
     let mut open: Vec<PendingRequest> = Vec::new();
     loop {
-        let next = match open.iter().map(|one| one.due).min() {
+        let next = match open.iter().map(|pending| pending.due).min() {
             None => requests.recv().map_err(|_| RecvTimeoutError::Disconnected),
             Some(due) => requests.recv_timeout(due.saturating_duration_since(Instant::now())),
         };
@@ -140,7 +140,7 @@ fn serve(mut search: SocketSearch, requests: &Receiver<Request>, stats: &Mutex<L
             Err(RecvTimeoutError::Disconnected) => return,
         }
         let now = Instant::now();
-        let (due, later) = open.into_iter().partition(|one| one.due <= now);
+        let (due, later) = open.into_iter().partition(|pending| pending.due <= now);
         open = later;
         open.extend(search_due(&mut search, due, stats));
     }
@@ -152,16 +152,16 @@ fn search_due(
     due: Vec<PendingRequest>,
     stats: &Mutex<LookupStats>,
 ) -> Vec<PendingRequest> {
-    let calls: Vec<AcceptedConnection> = due.iter().map(|one| one.request.call).collect();
+    let calls: Vec<AcceptedConnection> = due.iter().map(|pending| pending.request.call).collect();
     let mut again = Vec::new();
-    for (mut one, seen) in due.into_iter().zip(search.search(&calls)) {
-        one.searches += 1;
+    for (mut pending, seen) in due.into_iter().zip(search.search(&calls)) {
+        pending.searches += 1;
         match seen {
-            SearchResult::NotFound if one.searches < MAX_SEARCHES => {
-                one.due = Instant::now() + PAUSE * (1 << (one.searches - 1));
-                again.push(one);
+            SearchResult::NotFound if pending.searches < MAX_SEARCHES => {
+                pending.due = Instant::now() + PAUSE * (1 << (pending.searches - 1));
+                again.push(pending);
             }
-            _ => reply(one.request, seen, stats),
+            _ => reply(pending.request, seen, stats),
         }
     }
     again
@@ -263,8 +263,8 @@ fn holders(
 /// Says what is not possible, as a sentence fragment.
 pub fn check_caller_search() -> Result<(), String> {
     let cannot = |what: &str, error: io::Error| format!("{what} is not possible here ({error})");
-    let address = || AddressBlock::reserve().map(|block| block.known(NodeId(1)));
-    let address = address().map_err(|e| cannot("reserving addresses of loopback", e))?;
+    let address = AddressBlock::reserve().map(|block| block.known(NodeId(1)));
+    let address = address.map_err(|e| cannot("reserving addresses of loopback", e))?;
     let call = || -> io::Result<(TcpStream, TcpListener, AcceptedConnection)> {
         let listener = TcpListener::bind((address.ok_or(io::ErrorKind::InvalidInput)?, 0))?;
         let caller = TcpStream::connect(listener.local_addr()?)?;

@@ -128,9 +128,11 @@ struct SocketReply {
 fn parse(message: &[u8], sequence: u32) -> io::Result<Option<Option<SocketReply>>> {
     let word = |at: usize| Some(u32::from_ne_bytes(message.get(at..at + 4)?.try_into().ok()?));
     let half = |at: usize| Some(u16::from_ne_bytes(message.get(at..at + 2)?.try_into().ok()?));
-    let header = || Some((word(0)? as usize, half(4)?, word(8)?));
-    let (length, kind, of) = header().ok_or_else(|| invalid("truncated header"))?;
-    if of != sequence {
+    let truncated = || invalid("truncated header");
+    let length = word(0).ok_or_else(truncated)? as usize;
+    let kind = half(4).ok_or_else(truncated)?;
+    let answered_sequence = word(8).ok_or_else(truncated)?;
+    if answered_sequence != sequence {
         return Ok(None);
     }
     if !(HEADER_BYTES..=message.len()).contains(&length) {

@@ -91,15 +91,15 @@ impl Drop for Process {
 fn a_caller_is_the_node_whose_processes_hold_its_end() {
     let lab = Lab::new();
     assert_eq!(check_caller_search(), Ok(()));
-    let [(one, _a, of_one), (other, _b, of_other)] = [lab.connect(), lab.connect()];
+    let [(socket, _a, of_socket), (other, _b, of_other)] = [lab.connect(), lab.connect()];
     // The first process holds its connection itself. The second connection is held only by a
     // descendant in another session.
-    let first = Process::holding(&one, "exec sleep 600");
+    let first = Process::holding(&socket, "exec sleep 600");
     let second = Process::holding(&other, FORKED);
-    drop((one, other));
+    drop((socket, other));
     lab.start(1, &first);
     lab.start(2, &second);
-    assert_eq!((lab.who(of_one), lab.who(of_other)), (Some(NodeId(1)), Some(NodeId(2))));
+    assert_eq!((lab.who(of_socket), lab.who(of_other)), (Some(NodeId(1)), Some(NodeId(2))));
     // The third process starts after the processes were listed.
     let (late, _c, of_late) = lab.connect();
     let third = Process::holding(&late, "exec sleep 600");
@@ -136,9 +136,9 @@ fn who_is_gone_or_of_no_node_is_nobody() {
 fn a_socket_of_two_nodes_is_nobodys() {
     let lab = Lab::new();
     let (held, _a, call) = lab.connect();
-    let [one, other] = [(), ()].map(|()| Process::holding(&held, "exec sleep 600"));
+    let [holder, other] = [(), ()].map(|()| Process::holding(&held, "exec sleep 600"));
     drop(held);
-    lab.start(1, &one);
+    lab.start(1, &holder);
     lab.start(2, &other);
     assert_eq!(lab.who(call), None);
     assert_eq!(lab.finder.found().unknown, 1);

@@ -122,8 +122,8 @@ fn the_table_of_supported_faults_is_current() {
         page += &format!("| {name} | {} | {rights} |\n", cells.join(" | "));
     }
     page += DETAILS;
-    let ([plain, failover], reference) =
-        (["postgres", "postgres-failover"].map(built_in), &columns[0]);
+    let [plain, failover] = ["postgres", "postgres-failover"].map(built_in);
+    let reference = &columns[0];
     for (name, usual, variant) in [
         ("`--system postgres-failover`", plain[0].1, failover[0].1),
         ("`--shards`", reference[0].1, reference[1].1),

@@ -71,13 +71,16 @@ impl Process {
         let mut command = process::command_with_subreaper(program);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;
-        let (stdin, stdout, stderr) =
-            (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let stdin = child.stdin.take();
+        let stdout = child.stdout.take();
+        let stderr = child.stderr.take();
         let (Some(stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
             return Err(std::io::Error::other("it has no pipes"));
         };
-        let (stdin, stdout) = (ChildStdin::from_std(stdin)?, ChildStdout::from_std(stdout)?);
-        let (stderr, child) = (ChildStderr::from_std(stderr)?, Some(child));
+        let stdin = ChildStdin::from_std(stdin)?;
+        let stdout = ChildStdout::from_std(stdout)?;
+        let stderr = ChildStderr::from_std(stderr)?;
+        let child = Some(child);
         let stderr_tail = Arc::default();
         let stderr_task =
             tokio::spawn(read_stderr(stderr, Arc::clone(&stderr_tail), Arc::clone(notes)));

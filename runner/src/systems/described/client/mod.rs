@@ -77,9 +77,10 @@ struct Conversation {
 impl Conversation {
     /// Takes note of `line` if it is the line `ready`, which a process writes at most once.
     fn accept_ready(&mut self, line: &str, notes: &dyn ClientNotes) -> bool {
-        let Some(ready) = protocol::ready(line).filter(|_| !self.has_said_ready) else {
+        if self.has_said_ready {
             return false;
-        };
+        }
+        let Some(ready) = protocol::ready(line) else { return false };
         self.has_said_ready = true;
         self.allows_reuse = ready.reuse;
         notes.said_ready();
@@ -251,7 +252,8 @@ impl ChildClient {
         // If the process has ended, its answer still counts. The exit is noticed before the next
         // operation.
         if let Some(UnsolicitedOutput::Line(more)) = conversation.process.unsolicited_output() {
-            let (line, more) = (quoted(line), quoted(&more));
+            let line = quoted(line);
+            let more = quoted(&more);
             return Err(format!("it wrote {line} and then {more}, where one answer was asked for"));
         }
         self.answered = answer.node;
@@ -308,7 +310,8 @@ impl KvClient for ChildClient {
 
 impl Drop for ChildClient {
     fn drop(&mut self) {
-        let idle = self.conversation.take().filter(|one| one.late_since.is_none());
+        let idle =
+            self.conversation.take().filter(|conversation| conversation.late_since.is_none());
         let Some(mut conversation) = idle else { return };
         if let Some(UnsolicitedOutput::Line(line)) = conversation.process.unsolicited_output()
             && !conversation.accept_ready(&line, &*self.notes)

@@ -112,7 +112,8 @@ mod tests {
     #[test]
     fn each_key_extends_its_own_part_of_the_claim() {
         let claimed = |text: &str| {
-            let (claims, mut profile) = (parse(text).unwrap(), Profile::new("a", "b"));
+            let claims = parse(text).unwrap();
+            let mut profile = Profile::new("a", "b");
             claims.add_to(&mut profile);
             let budget = claims.extend(Budget { down: 2, crash: 2, ..Budget::default() }, 5);
             (budget.crash, budget.damaged, profile.faults.capabilities.contains(&Capability::Disk))

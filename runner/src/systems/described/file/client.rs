@@ -49,7 +49,8 @@ impl fmt::Debug for ClientKey {
 impl ClientKey {
     /// Returns the key `client` of a file, unless it is missing or a command.
     fn read(text: &str) -> Option<Self> {
-        let (table, values) = (DeTable::parse(text).ok()?, toml::from_str::<Value>(text).ok()?);
+        let table = DeTable::parse(text).ok()?;
+        let values = toml::from_str::<Value>(text).ok()?;
         let (key, written) = table.get_ref().get_key_value("client")?;
         let value = &values["client"];
         let is_protocol = value.is_object() && value["in"].is_null() && value["run"].is_null();
@@ -72,7 +73,8 @@ impl ClientKey {
         let items = written.as_array().into_iter().flatten().enumerate().map(|(index, item)| {
             Self::new(text, (path.clone(), item.span().start), name, item.get_ref(), &value[index])
         });
-        let (children, line) = (keys.chain(items).collect(), line_of(text, offset));
+        let children = keys.chain(items).collect();
+        let line = line_of(text, offset);
         Self { path, line, name: name.to_owned(), value: value.clone(), children }
     }
 

@@ -106,7 +106,8 @@ mod tests {
 
     /// Returns whether the class is available, the bound in milliseconds, and the budget's steps and drift.
     fn claimed(text: &str, words: &[&str]) -> (bool, Option<u128>, bool, u32) {
-        let (mut claim, mut faults) = (ClockClaim::parse(text).unwrap(), FaultProfile::default());
+        let mut claim = ClockClaim::parse(text).unwrap();
+        let mut faults = FaultProfile::default();
         assert!(words.iter().all(|word| claim.take_override(word).unwrap()));
         claim.add_to(&mut faults);
         let budget = claim.extend(Budget::default());

@@ -34,7 +34,8 @@ struct FolderKeys {
 }
 
 pub(super) fn parse(text: &str) -> Result<Folders, FileError> {
-    let (FolderKeys { own_folders }, file): (_, Table) = (keys::read(text)?, keys::read(text)?);
+    let FolderKeys { own_folders } = keys::read(text)?;
+    let file: Table = keys::read(text)?;
     let folder = |name: &Spanned<String>| {
         VOLATILE_FOLDERS.into_iter().find(|known| known == name.get_ref()).ok_or_else(|| {
             let known = VOLATILE_FOLDERS.join(", ");
@@ -59,12 +60,18 @@ impl Folders {
     ) -> (Vec<&'static str>, Vec<PathBuf>) {
         let words = self.client_texts.iter().flat_map(|text| text.split_whitespace());
         let scripts = words.filter_map(|word| script(word, here));
-        // With the key, what the file names is meant to be lost with the power.
-        let named = self.texts.iter().cloned().chain(scripts).filter(|_| self.own.is_none());
-        let all = named.chain(more);
-        let all = Vec::from_iter(all.chain([here.display().to_string()])).join("\n");
+        let mut texts: Vec<String> = Vec::new();
+        // With `own_folders`, the paths that the file names are meant to be lost in a power loss.
+        if self.own.is_none() {
+            texts.extend(self.texts.iter().cloned());
+            texts.extend(scripts);
+        }
+        texts.extend(more);
+        texts.push(here.display().to_string());
+        let all = texts.join("\n");
         let all = all.replace("/var/run", "/run");
-        let (mut own, mut needed) = (Vec::new(), Vec::new());
+        let mut own = Vec::new();
+        let mut needed = Vec::new();
         for folder in VOLATILE_FOLDERS {
             let (existing, others): (Vec<_>, Vec<_>) = (named_entries(&all, folder))
                 .partition(|entry| entry.is_dir() && entry != Path::new(folder));
@@ -79,13 +86,18 @@ impl Folders {
 fn named_entries(text: &str, folder: &str) -> impl Iterator<Item = PathBuf> {
     let is_name = |c: char| c.is_alphanumeric() || "._-+@{}$".contains(c);
     text.match_indices(folder).filter_map(move |(at, _)| {
-        let (before, after) = (&text[..at], &text[at + folder.len()..]);
+        let before = &text[..at];
+        let after = &text[at + folder.len()..];
         // A path may follow a short option, as in `-k/tmp`, or be a default, as in `${TMPDIR:-/tmp}`.
         let word = before.rsplit(|c| !is_name(c)).next().unwrap_or_default();
-        let is_start = word.is_empty() || word.starts_with('-') && word.len() <= 2;
+        let is_short_option = word.starts_with('-') && word.len() <= 2;
+        let is_start = word.is_empty() || is_short_option;
         let is_whole = !after.starts_with(|c| is_name(c) && c != '}');
+        if !is_start || !is_whole {
+            return None;
+        }
         let name = after.strip_prefix('/').and_then(|rest| rest.split(|c| !is_name(c)).next());
-        (is_start && is_whole).then(|| Path::new(folder).join(name.unwrap_or_default()))
+        Some(Path::new(folder).join(name.unwrap_or_default()))
     })
 }
 

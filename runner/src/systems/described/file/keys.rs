@@ -94,12 +94,17 @@ fn check_misplaced(file: &DeTable<'_>) -> Result<(), FileError> {
     let is_missing = |word: &str| {
         KEYS[..REQUIRED_KEYS].iter().any(|(key, _)| *key == word) && !file.contains_key(word)
     };
-    let nodes = file.get("node").and_then(|value| value.get_ref().as_table()).into_iter().flatten();
-    let nodes = nodes.map(|(name, value)| (format!("node.{}", name.get_ref()), value));
-    let tables = file.iter().map(|(name, value)| (name.get_ref().to_string(), value)).chain(nodes);
+    let mut tables =
+        Vec::from_iter(file.iter().map(|(name, value)| (name.get_ref().to_string(), value)));
+    if let Some(nodes) = file.get("node").and_then(|value| value.get_ref().as_table()) {
+        for (name, value) in nodes {
+            tables.push((format!("node.{}", name.get_ref()), value));
+        }
+    }
     for (name, table) in tables {
         for (key, value) in table.get_ref().as_table().into_iter().flatten() {
-            let (word, value) = (key.get_ref().as_ref(), value.get_ref());
+            let word = key.get_ref().as_ref();
+            let value = value.get_ref();
             let is_misplaced = match name.split('.').next().unwrap_or_default() {
                 // Released files may have a variable of these names.
                 "variables" | "files" | "programs" => {
@@ -159,8 +164,12 @@ fn unfinished_value(text: &str, at: usize) -> Option<String> {
     let starts = text.get(..at)?.rmatch_indices('\n').map(|(end, _)| end + 1).chain([0]);
     let mut starts = starts.take(MAX_VALUE_LINES).enumerate();
     let (lines_above, start) = starts.find(|(_, start)| DeTable::parse(&text[..*start]).is_ok())?;
-    let (key, _) = text[start..].lines().next()?.split_once('=').filter(|_| lines_above > 0)?;
-    let (key, line) = (key.trim(), line_of(text, start));
+    if lines_above == 0 {
+        return None;
+    }
+    let (key, _) = text[start..].lines().next()?.split_once('=')?;
+    let key = key.trim();
+    let line = line_of(text, start);
     Some(format!(
         "; this is still the value of `{key}` from line {line}, which may lack a closing bracket or quote"
     ))
@@ -176,7 +185,7 @@ fn last_start(value: &DeValue<'_>, start: usize, limit: usize) -> Option<usize> 
 }
 
 pub(super) fn example(word: &str) -> Option<&'static str> {
-    all_keys().find(|(one, _)| *one == word).map(|(_, example)| *example)
+    all_keys().find(|(key, _)| *key == word).map(|(_, example)| *example)
 }
 
 fn all_keys() -> impl Iterator<Item = &'static (&'static str, &'static str)> {

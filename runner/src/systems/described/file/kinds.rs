@@ -139,7 +139,8 @@ impl Tables {
         let File { name, main_kind, kind } = keys::read(text)?;
         check_keys(text)?;
         main_kind.iter().try_for_each(|name| super::check_name("main_kind", name))?;
-        let (main, mut tables) = (main_kind.unwrap_or(name), Vec::from_iter(kind));
+        let main = main_kind.unwrap_or(name);
+        let mut tables = Vec::from_iter(kind);
         for (name, _) in &tables {
             super::check_name("kind", name)?;
             if *name == main {
@@ -160,13 +161,17 @@ impl Tables {
 
     pub(super) fn parse(self, reader: &mut CommandReader<'_>) -> Result<Vec<KindKeys>, FileError> {
         let is_alone = self.0.len() == 1;
-        let ports_start = self.0[0].1.ports.as_ref().map_or(0, |ports| ports.span().start);
-        let (mut kinds, mut total) = (Vec::<KindKeys>::new(), 0);
+        let (_, main_table) = &self.0[0];
+        let ports_start = main_table.ports.as_ref().map_or(0, |ports| ports.span().start);
+        let mut kinds = Vec::<KindKeys>::new();
+        let mut total = 0;
         for (name, table) in self.0 {
             let place = if kinds.is_empty() { String::new() } else { format!("`kind.{name}`: ") };
             let kind = kind(&name, table, reader);
             let mut kind = kind.map_err(|(at, why)| (at, format!("{place}{why}")))?;
-            total += if is_alone { 0 } else { *kind.count.get_or_insert(USUAL_COUNT) };
+            if !is_alone {
+                total += *kind.count.get_or_insert(USUAL_COUNT);
+            }
             if total > 9 {
                 let why = format!("{place}that makes {total} nodes in all, and the limit is 9");
                 return Err((name.span().start, why));

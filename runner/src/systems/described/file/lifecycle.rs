@@ -122,7 +122,7 @@ pub(super) fn variables(text: &str) -> Result<BTreeMap<String, String>, FileErro
         #[serde(default)]
         variables: Variables,
     }
-    let first = |entry| choice(entry).map(|mut one| (one.name, one.values.swap_remove(0)));
+    let first = |entry| choice(entry).map(|mut choice| (choice.name, choice.values.swap_remove(0)));
     keys::read::<VariablesKey>(text)?.variables.into_iter().map(first).collect()
 }
 
@@ -130,8 +130,9 @@ pub(super) fn variables(text: &str) -> Result<BTreeMap<String, String>, FileErro
 fn choice((name, value): (String, Spanned<toml::Value>)) -> Result<Choice, FileError> {
     let listed = value.get_ref().as_array().filter(|values| !values.is_empty());
     let values = listed.map_or(std::slice::from_ref(value.get_ref()), Vec::as_slice).iter();
-    let texts =
-        values.map(|one| Ok(variable((name.clone(), Spanned::new(value.span(), one.clone())))?.1));
+    let texts = values.map(|alternative| {
+        Ok(variable((name.clone(), Spanned::new(value.span(), alternative.clone())))?.1)
+    });
     Ok(Choice::new(&name, &texts.collect::<Result<Vec<String>, FileError>>()?))
 }
 

@@ -76,7 +76,7 @@ pub(in crate::systems) struct Description {
     pub(super) client: Option<Command>,
     /// The key `client`, if it names a protocol instead of a command.
     pub(super) protocol: Option<client::ClientKey>,
-    pub(super) powers: Vec<Capability>,
+    pub(super) capabilities: Vec<Capability>,
     /// The fault classes that the system does not claim to survive.
     pub(super) does_not_survive: Vec<String>,
     /// What the nodes' file system guarantees after a power loss.
@@ -122,8 +122,8 @@ impl Description {
     /// Returns each kind with its nodes. Returns nothing for a single kind, whose size the run chooses.
     pub(super) fn numbered_kinds(&self) -> impl Iterator<Item = (&KindKeys, Vec<NodeId>)> {
         let mut numbers = (1..).map(NodeId);
-        let kinds = self.kinds.iter().filter(|_| self.kinds.len() > 1);
-        kinds.map(move |kind| {
+        let kinds: &[KindKeys] = if self.kinds.len() > 1 { &self.kinds } else { &[] };
+        kinds.iter().map(move |kind| {
             (kind, numbers.by_ref().take(kind.count.unwrap_or_default().into()).collect())
         })
     }
@@ -145,7 +145,7 @@ impl Description {
 
     /// Returns the budget for faults that may hit nodes of any kind.
     pub(super) fn budget(&self, nodes: u16) -> Budget {
-        let budgets = self.kind_profiles().into_iter().map(|one| one.kind.budget);
+        let budgets = self.kind_profiles().into_iter().map(|profile| profile.kind.budget);
         match budgets.map(|budget| budget.down).min() {
             Some(down) => {
                 self.claims.extend(Budget { down, crash: down, ..Budget::default() }, nodes)
@@ -181,7 +181,7 @@ impl Description {
         };
         let general = self.kinds.iter().flat_map(KindKeys::commands);
         let of_faults =
-            self.own_faults.iter().flat_map(|fault| &fault.commands).map(|(_, one)| one);
+            self.own_faults.iter().flat_map(|fault| &fault.commands).map(|(_, command)| command);
         general.chain(version).chain(self.lifecycle.node_commands()).chain(of_faults)
     }
 
@@ -228,7 +228,8 @@ impl Description {
         }
         match self.main().survives {
             ToleratedFailures::Nodes(count) if count >= usize::from(nodes) => {
-                let (line, most) = (self.main().survives_line, nodes.saturating_sub(1));
+                let line = self.main().survives_line;
+                let most = nodes.saturating_sub(1);
                 Err(format!(
                     "line {line}: `survives`: with `--nodes {nodes}` at most {most} can be down while the others continue, not {count}"
                 ))
@@ -372,8 +373,8 @@ fn describe(
     let patterns = file.crashes.iter().map(|piece| check_text("crashes", piece));
     patterns.collect::<Result<(), FileError>>()?;
     let kinds = tables.parse(&mut reader)?;
-    let client =
-        reader.optional("client", command.filter(|_| kind == ClientKind::Program), Scope::Run)?;
+    let command = if kind == ClientKind::Program { command } else { None };
+    let client = reader.optional("client", command, Scope::Run)?;
     let lifecycle = lifecycle::parse(text, &variables, &mut reader)?;
     let programs = programs::parse(text, &mut reader)?;
     let recovery_limit = file.recovery_limit.map(|value| limit("recovery_limit", value));
@@ -389,7 +390,7 @@ fn describe(
         protocol,
         lifecycle,
         programs,
-        powers: powers(file.powers)?,
+        capabilities: capabilities(file.powers)?,
         does_not_survive: file.does_not_survive.into_iter().map(class).collect::<Result<_, _>>()?,
         // Most programs are run on ext4, and some rely on its guarantees without documenting it.
         file_system: file.file_system.map_or(Ok(Promises::Ext4), file_system)?,
@@ -513,7 +514,8 @@ fn environment(
 }
 
 fn class(name: Spanned<String>) -> Result<String, FileError> {
-    let (start, name) = (name.span().start, name.into_inner());
+    let start = name.span().start;
+    let name = name.into_inner();
     if faults::registry::by_name(&name).is_none() {
         let why = format!("`does_not_survive`: unknown fault `{name}`; see `harness list faults`");
         return Err((start, why));
@@ -521,11 +523,11 @@ fn class(name: Spanned<String>) -> Result<String, FileError> {
     Ok(name)
 }
 
-fn powers(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Capability>, FileError> {
+fn capabilities(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Capability>, FileError> {
     let Some(names) = names else { return Ok(DEFAULT_CAPABILITIES.to_vec()) };
-    let one = |word: &Spanned<String>| {
+    let parse_word = |word: &Spanned<String>| {
         let found = CAPABILITIES.iter().find(|(name, _)| name == word.get_ref());
-        found.map(|(_, power)| *power).ok_or_else(|| {
+        found.map(|(_, capability)| *capability).ok_or_else(|| {
             let known = CAPABILITIES.map(|(name, _)| name).join(", ");
             (
                 word.span().start,
@@ -533,7 +535,7 @@ fn powers(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Capability>, FileEr
             )
         })
     };
-    names.iter().map(one).collect()
+    names.iter().map(parse_word).collect()
 }
 
 fn file_system(value: Spanned<String>) -> Result<Promises, FileError> {

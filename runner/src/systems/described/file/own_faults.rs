@@ -138,7 +138,8 @@ fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnCl
     if let Some(kind) = kind.filter(|kind| !known.contains(kind)) {
         return Err(format!("there is no kind `{kind}`, only {}", known.join(", ")));
     }
-    Ok(OwnClass::new(name, kind.filter(|_| known.len() > 1), loses_node, table.target, lasts))
+    let kind = if known.len() > 1 { kind } else { None };
+    Ok(OwnClass::new(name, kind, loses_node, table.target, lasts))
 }
 
 /// Checks that the table of the class `name` has the keys that it needs, and no others.
@@ -158,7 +159,7 @@ fn check_keys(name: &str, given: &[&str]) -> Result<(), String> {
         required.join(", "),
         optional.join(", ")
     );
-    if let Some(word) = given.iter().find(|one| !required.contains(one) && !optional.contains(one))
+    if let Some(word) = given.iter().find(|key| !required.contains(key) && !optional.contains(key))
     {
         return Err(format!("this fault has no `{word}`; {takes}"));
     }

@@ -37,7 +37,9 @@ struct Table {
 
 pub(super) fn parse(text: &str, reader: &mut CommandReader<'_>) -> Result<ProgramKeys, FileError> {
     let Table { workload, check, template } = keys::read::<File>(text)?.programs;
-    if let Some(template) = template.as_ref().filter(|_| workload.is_some()) {
+    if let Some(template) = template.as_ref()
+        && workload.is_some()
+    {
         let why = "`programs`: there is a `workload` and a `template`; keep one of them";
         return Err((template.span().start, why.to_owned()));
     }

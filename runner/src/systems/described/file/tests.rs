@@ -30,7 +30,7 @@ fn five_words_are_a_system() {
         (&said.version, said.main().survives),
         (&Version::Unknown, ToleratedFailures::Minority)
     );
-    assert_eq!(said.powers, [Capability::Cut, Capability::Kill, Capability::Pause]);
+    assert_eq!(said.capabilities, [Capability::Cut, Capability::Kill, Capability::Pause]);
     assert_eq!(said.file_system, Promises::Ext4);
     assert_eq!((said.recovery_limit, said.claims_recovery), (Duration::from_secs(30), false));
     assert_eq!((&said.workloads, &said.operations), (&vec!["kv", "register"], &None));
@@ -62,7 +62,7 @@ fn the_other_words_say_more() {
     assert!(said.main().stop.is_some() && said.main().probe.is_some());
     assert_eq!(said.main().environment["A"], "b");
     assert_eq!(
-        (said.powers.clone(), said.file_system),
+        (said.capabilities.clone(), said.file_system),
         (vec![Capability::Disk, Capability::Kill], Promises::Posix)
     );
     assert_eq!(

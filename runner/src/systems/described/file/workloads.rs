@@ -12,9 +12,9 @@ const OPTIONAL_OPERATIONS: [&str; 7] =
 /// Parses the names of workloads.
 pub(super) fn names(words: Option<Vec<Spanned<String>>>) -> Result<Vec<&'static str>, FileError> {
     let Some(words) = words else { return Ok(DEFAULT_WORKLOADS.to_vec()) };
-    let one = |word: &Spanned<String>| {
-        let found = workloads::by_name(word.get_ref()).filter(|one| one.runs());
-        found.map(|one| one.name()).ok_or_else(|| {
+    let parse_word = |word: &Spanned<String>| {
+        let found = workloads::by_name(word.get_ref()).filter(|workload| workload.runs());
+        found.map(|workload| workload.name()).ok_or_else(|| {
             let why = format!(
                 "`workloads`: `{}` cannot be run; see `harness list workloads`",
                 word.get_ref()
@@ -22,7 +22,7 @@ pub(super) fn names(words: Option<Vec<Spanned<String>>>) -> Result<Vec<&'static 
             (word.span().start, why)
         })
     };
-    words.iter().map(one).collect()
+    words.iter().map(parse_word).collect()
 }
 
 /// Parses the operations that a client supports, and returns them in their usual order without duplicates.
@@ -31,7 +31,8 @@ pub(super) fn operations(
     workloads: &[&str],
 ) -> Result<Vec<&'static str>, FileError> {
     let wrong = |at: usize, why: String| Err((at, format!("`operations`: {why}")));
-    let (start, words) = (words.span().start, words.get_ref());
+    let start = words.span().start;
+    let words = words.get_ref();
     // A file may list all key-value operations, regardless of its workloads.
     let mut known = functions(&[&["kv"], workloads].concat());
     if let Some(word) = words.iter().find(|word| !known.contains(&word.get_ref().as_str())) {
@@ -64,9 +65,10 @@ pub(in super::super) fn missing_operation(
 /// Returns the functions of these workloads under any model, without duplicates.
 fn functions(names: &[&str]) -> Vec<&'static str> {
     let mut seen = std::collections::BTreeSet::new();
-    let all = names.iter().filter_map(|name| workloads::by_name(name)).flat_map(|one| {
-        let variants = one.properties().own_models.iter().filter_map(|model| one.for_model(model));
-        std::iter::once(one).chain(variants).flat_map(|one| one.functions())
+    let all = names.iter().filter_map(|name| workloads::by_name(name)).flat_map(|workload| {
+        let variants =
+            workload.properties().own_models.iter().filter_map(|model| workload.for_model(model));
+        std::iter::once(workload).chain(variants).flat_map(|variant| variant.functions())
     });
     all.copied().filter(|f| seen.insert(*f)).collect()
 }

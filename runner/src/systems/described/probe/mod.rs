@@ -118,12 +118,14 @@ impl CommandProbe {
         last.asked = Some(Instant::now());
         let is_due = !last.is_running && last.started.is_none_or(|at| at.elapsed() >= PERIOD);
         if is_due {
-            (last.started, last.is_running) = (Some(Instant::now()), true);
+            last.started = Some(Instant::now());
+            last.is_running = true;
         }
         let answer = last.get();
         drop(last);
         if is_due {
-            let (run, program) = (ProbeRun::new(Arc::clone(&self.last)), self.program.clone());
+            let run = ProbeRun::new(Arc::clone(&self.last));
+            let program = self.program.clone();
             tokio::spawn(async move { run.follow(&program).await });
         }
         answer
@@ -170,11 +172,15 @@ impl ProbeRun {
     async fn read(&mut self, process: &mut Process, program: &Program) -> Result<(), String> {
         let start_time = self.last.lock().start_time;
         let mut limit = start_time.map_or(START_LIMIT, |time| SILENCE_LIMIT + 2 * time);
-        let (mut heard, mut first) = (Instant::now(), None);
+        let mut heard = Instant::now();
+        let mut first = None;
         // A power loss leaves the command behind in the old network of its node.
-        let network = || Some(fstat(program.host.as_ref()?.descriptors().1).ok()?.st_ino);
-        let own = network();
-        while self.last.lock().is_wanted() && network() == own {
+        let network_inode = || {
+            let (_user, network) = program.host.as_ref()?.descriptors();
+            fstat(network).ok().map(|status| status.st_ino)
+        };
+        let first_network = network_inode();
+        while self.last.lock().is_wanted() && network_inode() == first_network {
             match timeout(TICK, process.next_line()).await {
                 Ok(Reply::Line(line)) if line.trim().is_empty() => {}
                 Ok(Reply::Line(line)) => {
@@ -193,7 +199,11 @@ impl ProbeRun {
                 }
                 Ok(Reply::TooLong(_)) => return Err(too_much_output()),
                 Ok(Reply::End(rest)) => return self.end(process, &rest, heard + limit).await,
-                Err(_) => first.take().into_iter().for_each(|answer| self.last.lock().set(answer)),
+                Err(_) => {
+                    if let Some(answer) = first.take() {
+                        self.last.lock().set(answer);
+                    }
+                }
             }
             if heard.elapsed() >= limit {
                 // A command may print only when the role changes. Its last line holds until the next process answers.

@@ -90,7 +90,8 @@ async fn a_command_that_ends_may_be_slow_and_may_print_several_lines() {
 /// A missing program fails at once, so each start leaves an answer with the time of that start.
 #[tokio::test(start_paused = true)]
 async fn a_command_is_started_no_more_than_once_a_second() {
-    let (mut script, begin) = (Script::new(""), Instant::now());
+    let mut script = Script::new("");
+    let begin = Instant::now();
     let mut starts: Vec<Duration> = Vec::new();
     script.command.program = PathBuf::from("/absent/probe");
     for _ in 0..25 {

@@ -45,7 +45,8 @@ impl HostNames {
     pub(super) fn node(&self, authority: &str) -> Option<NodeId> {
         let host = authority.split(':').next()?;
         self.fixed.get(host).copied().or_else(|| {
-            let (address, current) = (host.parse().ok()?, self.current.lock());
+            let address = host.parse().ok()?;
+            let current = self.current.lock();
             let found = current.iter().find(|(_, own)| **own == IpAddr::V4(address));
             found.map(|(node, _)| *node).or_else(|| proxy::node_at(address))
         })

@@ -60,8 +60,9 @@ pub(crate) trait Protocol: Send + Sync {
 /// Returns the function that sets up the protocol which the table `client` names.
 pub(super) fn find(table: &ClientKey) -> Result<CreateProtocol, String> {
     let key = table.require("protocol", "\"redis\"")?;
-    let (name, known) = (key.text()?, Vec::from_iter(PROTOCOLS.iter().map(|(name, _)| *name)));
-    let found = PROTOCOLS.iter().find(|(one, _)| *one == name).map(|(_, create)| *create);
+    let name = key.text()?;
+    let known = Vec::from_iter(PROTOCOLS.iter().map(|(name, _)| *name));
+    let found = PROTOCOLS.iter().find(|(protocol, _)| *protocol == name).map(|(_, create)| *create);
     found.ok_or_else(|| {
         let remedy = nearest(name, &known).map(|near| format!("did you mean `{near}`?"));
         let remedy = remedy.unwrap_or_else(|| format!("there are {}", known.join(", ")));
@@ -79,8 +80,8 @@ pub(super) fn clients(
     if !file.lists_workloads && file.operations.is_none() {
         return Ok(clients);
     }
-    let all = workloads::all().iter().filter(|one| clients.supports(**one));
-    let supported: Vec<&str> = all.map(|one| one.name()).collect();
+    let all = workloads::all().iter().filter(|workload| clients.supports(**workload));
+    let supported: Vec<&str> = all.map(|workload| workload.name()).collect();
     if let Some(name) = file.workloads.iter().find(|name| !supported.contains(name)) {
         let supported = supported.join(", ");
         let why = format!("this client has no workload `{name}`; in `workloads`, list some of");

@@ -240,9 +240,9 @@ impl<T: Transport> RoutingClient<T> {
             let named = named.filter(|to| *to != node && self.settings.addresses.contains_key(to));
             let next = named.or_else(|| self.others(node).find(|other| !asked.contains(other)));
             let has_requests = asked.len() < self.settings.addresses.len() + SPARE_REQUESTS;
-            match next.filter(|_| has_requests && Instant::now() < end) {
-                Some(next) => node = next,
-                None => return Ok((node, reply)),
+            match next {
+                Some(next) if has_requests && Instant::now() < end => node = next,
+                _ => return Ok((node, reply)),
             }
         }
     }
@@ -251,7 +251,8 @@ impl<T: Transport> RoutingClient<T> {
     async fn ask(&mut self, node: NodeId, call: &Call<'_>, end: Instant) -> Reply {
         self.asked = Some(node);
         let limit = || end.min(Instant::now() + call.limit);
-        let (was_lost, late) = (!self.lost.insert(node), "no answer in time");
+        let was_lost = !self.lost.insert(node);
+        let late = "no answer in time";
         let opened = timeout_at(limit(), self.connection(node, call, was_lost)).await;
         let (mut connection, since) = match opened.unwrap_or_else(|_| Err(late.to_owned())) {
             Ok(connection) => connection,

@@ -78,11 +78,13 @@ impl ProtocolSettings<'_> {
             }
             None => None,
         };
-        let name = tls.get("name").map(|key| {
-            let name = ServerName::try_from(self.fill(key.text()?));
-            name.map_err(|_| key.wrong("expected a host name or an IP address"))
-        });
-        let name = name.transpose()?;
+        let name = match tls.get("name") {
+            Some(key) => {
+                let name = ServerName::try_from(self.fill(key.text()?));
+                Some(name.map_err(|_| key.wrong("expected a host name or an IP address"))?)
+            }
+            None => None,
+        };
         let lifecycle = Arc::clone(self.lifecycle);
         let of_run = move || {
             let fill = |path: &String| lifecycle.fill_client_text(path);
@@ -106,7 +108,8 @@ impl ProtocolSettings<'_> {
 
     /// Returns the login as the scheme `Basic` of HTTP encodes it.
     pub(super) fn basic_credentials(&self) -> Option<String> {
-        let (user, password) = (self.user.as_ref()?, self.password.as_deref().unwrap_or_default());
+        let user = self.user.as_ref()?;
+        let password = self.password.as_deref().unwrap_or_default();
         Some(BASE64_STANDARD.encode(format!("{user}:{password}")))
     }
 

@@ -164,15 +164,17 @@ impl EtcdClient {
         mut send: impl FnMut(NodeId, Stub) -> F,
     ) -> Result<T, ClientError> {
         let deadline = self.deadline;
-        let (mut worst, mut pause) = (None::<AttemptError>, FIRST_PAUSE);
-        let left = || {
+        let mut worst = None::<AttemptError>;
+        let mut pause = FIRST_PAUSE;
+        let time_left = || {
             let left = deadline.saturating_duration_since(Instant::now());
             (left >= SHORTEST_ATTEMPT).then_some(left)
         };
-        while let Some(before) = left() {
-            self.locate(before.min(LOCATE_LIMIT.max(self.attempt / 5))).await;
-            let Some(now) = left() else { break };
-            let error = match self.attempt(&mut send, now.min(self.attempt)).await {
+        while let Some(left) = time_left() {
+            let locate_limit = LOCATE_LIMIT.max(self.attempt / 5);
+            self.locate(left.min(locate_limit)).await;
+            let Some(left) = time_left() else { break };
+            let error = match self.attempt(&mut send, left.min(self.attempt)).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
@@ -183,7 +185,9 @@ impl EtcdClient {
             self.select_next(is_timeout);
             // Keep the error to report if no attempt succeeds: the last indefinite one, or else the
             // last definite one.
-            if indefinite || worst.as_ref().is_none_or(|w| w.row.class == ErrorClass::Definite) {
+            if indefinite
+                || worst.as_ref().is_none_or(|kept| kept.row.class == ErrorClass::Definite)
+            {
                 worst = Some(error);
             }
             if over {
@@ -229,7 +233,8 @@ impl EtcdClient {
         let Ok(Ok(Some(leader))) = leader else { return };
         let position = self.nodes.iter().position(|(node, _)| *node == leader);
         if let Some(position) = position.filter(|position| !self.is_cooling_down(*position)) {
-            (self.target, self.located) = (position, true);
+            self.target = position;
+            self.located = true;
         }
     }
 
@@ -346,7 +351,8 @@ async fn send(
 
 /// Returns a transaction that writes `to` if the value of the key is `from`.
 fn swap(key: Vec<u8>, from: i64, to: i64) -> api::TxnRequest {
-    let (target, value) = (Compare::VALUE, Some(text(from)));
+    let target = Compare::VALUE;
+    let value = Some(text(from));
     let compare = vec![Compare { target, key: key.clone(), value, ..Compare::default() }];
     let put = Some(PutRequest { key, value: text(to), lease: 0 });
     api::TxnRequest { compare, success: vec![RequestOp { put, ..RequestOp::default() }] }

@@ -30,18 +30,18 @@ impl EtcdClient {
             success.extend(self.take_ballast());
         }
         let request = &TxnRequest { compare: guards.into_iter().map(compare).collect(), success };
-        let (f, repeat) = match steps.iter().all(|step| matches!(step, StoreStep::Read(_))) {
-            true => ("read", Repeat::Always),
-            false => ("txn", Repeat::IfRefused),
-        };
+        let only_reads = steps.iter().all(|step| matches!(step, StoreStep::Read(_)));
+        let f = if only_reads { "read" } else { "txn" };
+        let repeat = if only_reads { Repeat::Always } else { Repeat::IfRefused };
         let key = steps.first().map_or("", key_of);
         let send = |_, mut stub: Stub| async move {
             let response = stub.txn(request.clone()).await?;
             let revision = answer::revision(response.header.as_ref());
-            let wrote = response.responses.iter().any(|one| {
-                one.put.is_some() || one.delete.as_ref().is_some_and(|delete| delete.deleted > 0)
+            let wrote = response.responses.iter().any(|result| {
+                result.put.is_some()
+                    || result.delete.as_ref().is_some_and(|delete| delete.deleted > 0)
             });
-            let ranges = response.responses.iter().filter_map(|one| one.range.as_ref());
+            let ranges = response.responses.iter().filter_map(|result| result.range.as_ref());
             let reads = ranges.map(|range| range.pairs.first().map(StoreEntry::from)).collect();
             let committed = Committed { revision: revision.unwrap_or(0), reads };
             Ok((
@@ -116,7 +116,9 @@ impl Store for EtcdClient {
 
     fn watch(&mut self, prefix: String, from: u64) -> StoreFuture<'_, WatchBatch> {
         Box::pin(async move {
-            let (mut open, prefix, wait) = (self.watch.take(), prefix.as_str(), self.attempt / 3);
+            let mut open = self.watch.take();
+            let prefix = prefix.as_str();
+            let wait = self.attempt / 3;
             let send = |node, mut stub| {
                 let open = open.take().filter(|open| open.is_at(node, prefix, from));
                 async move {
@@ -180,7 +182,8 @@ fn key_of(step: &StoreStep) -> &str {
 }
 
 fn request_op(step: &StoreStep, lease: u64) -> Result<RequestOp, ClientError> {
-    let (mut op, key) = (RequestOp::default(), key_of(step).into());
+    let mut op = RequestOp::default();
+    let key = key_of(step).into();
     match step {
         StoreStep::Read(_) => op.range = Some(RangeRequest { key, range_end: Vec::new() }),
         StoreStep::Write(_, value) => {

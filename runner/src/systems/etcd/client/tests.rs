@@ -206,7 +206,9 @@ fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
     let file = tempfile::tempfile().unwrap();
     let revisions = RevisionLog::start(Arc::new(recorder.unwrap()), file.try_clone().unwrap());
     let attempt = Duration::from_millis(300);
-    let (lease_reads, first, workload) = (false, 0, "kv");
+    let lease_reads = false;
+    let first = 0;
+    let workload = "kv";
     let settings = ClientSettings { route, addresses, attempt, lease_reads, first, workload };
     Members3 { script, settings, revisions: Arc::new(revisions.unwrap()), file }
 }

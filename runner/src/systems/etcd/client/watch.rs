@@ -42,7 +42,8 @@ impl OpenWatch {
         prefix: &str,
         from: u64,
     ) -> Result<Self, AttemptError> {
-        let (key, range_end) = (prefix.into(), prefix_end(prefix));
+        let key = prefix.into();
+        let range_end = prefix_end(prefix);
         let create = Some(WatchCreateRequest { key, range_end, start_revision: from });
         let stream = stub.watch(WatchRequest { create }).await?;
         Ok(Self { node, prefix: prefix.to_owned(), from, stream, is_cancelled: false })
@@ -74,7 +75,7 @@ impl OpenWatch {
                 }
                 Some(WatchResponse { canceled: false, events, .. }) => {
                     changes.extend(
-                        events.iter().filter_map(|one| one.pair.as_ref()).map(StoreEntry::from),
+                        events.iter().filter_map(|event| event.pair.as_ref()).map(StoreEntry::from),
                     );
                 }
                 _ => return Err(AttemptError::new(STATUS, "the watch has ended")),

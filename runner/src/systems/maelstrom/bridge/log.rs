@@ -86,7 +86,8 @@ impl Log {
     /// Logs that the node wrote a line that is too long to be read. Its content is unknown.
     pub(super) fn too_long(&self, beginning: &[u8]) {
         if self.too_long.fetch_add(1, Relaxed) < MAX_MARKS {
-            let (limit, quote) = (LIMIT_BYTES >> 20, quoted(beginning));
+            let limit = LIMIT_BYTES >> 20;
+            let quote = quoted(beginning);
             self.write_line(&format!(
                 "a line of more than {limit} MiB is neither read nor delivered: `{quote}`"
             ));

@@ -55,7 +55,8 @@ impl Message {
             return Err("it is not a JSON object".to_owned());
         }
         let envelope: Envelope<'_> = serde_json::from_str(text).map_err(|error| wrong(&error))?;
-        let (src, dest) = (envelope.src.into_owned(), envelope.dest.into_owned());
+        let src = envelope.src.into_owned();
+        let dest = envelope.dest.into_owned();
         Ok(Self { src, dest, has_id: envelope.id.is_some(), line: line.to_vec() })
     }
 
@@ -143,11 +144,13 @@ pub(super) fn addressee(dest: &str, nodes: u16) -> Addressee {
         return Addressee::Service;
     }
     // Rejects names such as `n01` and `n+1`.
-    let number = |digits: &str| digits.parse::<u64>().ok().filter(|one| one.to_string() == digits);
+    let number =
+        |digits: &str| digits.parse::<u64>().ok().filter(|number| number.to_string() == digits);
     if let Some(client) = dest.strip_prefix('c').and_then(number) {
         return Addressee::Client(client, home(client, nodes));
     }
-    let node = dest.strip_prefix('n').and_then(number).and_then(|one| u16::try_from(one).ok());
+    let node =
+        dest.strip_prefix('n').and_then(number).and_then(|number| u16::try_from(number).ok());
     match node {
         Some(node) if node < nodes => Addressee::Node(node + 1),
         _ => Addressee::Unknown,

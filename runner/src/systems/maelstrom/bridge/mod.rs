@@ -124,7 +124,8 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
         signal(SignalKind::terminate()).map_err(|e| bridge_failure("handle signals", &e))?;
     std::fs::create_dir_all(&args.data)
         .map_err(|e| bridge_failure("make the node's folder", &e))?;
-    let (peers, clients) = (listen().await?, listen().await?);
+    let peers = listen().await?;
+    let clients = listen().await?;
     let address =
         |listener: &TcpListener| listener.local_addr().map_err(|e| bridge_failure("listen", &e));
     let addresses = NodeAddresses { peer: address(&peers)?, client: address(&clients)? };
@@ -157,7 +158,9 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     let serving = async {
         await_init(&router).await?;
         router.mark_initialized();
-        ready.map_or(Ok(()), |pipe| announce(pipe, addresses))?;
+        if let Some(pipe) = ready {
+            announce(pipe, addresses)?;
+        }
         // Never complete, so that the `select!` below keeps waiting on its other branches.
         std::future::pending::<Result<(), Failure>>().await
     };
@@ -177,8 +180,12 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
         }
         router.log().ended();
     }
-    let ended = |how| Failure::environment(format!("the node's program ended by itself ({how})"));
-    how.map_or(Ok(Exit::Valid), |how| Err(ended(how)))
+    match how {
+        Some(how) => {
+            Err(Failure::environment(format!("the node's program ended by itself ({how})")))
+        }
+        None => Ok(Exit::Valid),
+    }
 }
 
 /// Returns how the program ended if it ended by itself, and `None` if SIGTERM ended it.

@@ -46,7 +46,8 @@ impl MaelstromClient {
             Route::Leader => (false, settings.first % nodes.len().max(1)),
             Route::Node(node) => (true, place(node).unwrap_or(nodes.len())),
         };
-        let (attempt, workload) = (settings.attempt, settings.workload);
+        let attempt = settings.attempt;
+        let workload = settings.workload;
         Self { nodes, target, pinned, attempt, workload, connection: None, asked: None }
     }
 

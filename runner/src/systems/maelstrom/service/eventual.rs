@@ -65,7 +65,9 @@ impl Store for Eventual {
         let held = replica.values.get(request.key()).map(|(_, value)| value);
         let effect = match request {
             Request::Cas { key, from, to, .. } => {
-                let (key, from, to) = (key.clone(), from.clone(), to.clone());
+                let key = key.clone();
+                let from = from.clone();
+                let to = to.clone();
                 Request::Cas { key, from, to, create: false }.effect(held)
             }
             other => other.effect(held),

@@ -99,17 +99,18 @@ mod tests {
         let companion = start(1).expect("a port");
         let connect =
             async || BufReader::new(TcpStream::connect(companion.address).await.expect("a host"));
-        let (mut one, mut two) = (connect().await, connect().await);
+        let mut connection = connect().await;
+        let mut two = connect().await;
         let ask_one = |number| {
             format!(r#"{{"src":"n1","dest":"lin-tso","body":{{"type":"ts","msg_id":{number}}}}}"#)
         };
-        let answer = ask(&mut one, &ask_one(7)).await;
+        let answer = ask(&mut connection, &ask_one(7)).await;
         let body = json!({"type": "ts_ok", "ts": 0, "in_reply_to": 7});
         assert_eq!(answer, json!({"src": "lin-tso", "dest": "n1", "body": body}));
         let asked = ask_one(8).replace("n1", "n2");
         assert_eq!(ask(&mut two, &asked).await["body"]["ts"], json!(1));
         drop(companion);
         let mut rest = String::new();
-        assert_eq!(one.read_line(&mut rest).await.unwrap_or(0), 0, "it is gone: {rest}");
+        assert_eq!(connection.read_line(&mut rest).await.unwrap_or(0), 0, "it is gone: {rest}");
     }
 }

@@ -68,7 +68,8 @@ impl Services {
     /// is not a request to a service.
     pub(super) fn answer(&mut self, line: &[u8]) -> Option<Vec<u8>> {
         let message: Value = serde_json::from_slice(line).ok()?;
-        let (node, service) = (message["src"].as_str()?, message["dest"].as_str()?);
+        let node = message["src"].as_str()?;
+        let service = message["dest"].as_str()?;
         let body = &message["body"];
         let mut answer = self.perform(node, service, body)?;
         // `in_reply_to` is null if the request has no `msg_id`. The sender then expects no answer.

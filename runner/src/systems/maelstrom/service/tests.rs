@@ -72,7 +72,8 @@ fn timestamps_begin_at_nothing_and_are_given_once() {
 fn a_sequential_store_shows_each_node_a_past_that_only_moves_on() {
     for seed in 0..20 {
         let mut services = Services::new(seed);
-        let (mut stale, mut seen) = (0, [0; 2]);
+        let mut stale = 0;
+        let mut seen = [0; 2];
         for value in 1..=200 {
             ask(&mut services, "n1", "seq-kv", write("x", value));
             for (node, seen) in ["n2", "n3"].iter().zip(&mut seen) {
@@ -134,7 +135,8 @@ fn the_example_of_maelstroms_own_text_is_possible() {
 
 #[test]
 fn the_last_write_wins_and_others_are_lost_and_in_the_end_all_see_the_same() {
-    let (mut stale, mut lost) = (0, 0);
+    let mut stale = 0;
+    let mut lost = 0;
     for seed in 0..50 {
         let mut services = Services::new(seed);
         ask(&mut services, "n1", "lww-kv", write("x", 1));
@@ -145,7 +147,7 @@ fn the_last_write_wins_and_others_are_lost_and_in_the_end_all_see_the_same() {
         }
         stale += usize::from(shown[0] != shown[39]);
         lost += usize::from(shown[39] == shows(1));
-        assert!(shown[30..].iter().all(|one| *one == shown[39]), "seed {seed}: {shown:?}");
+        assert!(shown[30..].iter().all(|answer| *answer == shown[39]), "seed {seed}: {shown:?}");
         let mut create = cas("z", 0, 1);
         create["create_if_not_exists"] = json!(true);
         assert_eq!(ask(&mut services, "n1", "lww-kv", create), json!(20), "as Maelstrom's");

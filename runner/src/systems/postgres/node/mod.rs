@@ -92,7 +92,8 @@ pub struct Args {
 pub fn execute(args: &Args) -> Result<Exit, Failure> {
     let serve = async {
         let mut terminate = signal(SignalKind::terminate())?;
-        let (node, mut server) = (PostgresNode::new(args)?, None);
+        let node = PostgresNode::new(args)?;
+        let mut server = None;
         tokio::select! {
             biased;
             _ = terminate.recv() => {}
@@ -173,7 +174,8 @@ impl<'a> PostgresNode<'a> {
     }
 
     async fn create_database(&self) -> io::Result<()> {
-        let (path, password) = (self.folder.staging()?, self.folder.password_file(&self.password)?);
+        let path = self.folder.staging()?;
+        let password = self.folder.password_file(&self.password)?;
         // Clients connect often, and MD5 costs much less than SCRAM. Small log files are quicker to create and copy.
         let args = format!(
             "-D {path} -U {USER} -A md5 --pwfile={password} --no-locale --no-sync --wal-segsize=1"
@@ -188,8 +190,10 @@ impl<'a> PostgresNode<'a> {
     }
 
     async fn copy_database(&self, primary: NodeId) -> io::Result<()> {
-        let (path, address) = (self.folder.staging()?, self.addresses[&primary]);
-        let (host, port) = (address.ip(), address.port());
+        let path = self.folder.staging()?;
+        let address = self.addresses[&primary];
+        let host = address.ip();
+        let port = address.port();
         let args = format!(
             "-D {path} -h {host} -p {port} -U {USER} -w --checkpoint=fast --wal-method=fetch --write-recovery-conf"
         );

@@ -175,9 +175,10 @@ impl ReferenceClient {
             request.acknowledged = session.sequence - 1;
         }
         let mut attempt_log = AttemptLog::default();
-        let mut first = true;
-        while let Some(left) = retry_timer.left().or_else(|| first.then_some(SHORTEST_ATTEMPT)) {
-            first = false;
+        // The first attempt is made even if no time is left.
+        let mut first_attempt = Some(SHORTEST_ATTEMPT);
+        while let Some(left) = retry_timer.left().or(first_attempt) {
+            first_attempt = None;
             let limit = if retries { left.min(self.attempt) } else { left };
             request.deadline_ms = milliseconds(limit);
             let attempt = self.execute(request.clone(), limit).await.and_then(&convert);

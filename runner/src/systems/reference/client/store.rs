@@ -72,7 +72,8 @@ impl Store for ReferenceClient {
     }
 
     fn range(&mut self, prefix: String) -> StoreFuture<'_, Vec<StoreEntry>> {
-        let (end, consistency) = (prefix_end(&prefix), self.consistency.into());
+        let end = prefix_end(&prefix);
+        let consistency = self.consistency.into();
         let range = proto::Range { start: prefix.clone().into(), end, limit: 0, consistency };
         Box::pin(async move {
             let mut result = self.ask(Operation::Range(range), expect!(Range)).await?;
@@ -88,7 +89,7 @@ impl Store for ReferenceClient {
             Ok(result
                 .entries
                 .iter()
-                .map(|one| entry(&one.key, &one.value, one.revision, one.created))
+                .map(|stored| entry(&stored.key, &stored.value, stored.revision, stored.created))
                 .collect())
         })
     }

@@ -84,7 +84,8 @@ fn client(script: &[Outcome]) -> (ReferenceClient, ScriptedNode) {
 }
 
 fn refusal() -> Outcome {
-    let (code, reason) = (ErrorCode::DefinitelyNotApplied.into(), Reason::Overloaded.into());
+    let code = ErrorCode::DefinitelyNotApplied.into();
+    let reason = Reason::Overloaded.into();
     Outcome::Error(Error { code, reason, leader: 0, message: "too much is waiting".to_owned() })
 }
 

@@ -27,7 +27,8 @@ pub(super) struct OpenWatch {
 impl OpenWatch {
     /// Returns the request that opens a watch.
     pub(super) fn request(prefix: &str, from: u64) -> WatchRequest {
-        let (start, end) = (prefix.to_owned().into(), Some(prefix_end(prefix)));
+        let start = prefix.to_owned().into();
+        let end = Some(prefix_end(prefix));
         WatchRequest { start, end, from, progress_ms: PROGRESS_MS }
     }
 

@@ -56,7 +56,8 @@ pub async fn hand_over(
     limit: Duration,
 ) -> Result<u64, HandoverError> {
     let mut client = ShardsClient::new(channel::lazy(address, limit));
-    let (key, deadline_ms) = (key.into(), u32::try_from(limit.as_millis()).unwrap_or(u32::MAX));
+    let key = key.into();
+    let deadline_ms = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
     let call = async {
         match is_split {
             true => client.split(SplitRequest { at: key, nodes, deadline_ms }).await,

@@ -23,7 +23,8 @@ pub(in crate::systems::reference) fn spread_request(request: &mut Operation) {
         | Operation::Delete(proto::Delete { key }) => spread(key),
         Operation::Range(range) if range.start.contains(&b'/') => {
             let first = first_letter(&range.start);
-            (range.start, range.end) = (vec![first].into(), vec![first + 1].into());
+            range.start = vec![first].into();
+            range.end = vec![first + 1].into();
         }
         Operation::Range(range) => (range.start, range.end) = Default::default(),
         Operation::Transaction(transaction) => {

@@ -58,7 +58,8 @@ impl System for ShardedReference {
 fn profile() -> Profile {
     let mut profile = super::profile();
     // A node drives several groups, and a transaction takes several rounds of consensus.
-    let (heartbeat, election) = (Duration::from_millis(30), Duration::from_millis(90));
+    let heartbeat = Duration::from_millis(30);
+    let election = Duration::from_millis(90);
     profile.nodes.fastest_timing = Some(Timing { heartbeat, election });
     profile.clients.has_leases = false;
     profile.faults.second_log = Some("shards-");

@@ -121,8 +121,9 @@ impl AnswerRules {
         if f == "cas" {
             table.require("mismatch", "409")?;
         }
-        let missing = table.get("missing").filter(|_| CREATING.contains(&f));
-        let mismatch = table.get("mismatch").filter(|_| ["read", "write", "delete"].contains(&f));
+        let missing = if CREATING.contains(&f) { table.get("missing") } else { None };
+        let is_unconditional = ["read", "write", "delete"].contains(&f);
+        let mismatch = if is_unconditional { table.get("mismatch") } else { None };
         if let Some(key) = missing.or(mismatch) {
             return Err(key.wrong(&format!("a `{f}` has no such outcome; did you mean `refused`?")));
         }

@@ -45,7 +45,8 @@ const CLOSE_DELAY: Duration = Duration::from_millis(20);
 pub(in crate::systems) fn create(
     settings: &ProtocolSettings<'_>,
 ) -> Result<Box<dyn Protocol>, String> {
-    let (table, mut operations) = (settings.table, BTreeMap::new());
+    let table = settings.table;
+    let mut operations = BTreeMap::new();
     let versions = Versions::parse(table)?;
     let known = [&GENERAL_KEYS[..], &KV_OPERATIONS].concat();
     let own_keys = table.children.iter().filter(|key| !known.contains(&key.name.as_str())).count();
@@ -105,7 +106,8 @@ struct Http {
 impl Protocol for Http {
     fn clients(&self) -> ClientProfile {
         let operations = Some(self.operations.by_name.keys().copied().collect());
-        let (workloads, described) = (self.workloads.clone(), operations.clone());
+        let workloads = self.workloads.clone();
+        let described = operations.clone();
         let connector = Some(self.operations.connector.clone());
         ClientProfile { workloads, operations, described, connector, ..ClientProfile::default() }
     }

@@ -39,9 +39,9 @@ impl Answer {
             None => head.headers.contains_key(CONTENT_LENGTH),
         };
         let text = decode(&header(CONTENT_ENCODING).unwrap_or_default(), body);
-        // The start of a number is a number too. All other JSON shows where it ends.
-        let closed = text.as_ref().filter(|text| has_length || !text.ends_with(char::is_numeric));
-        let json = closed.and_then(|text| history::parse_value(text).ok());
+        // Without a length, a number that was cut short would still parse. All other JSON shows where it ends.
+        let complete = text.as_ref().filter(|text| has_length || !text.ends_with(char::is_numeric));
+        let json = complete.and_then(|text| history::parse_value(text).ok());
         let location =
             head.headers.get(LOCATION).and_then(|uri| Uri::try_from(uri.as_bytes()).ok());
         let location = location.and_then(|uri| Some(uri.host()?.to_owned()));

@@ -285,8 +285,12 @@ impl Transport for Commands {
         if let ServerRole::Replica(master) = &session.role {
             return Ok(Reply::Redirect { to: master.clone(), is_key_moving: false });
         }
-        let asking = call.is_key_moving.then(|| command(&["ASKING"]));
-        let answer = session.ask(asking.into_iter().chain([operation]).collect()).await?;
+        let commands = if call.is_key_moving {
+            vec![command(&["ASKING"]), operation]
+        } else {
+            vec![operation]
+        };
+        let answer = session.ask(commands).await?;
         let role = match session.query {
             Some(_) => session.role.clone(),
             None => self.infer_role(session.address, call.f, &answer),
@@ -295,13 +299,17 @@ impl Transport for Commands {
         if self.replicas == 0 || !matches!(reply, Reply::Done(_) | Reply::Mismatch) {
             return Ok(reply);
         }
-        Ok(self.await_replicas(&mut session.connection, call).await?.map_or(reply, Reply::Error))
+        match self.await_replicas(&mut session.connection, call).await? {
+            Some(error) => Ok(Reply::Error(error)),
+            None => Ok(reply),
+        }
     }
 }
 
 /// Returns the command of an operation.
 fn operation(call: &Call<'_>) -> Option<Command> {
-    let (key, value) = (call.key?, &call.value.to_string());
+    let key = call.key?;
+    let value = &call.value.to_string();
     Some(match (call.workload, call.f) {
         ("set", "read") => command(&["SMEMBERS", key]),
         ("set", "add") => command(&["SADD", key, value]),

@@ -56,7 +56,8 @@ impl Connection {
         let mut output = Vec::new();
         for command in commands {
             let words = command.iter().map(|word| Frame::BulkString(word.clone().into()));
-            let (frame, start) = (Frame::Array(words.collect()), output.len());
+            let frame = Frame::Array(words.collect());
+            let start = output.len();
             output.resize(start + frame.encode_len(false), 0);
             encode(&mut output[start..], &frame, false).map_err(|error| error.to_string())?;
         }

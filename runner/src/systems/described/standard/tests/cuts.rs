@@ -27,7 +27,9 @@ struct Cut {
 async fn relay(client: &mut TcpStream, server: SocketAddr, budgets: [usize; 2]) -> [usize; 2] {
     let mut server = TcpStream::connect(server).await.unwrap();
     [&*client, &server].iter().for_each(|stream| stream.set_nodelay(true).unwrap());
-    let (mut passed, mut up, mut down) = ([0; 2], [0; 4096], [0; 4096]);
+    let mut passed = [0; 2];
+    let mut up = [0; 4096];
+    let mut down = [0; 4096];
     loop {
         let (way, read, bytes, to) = tokio::select! {
             read = client.read(&mut up) => (0, read, &up, &mut server),
@@ -79,7 +81,8 @@ impl Case {
     /// Returns the outcome, how often the operation happened, and the bytes that have passed.
     async fn play(&self, cut: Cut) -> (String, usize, [usize; 2]) {
         let started = (self.server)();
-        let (listener, server) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), started.address);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = started.address;
         let nodes = [listener.local_addr().unwrap()];
         let (sender, mut passed) = tokio::sync::mpsc::channel(1);
         let relays = tokio::spawn(async move {

@@ -17,7 +17,8 @@ fn a_mistake_is_told_with_its_line_its_key_and_a_remedy() {
 #[test]
 fn a_password_is_a_secret_and_never_comes_from_the_command_line() {
     let keys = "variables.word = 'sesame'\nclient = { protocol = 'redis', user = 'me', password = '{word}!' }";
-    let (system, mut text) = (load(keys, &[]).unwrap(), "sesame! bWU6c2VzYW1lIQ==".to_owned());
+    let system = load(keys, &[]).unwrap();
+    let mut text = "sesame! bWU6c2VzYW1lIQ==".to_owned();
     system.secrets().mask(&mut text);
     assert_eq!(text, "[masked password] [masked password]");
     let refusal = load(keys, &["word=other"]).err().unwrap().message;

@@ -51,8 +51,8 @@ impl TestClient {
 
     /// Performs an operation, and returns its outcome, such as `ok 3` or `fail mismatch`.
     async fn perform(&mut self, f: &'static str, key: &str, value: Value) -> String {
-        let (workload, call) =
-            (workloads::by_name(self.workload), Invocation::on_key(f, key, value));
+        let workload = workloads::by_name(self.workload);
+        let call = Invocation::on_key(f, key, value);
         match workloads::perform(workload.unwrap(), &mut *self.client, &call, PATIENCE).await {
             Completion::Ok(value) => format!("ok {value}"),
             Completion::Fail { error } => format!("fail {error}"),

@@ -68,7 +68,8 @@ async fn a_redirect_of_a_cluster_is_followed() {
 
 #[tokio::test]
 async fn a_circle_of_redirects_ends() {
-    let (first, second) = ([("SET", "-MOVED 7 n2:1")], [("SET", "-MOVED 7 n1:1")]);
+    let first = [("SET", "-MOVED 7 n2:1")];
+    let second = [("SET", "-MOVED 7 n1:1")];
     let servers = [Server::redis(&first), Server::redis(&second)];
     assert_eq!(
         client(PLAIN, "kv", &servers).perform("write", "k", json!(1)).await,
@@ -118,7 +119,8 @@ async fn nothing_is_sent_after_a_refused_login() {
 
 #[tokio::test]
 async fn the_probe_takes_a_master_for_a_leader() {
-    let (system, spec) = (load(PLAIN, &[]).unwrap(), super::super::super::values::tests::spec(1));
+    let system = load(PLAIN, &[]).unwrap();
+    let spec = super::super::super::values::tests::spec(1);
     for (rows, role) in [(&[REPLICA_OF_N3][..], Role::Follower), (&[], Role::Leader)] {
         let server = Server::redis(rows);
         let mut probe = system.probe(Some(&spec), server.address);

@@ -39,7 +39,8 @@ impl Server {
     ) -> Self {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
-        let (address, requests) = (listener.local_addr().unwrap(), Requests::default());
+        let address = listener.local_addr().unwrap();
+        let requests = Requests::default();
         let task = serve(TcpListener::from_std(listener).unwrap(), Arc::clone(&requests));
         Self { address, requests, task: tokio::spawn(task).abort_handle() }
     }
@@ -220,7 +221,8 @@ impl Service<Request<Body>> for Puts {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (puts, codec) = (self.clone(), Codec::<PutResponse, PutRequest>::default());
+        let puts = self.clone();
+        let codec = Codec::<PutResponse, PutRequest>::default();
         Box::pin(async move { Ok(Grpc::new(codec).unary(puts, request).await) })
     }
 }

@@ -140,7 +140,8 @@ async fn serve(stream: TcpStream, router: Arc<Router>) {
     let (number, answers) = router.add_client();
     let (reading, mut writing) = stream.into_split();
     answers.push(format!(r#"{{"client":"c{number}"}}"#).into_bytes());
-    let (asking, telling) = (Arc::clone(&router), Arc::clone(&answers));
+    let asking = Arc::clone(&router);
+    let telling = Arc::clone(&answers);
     let hear = read(reading, move |piece| match piece {
         Line::Complete(line) if line.is_empty() => telling.push(Vec::new()),
         Line::Complete(line) if line == topology::REQUEST.as_bytes() => {

@@ -95,7 +95,8 @@ impl Router {
 
     /// Sends `init` to the node.
     pub(super) fn send_init(&self) {
-        let (own, all) = (node_name(self.own), self.node_names());
+        let own = node_name(self.own);
+        let all = self.node_names();
         let body = json!({"type": "init", "msg_id": 1, "node_id": own, "node_ids": all});
         self.tell_node(INITIATOR, &body.to_string());
     }
@@ -241,7 +242,8 @@ impl Router {
                 self.to_services.push_traced(message.into_line(), Trace::Outgoing(id));
             }
             Addressee::Unknown => {
-                let (dest, last) = (&message.dest, node_name(self.nodes));
+                let dest = &message.dest;
+                let last = node_name(self.nodes);
                 return Err(format!("`{dest}` does not exist: the nodes are n0 to {last}"));
             }
         }

@@ -101,7 +101,7 @@ fn a_line_that_is_none_is_quoted_and_the_next_one_is_read() {
         format!("a `write_ok` has no `k`: `{answer}`"),
         "its last line has no newline: `{\"src\"`".to_owned(),
     ];
-    let told = told.map(|one| format!("[f00d] not of the protocol: {one}\n"));
+    let told = told.map(|complaint| format!("[f00d] not of the protocol: {complaint}\n"));
     let long = "a line of more than 16 MiB is neither read nor delivered: `xxx`\n";
     let (first, rest) = told.split_first().expect("some");
     assert_eq!((bench.said)(), format!("{first}{long}{}", rest.concat()), "too long is not wrong");
@@ -170,7 +170,8 @@ fn a_node_is_asked_to_begin_before_it_hears_anything_else() {
 /// is connected to.
 #[test]
 fn a_request_may_be_passed_on_under_its_clients_name_and_is_answered_where_it_came_from() {
-    let (follower, leader) = (bench(), Router::new(1, 3, Log::kept().0));
+    let follower = bench();
+    let leader = Router::new(1, 3, Log::kept().0);
     let (client, answers) = follower.router.add_client();
     follower.router.handle_client(client, r#"{"type":"read","msg_id":7,"key":1}"#);
     let asked = follower.to_node().expect("a request");
@@ -210,8 +211,9 @@ fn told(bench: &Bench) -> Option<String> {
 #[test]
 fn a_node_is_told_its_neighbours_once_in_its_life_and_not_before_it_has_begun() {
     let bench = bench();
-    let ((one, to_one), (two, to_two)) = (bench.router.add_client(), bench.router.add_client());
-    bench.router.request_topology(one);
+    let (asker, to_asker) = bench.router.add_client();
+    let (two, to_two) = bench.router.add_client();
+    bench.router.request_topology(asker);
     assert_eq!(told(&bench), None, "it has not begun");
     bench.router.mark_initialized();
     assert_eq!(told(&bench), Some("2".to_owned()));
@@ -221,12 +223,12 @@ fn a_node_is_told_its_neighbours_once_in_its_life_and_not_before_it_has_begun() 
     assert_eq!((bench.to_peer(1), bench.to_peer(3)), (word.clone(), word));
     bench.router.request_topology(two);
     bench.router.handle_peer(b"topology");
-    assert_eq!((text(&to_one), text(&to_two)), (None, None), "it has not agreed");
+    assert_eq!((text(&to_asker), text(&to_two)), (None, None), "it has not agreed");
     bench.writes(&message("n1", "c0", r#"{"type":"topology_ok","in_reply_to":2}"#));
     let agreed = Some(String::new());
-    assert_eq!((text(&to_one), text(&to_two)), (agreed.clone(), agreed.clone()));
-    bench.router.request_topology(one);
-    assert_eq!(text(&to_one), agreed, "on another connection as well");
+    assert_eq!((text(&to_asker), text(&to_two)), (agreed.clone(), agreed.clone()));
+    bench.router.request_topology(asker);
+    assert_eq!(text(&to_asker), agreed, "on another connection as well");
     assert_eq!((told(&bench), bench.to_peer(1), bench.to_peer(3)), (None, None, None));
     assert_eq!((bench.said)(), "");
 }

@@ -1,0 +1,66 @@
+//! Tests of the lifecycle that a system file describes.
+
+use super::super::values::tests::spec;
+use super::super::{ClientKind, file};
+use super::*;
+
+pub(super) fn lifecycle(more: &str, words: &[&str]) -> Lifecycle {
+    let text = format!("name = 'a'\nabout = 'b'\nclient = 'c'\nports.client = 1\n{more}");
+    let description = file::parse(&text, Path::new("/here"), ClientKind::Program).unwrap();
+    let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+    let variant = Variant::parse(&words, None, &description.lifecycle.variables).unwrap();
+    Lifecycle::new(description, variant, None)
+}
+
+#[test]
+fn only_the_first_start_of_one_node_gets_its_first_args() {
+    let text = "start = ['go', '{node}']\nnode.n1.first_args = ['--new']";
+    let plain = lifecycle(text, &["-v"]);
+    assert_eq!(plain.start(&spec(1)).args, ["n1", "--new", "-v"]);
+    assert_eq!(plain.start(&spec(2)).args, ["n2", "-v"]);
+    assert_eq!(plain.restart(&spec(1)).args, ["n1", "-v"]);
+    let more = "restart = ['go', '{args}', 'again']\nnode.n2.restart = ['go', 'own']";
+    let again = lifecycle(&format!("{text}\n{more}"), &["-v"]);
+    assert_eq!(again.restart(&spec(1)).args, ["-v", "again"]);
+    assert_eq!(again.restart(&spec(2)).args, ["own", "-v"]);
+}
+
+#[test]
+fn the_command_line_overrides_a_node_and_a_node_overrides_the_default() {
+    let text = "start = ['go']\nfiles.c = '{a} {b} {c} {args}'\nvariables = { a = 1, b = true, c = 'x' }\n\
+            node.n2.variables = { a = 2, b = false }";
+    let chosen = lifecycle(text, &["a=3", "-v"]);
+    assert_eq!(chosen.files(&spec(1))[0].text, "3 true x -v");
+    assert_eq!(chosen.files(&spec(2))[0].text, "3 false x -v");
+    assert!(chosen.start(&spec(1)).args.is_empty(), "the file has taken the arguments");
+    assert!(
+        chosen
+            .file_values()
+            .environment()
+            .any(|variable| variable == ("HARNESS_A".into(), "3".into()))
+    );
+}
+
+#[test]
+fn a_file_without_these_keys_keeps_the_working_directory() {
+    for (more, has_folder) in [
+        ("", false),
+        ("start_limit = '5m'", false),
+        ("ready = 1", true),
+        ("setup = 'x'", true),
+        ("environment.HOME = '{folder}'", true),
+    ] {
+        let lifecycle = lifecycle(&format!("start = ['./go']\n{more}"), &[]);
+        assert_eq!(lifecycle.has_folders(), has_folder, "{more}");
+        assert_eq!(lifecycle.start(&spec(1)).program.is_absolute(), has_folder, "{more}");
+    }
+}
+
+#[test]
+fn names_are_found_in_words_and_in_lines() {
+    let text = "start = 'go wal $A_TOKEN'\nready = ['grep', 'up', 'logs/{node}.log']\n\
+            probe = 'tail <$HARNESS_FOLDER/roles'";
+    let file = lifecycle(text, &[]);
+    assert_eq!(file.polled_names(&spec(2)), ["tail", "roles", "grep", "up", "n2.log"]);
+    assert!(file.mentions("A_TOKEN"));
+}
