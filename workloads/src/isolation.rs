@@ -87,7 +87,7 @@ pub struct LevelVerdict {
     pub level: &'static str,
     /// Whether the history satisfies it.
     pub ruling: Verdict,
-    /// The anomaly that violates the level, such as `G2-item`, or the reason why the ruling is unknown.
+    /// The anomaly that violates the level, such as `G2-item`, or the reason why the verdict is unknown.
     pub reason: Option<String>,
 }
 

@@ -27,7 +27,7 @@ pub(crate) fn judge_keys<'a>(
     keys.retain(|key, _| !key.is_some_and(is_recovery_key));
     let mut all = CheckResult { partitions: keys.len(), ..CheckResult::default() };
     for (key, operations) in keys {
-        let one = CheckResult::from(match beyond_budget(key, operations.len(), options) {
+        let of_key = CheckResult::from(match beyond_budget(key, operations.len(), options) {
             None => judge(history.header.initial_of(key), operations)?,
             Some(unknown) => {
                 let reason = unknown.reason.clone();
@@ -35,12 +35,14 @@ pub(crate) fn judge_keys<'a>(
                 WorkloadVerdict::Unknown(reason)
             }
         });
-        if all.ruling != Verdict::Invalid && ![Verdict::Valid, all.ruling].contains(&one.ruling) {
-            (all.ruling, all.message) = (one.ruling, one.message);
+        if all.ruling != Verdict::Invalid && ![Verdict::Valid, all.ruling].contains(&of_key.ruling)
+        {
+            all.ruling = of_key.ruling;
+            all.message = of_key.message;
             all.message.extend(key.map(|key| format!(" (key {})", truncated(key.to_owned()))));
         }
-        all.valid += one.valid;
-        for mut violation in one.violations {
+        all.valid += of_key.valid;
+        for mut violation in of_key.violations {
             violation.key = key.map(str::to_owned);
             all.violations.push(violation);
         }

@@ -48,8 +48,8 @@ pub(crate) enum WorkloadVerdict {
 
 impl From<WorkloadVerdict> for CheckResult {
     fn from(found: WorkloadVerdict) -> Self {
-        let all = |ruling, message, valid, violations| Self {
-            ruling,
+        let all = |verdict, message, valid, violations| Self {
+            ruling: verdict,
             message,
             partitions: 1,
             valid,
@@ -60,7 +60,8 @@ impl From<WorkloadVerdict> for CheckResult {
             WorkloadVerdict::Valid(message) => all(Verdict::Valid, message, 1, Vec::new()),
             WorkloadVerdict::Unknown(message) => all(Verdict::Unknown, message, 0, Vec::new()),
             WorkloadVerdict::Invalid(findings) => {
-                let messages: Vec<&str> = findings.iter().map(|one| one.message.as_str()).collect();
+                let messages: Vec<&str> =
+                    findings.iter().map(|finding| finding.message.as_str()).collect();
                 let message = messages.join("; ");
                 all(Verdict::Invalid, message, 0, findings.into_iter().map(violation).collect())
             }
@@ -288,7 +289,10 @@ pub(crate) fn part<'a>(
 /// Returns the operation whose invocation has this index.
 pub(crate) fn find(history: &History, index: u64) -> Option<&Operation> {
     let operations = &history.operations;
-    operations.binary_search_by_key(&index, |one| one.index).ok().map(|place| &operations[place])
+    operations
+        .binary_search_by_key(&index, |operation| operation.index)
+        .ok()
+        .map(|place| &operations[place])
 }
 
 #[cfg(test)]
@@ -382,7 +386,7 @@ pub(crate) mod tests {
             assert_eq!(again.ruling, Verdict::Invalid);
             assert_eq!(again.violations[0].sentences, violation.sentences, "judged alone");
         }
-        let ruling = match judgement.ruling {
+        let verdict = match judgement.ruling {
             Verdict::Valid => "valid",
             Verdict::Invalid => "invalid",
             Verdict::Unknown => "unknown",
@@ -394,7 +398,7 @@ pub(crate) mod tests {
             true => vec!["[]".to_owned()],
             false => judgement.violations.iter().map(proof).collect(),
         };
-        format!("{ruling}: {} {}", judgement.message, proofs.join(" "))
+        format!("{verdict}: {} {}", judgement.message, proofs.join(" "))
     }
 
     /// Every workload describes an operation in one line, even if it is invalid.

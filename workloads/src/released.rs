@@ -40,7 +40,7 @@ pub fn power(history: &history::History, functions: &[&str]) -> WorkloadCoverage
 pub fn why_nothing_observed(history: &history::History) -> Option<String> {
     let workload = by_name(&history.header.workload);
     why_nothing_observed_with(
-        &workload.map_or(Properties::DEFAULT, |one| one.properties()),
+        &workload.map_or(Properties::DEFAULT, |workload| workload.properties()),
         history,
     )
 }

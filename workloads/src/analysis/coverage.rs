@@ -109,7 +109,8 @@ fn count_functions(
 }
 
 fn cas(operations: &[Operation]) -> Option<CasCounts> {
-    let (mut swapped, mut mismatched) = (0_u64, 0_u64);
+    let mut swapped = 0_u64;
+    let mut mismatched = 0_u64;
     for operation in operations.iter().filter(|operation| operation.f == "cas") {
         match &operation.outcome {
             Outcome::Ok { .. } => swapped += 1,
@@ -129,7 +130,9 @@ fn concurrency(operations: &[Operation]) -> Concurrency {
         let (start, end) = span(operation);
         by_key.entry(operation.key.as_deref()).or_default().push((start, end));
     }
-    let (mut sum, mut max, mut count) = (0_u64, 0_u64, 0_u64);
+    let mut sum = 0_u64;
+    let mut max = 0_u64;
+    let mut count = 0_u64;
     for spans in by_key.values_mut() {
         spans.sort_unstable();
         let mut open: Vec<u64> = Vec::new();
@@ -137,7 +140,9 @@ fn concurrency(operations: &[Operation]) -> Concurrency {
             open.retain(|&end| end >= start);
             open.push(end);
             let now = open.len() as u64;
-            (sum, max, count) = (sum + now, max.max(now), count + 1);
+            sum += now;
+            max = max.max(now);
+            count += 1;
         }
     }
     Concurrency { mean: share(sum, count), max }
@@ -156,7 +161,12 @@ fn span(operation: &Operation) -> (u64, u64) {
 
 /// Returns `part / whole`, rounded to four decimals. Returns 0 if `whole` is 0.
 fn share(part: u64, whole: u64) -> f64 {
-    if whole == 0 { 0.0 } else { (part as f64 / whole as f64 * 1e4).round() / 1e4 }
+    const FOUR_DECIMALS: f64 = 1e4;
+    if whole == 0 {
+        return 0.0;
+    }
+    let exact = part as f64 / whole as f64;
+    (exact * FOUR_DECIMALS).round() / FOUR_DECIMALS
 }
 
 #[cfg(test)]

@@ -20,7 +20,8 @@ pub fn online_judge(
     limits: Limits,
 ) -> Box<dyn OnlineJudge> {
     workload.online(header, limits).unwrap_or_else(|| {
-        let (header, events) = (header.clone(), Vec::new());
+        let header = header.clone();
+        let events = Vec::new();
         Box::new(PrefixJudge {
             workload,
             header,

@@ -74,7 +74,8 @@ impl Workload for Echo {
     }
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
-        let (mut right, mut wrong) = (0, 0);
+        let mut right = 0;
+        let mut wrong = 0;
         let mut first = None;
         for operation in &history.operations {
             if operation.f != "echo" {
@@ -86,7 +87,8 @@ impl Workload for Echo {
                 continue;
             }
             wrong += 1;
-            let (caller, sent) = (process_and_node(operation), shortened(&operation.input));
+            let caller = process_and_node(operation);
+            let sent = shortened(&operation.input);
             let said = shortened(answer_field(answer, "echo"));
             let sentence = format!("{caller} sent {sent} and received {said}.");
             first.get_or_insert(PromiseViolation::new(Rule::WrongEcho, &[operation], sentence));

@@ -162,8 +162,10 @@ impl Workload for EventualCounter {
     ) -> Result<CheckResult, DecodeError> {
         let initial = decode::initial(history, initial_sum)?;
         let mut adds: Vec<(&Operation, i128)> = Vec::new();
-        let (mut failures, mut wrong) = (Vec::new(), ImpossibleAnswers::default());
-        let (mut last, mut final_read_nodes) = (Vec::new(), FinalReadNodes::default());
+        let mut failures = Vec::new();
+        let mut wrong = ImpossibleAnswers::default();
+        let mut last = Vec::new();
+        let mut final_read_nodes = FinalReadNodes::default();
         for operation in &history.operations {
             match self.step(operation)? {
                 CounterOperation::Add(amount) if failed(operation) => {
@@ -177,7 +179,9 @@ impl Workload for EventualCounter {
                     }
                     match sum {
                         Ok(sum) => {
-                            last.extend(sum.filter(|_| is_final).map(|sum| (operation, sum)));
+                            if is_final && let Some(sum) = sum {
+                                last.push((operation, sum));
+                            }
                         }
                         Err(why) => wrong.record(operation, why),
                     }
@@ -215,7 +219,8 @@ fn verdict(
         );
     }
     let reads = pluralized(last.len(), "final read");
-    let (mut wrong, mut first) = (0, None);
+    let mut wrong = 0;
+    let mut first = None;
     // Consecutive reads usually have the same possible sums, so the last result is kept.
     let mut known: Option<(i128, Vec<i128>, PossibleSums)> = None;
     for &(read, sum) in last {
@@ -253,7 +258,8 @@ fn verdict(
                     ));
                     sentences.extend(explain_failure(add));
                 }
-                let (rule, message) = (Rule::WrongSum, String::new());
+                let rule = Rule::WrongSum;
+                let message = String::new();
                 PromiseViolation { rule, message, operations, sentences }
             });
         }
@@ -278,7 +284,8 @@ fn verdict(
 /// every add that was acknowledged before it began, and may include any add that is concurrent with
 /// it.
 pub(crate) fn visible_adds(read: &Operation, adds: &[(&Operation, i128)]) -> (i128, Vec<i128>) {
-    let (mut certain, mut open) = (0, Vec::new());
+    let mut certain = 0;
+    let mut open = Vec::new();
     for (add, amount) in adds {
         if precedes(add, read) {
             certain += amount;
@@ -364,11 +371,11 @@ impl PossibleSums {
 impl std::fmt::Display for PossibleSums {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const SHOWN: usize = 4;
-        let one = |(from, to): (&i128, &i128)| match from == to {
+        let describe_interval = |(from, to): (&i128, &i128)| match from == to {
             true => from.to_string(),
             false => format!("{from} to {to}"),
         };
-        let shown: Vec<String> = self.0.iter().take(SHOWN).map(one).collect();
+        let shown: Vec<String> = self.0.iter().take(SHOWN).map(describe_interval).collect();
         let more = if self.0.len() > SHOWN { " or some others" } else { "" };
         write!(f, "{}{more}", shown.join(" or "))
     }

@@ -64,7 +64,8 @@ impl GrowingSet {
         initial: &Value,
         operations: impl Iterator<Item = &'a Operation>,
     ) -> Result<WorkloadVerdict, DecodeError> {
-        let (mut seen, mut wrong) = (SetHistory::default(), ImpossibleAnswers::default());
+        let mut seen = SetHistory::default();
+        let mut wrong = ImpossibleAnswers::default();
         let refuse = |why| DecodeError::of_initial(initial, format!("it {why}"));
         seen.initial.extend(elements(initial).map_err(refuse)?);
         for operation in operations {
@@ -328,8 +329,8 @@ impl SetHistory<'_> {
     fn find_lost_initial(&self) -> Option<PromiseViolation> {
         self.reads.iter().filter(|read| read.last).find_map(|read| {
             let element = self.initial.iter().find(|element| !read.shown.contains(element))?;
-            let (element, reader) =
-                (truncated(element.to_string()), process_and_node(read.operation));
+            let element = truncated(element.to_string());
+            let reader = process_and_node(read.operation);
             Some(PromiseViolation {
                 rule: Rule::InitialElementLost,
                 message: format!("{element} is lost: present at first, but missing at the end"),
@@ -490,12 +491,15 @@ mod tests {
     fn reads_become_rarer_as_the_set_grows_and_never_end() {
         let settings = Settings { seed: 1, keys: 1, retire_operations: 1, retire_unknown: 1 };
         let mut generator = GrowingSet::Set.generator(&settings).expect("it can be run");
-        let (mut added, mut shown, mut late) = (0_u64, 0, 0);
+        let mut added = 0_u64;
+        let mut shown = 0;
+        let mut late = 0;
         for number in 0..40_000_u64 {
             let caller = Caller { worker: usize::from(number % 3 == 0), reads_only: false };
             let next = generator.next(&caller);
             if next.f == "read" {
-                (shown, late) = (shown + added, late + u64::from(number >= 20_000));
+                shown += added;
+                late += u64::from(number >= 20_000);
             } else {
                 assert_eq!(next.value, json!(added), "no element twice");
                 added += 1;

@@ -58,8 +58,10 @@ pub fn why_model_does_not_fit(
     consistency: Option<&str>,
 ) -> Option<String> {
     let model = consistency?;
-    let owns = |one: &dyn Workload| one.properties().own_models.contains(&model);
-    let owners = Vec::from_iter(ALL.iter().filter(|one| owns(**one)).map(|one| one.name()));
+    let owns = |workload: &dyn Workload| workload.properties().own_models.contains(&model);
+    let owners = Vec::from_iter(
+        ALL.iter().filter(|workload| owns(**workload)).map(|workload| workload.name()),
+    );
     (!owners.is_empty() && !owns(workload)).then(|| {
         format!(
             "`{model}` is a promise of the workloads `{}`, not of `{}`",

@@ -83,26 +83,26 @@ impl Workload for OrderedBroadcast {
             let longest = reads.clone().max_by_key(|(_, messages)| messages.len());
             let early = reads.clone().filter(|(read, _)| read.input != FINAL);
             let early = early.max_by_key(|(_, messages)| messages.len());
-            delivered += longest.map_or(0, |(_, messages)| messages.len());
+            let length = longest.map_or(0, |(_, messages)| messages.len());
+            delivered += length;
             let found = longest.and_then(|longest| {
                 repetition(longest, initial, &operations)
                     .or_else(|| reads.clone().find_map(|read| disagreement(read, longest)))
                     .or_else(|| reads.clone().find_map(|read| omission(read, early?)))
             });
-            let is_sent = |one: &&Operation| one.f == "broadcast" && answer(one).is_some();
-            let length = longest.map_or(0, |(_, messages)| messages.len());
+            let is_sent =
+                |operation: &&Operation| operation.f == "broadcast" && answer(operation).is_some();
             let lags =
                 |(read, messages): Listing<'_>| read.input == FINAL && messages.len() < length;
             let has_final = reads.clone().any(|(read, _)| read.input == FINAL);
-            let is_shown = length == 0 || has_final && !reads.clone().any(lags);
+            let has_lagging_final = reads.clone().any(lags);
+            let is_shown = length == 0 || (has_final && !has_lagging_final);
             Ok(match (found, complete) {
                 (Some(found), _) => WorkloadVerdict::Invalid(vec![found]),
-                (_, WorkloadVerdict::Valid(_)) if reads.clone().any(lags) => {
-                    WorkloadVerdict::Unknown(
-                        "the final reads differ in a message that may have arrived between them"
-                            .to_owned(),
-                    )
-                }
+                (_, WorkloadVerdict::Valid(_)) if has_lagging_final => WorkloadVerdict::Unknown(
+                    "the final reads differ in a message that may have arrived between them"
+                        .to_owned(),
+                ),
                 // Without an acknowledged message, a topic can only lose what it has delivered.
                 (_, WorkloadVerdict::Unknown(why))
                     if is_shown && !operations.iter().any(is_sent) =>
@@ -113,19 +113,23 @@ impl Workload for OrderedBroadcast {
             })
         })?;
         if result.ruling == Verdict::Valid {
-            let messages = pluralized(delivered, "message");
-            (result.ruling, result.message) = match delivered {
-                0 => (Verdict::Unknown, "no read returned a message".to_owned()),
-                _ => (Verdict::Valid, format!("{messages} in one order, none lost or repeated")),
-            };
+            if delivered == 0 {
+                result.ruling = Verdict::Unknown;
+                result.message = "no read returned a message".to_owned();
+            } else {
+                let messages = pluralized(delivered, "message");
+                result.message = format!("{messages} in one order, none lost or repeated");
+            }
         }
         Ok(result)
     }
 
     fn describe(&self, operation: &Operation) -> String {
-        match answer(operation).filter(|_| operation.f == "read") {
-            Some(answer) => format!("read → {}", shortened(answer_field(answer, "messages"))),
-            None => GrowingSet::Broadcast.describe(operation),
+        match answer(operation) {
+            Some(answer) if operation.f == "read" => {
+                format!("read → {}", shortened(answer_field(answer, "messages")))
+            }
+            _ => GrowingSet::Broadcast.describe(operation),
         }
     }
 }
@@ -134,7 +138,10 @@ impl Workload for OrderedBroadcast {
 type Listing<'a> = (&'a Operation, &'a [Value]);
 
 fn messages(read: &Operation) -> Option<&[Value]> {
-    match answer_field(answer(read).filter(|_| read.f == "read")?, "messages") {
+    if read.f != "read" {
+        return None;
+    }
+    match answer_field(answer(read)?, "messages") {
         Value::Null => Some(&[]),
         list => list.as_array().map(Vec::as_slice),
     }
@@ -146,39 +153,48 @@ fn repetition(
     initial: &Value,
     operations: &[&Operation],
 ) -> Option<PromiseViolation> {
-    let broadcasts = operations.iter().copied().filter(|one| one.f == "broadcast" && !failed(one));
-    let sent = broadcasts.clone().filter_map(|one| Datum::from_json(&one.input));
+    let broadcasts = operations
+        .iter()
+        .copied()
+        .filter(|operation| operation.f == "broadcast" && !failed(operation));
+    let sent = broadcasts.clone().filter_map(|broadcast| Datum::from_json(&broadcast.input));
     let mut copies: HashMap<Datum, i64> = HashMap::new();
     for message in sent.chain(initial_items(initial).ok()?) {
         *copies.entry(message).or_default() += 1;
     }
     let message = messages.iter().find(|message| {
-        Datum::from_json(message).and_then(|one| copies.get_mut(&one)).is_some_and(|left| {
+        Datum::from_json(message).and_then(|datum| copies.get_mut(&datum)).is_some_and(|left| {
             *left -= 1;
             *left < 0
         })
     })?;
-    let proof = Vec::from_iter(broadcasts.filter(|one| one.input == *message).chain([read]));
-    let (reader, message) = (process_and_node(read), shortened(message));
+    let proof =
+        Vec::from_iter(broadcasts.filter(|broadcast| broadcast.input == *message).chain([read]));
+    let reader = process_and_node(read);
+    let message = shortened(message);
     let sentence = format!("{reader} read message {message} more often than it was broadcast.");
     Some(PromiseViolation::new(Rule::MessageRepeated, &proof, sentence))
 }
 
 /// Finds the first position at which two reads differ.
-fn disagreement(one: Listing<'_>, other: Listing<'_>) -> Option<PromiseViolation> {
-    let at = one.1.iter().zip(other.1).position(|(one, other)| one != other)?;
-    let [first, second] = [one, other].map(|(read, messages)| {
+fn disagreement(a: Listing<'_>, b: Listing<'_>) -> Option<PromiseViolation> {
+    let (read_a, messages_a) = a;
+    let (read_b, messages_b) = b;
+    let at = messages_a.iter().zip(messages_b).position(|(a, b)| a != b)?;
+    let [first, second] = [a, b].map(|(read, messages)| {
         format!("{} read message {}", process_and_node(read), shortened(&messages[at]))
     });
     let sentence = format!("{first} at position {}, but {second} there.", at + 1);
-    Some(PromiseViolation::new(Rule::OrderDisputed, &[one.0, other.0], sentence))
+    Some(PromiseViolation::new(Rule::OrderDisputed, &[read_a, read_b], sentence))
 }
 
 /// Finds a message that a node delivered before the final reads, and that a final read lacks. Its broadcast need not
 /// have been acknowledged.
 fn omission((last, shown): Listing<'_>, (read, earlier): Listing<'_>) -> Option<PromiseViolation> {
-    let message =
-        earlier.get(shown.len()).filter(|_| last.input == FINAL && precedes(read, last))?;
+    let message = earlier.get(shown.len())?;
+    if last.input != FINAL || !precedes(read, last) {
+        return None;
+    }
     let [reader, last_reader] = [read, last].map(process_and_node);
     let message = shortened(message);
     let sentence =

@@ -135,8 +135,8 @@ const CAS_REFUSED: NeededAnswer = NeededAnswer {
     defect: "ignores the condition",
     // Jepsen's clients record a refusal without an error.
     is_in: |history| {
-        history.operations.iter().any(|one| match &one.outcome {
-            Outcome::Fail { error, .. } if one.f == "cas" => {
+        history.operations.iter().any(|operation| match &operation.outcome {
+            Outcome::Fail { error, .. } if operation.f == "cas" => {
                 error.as_deref().is_none_or(|error| error == MISMATCH)
             }
             _ => false,
@@ -155,17 +155,17 @@ const DELETE_READ: NeededAnswer = NeededAnswer {
 /// Returns whether a read found a key empty that had held a value before.
 fn shows_delete(history: &History) -> bool {
     let mut written = HashMap::new();
-    history.operations.iter().any(|one| {
-        let Some((answer, end)) = answer_and_end(one) else { return false };
-        let key = one.key.as_deref();
-        if one.f == "write" {
+    history.operations.iter().any(|operation| {
+        let Some((answer, end)) = answer_and_end(operation) else { return false };
+        let key = operation.key.as_deref();
+        if operation.f == "write" {
             written.entry(key).or_insert(end);
         }
         let held_value = || {
-            written.get(&key).is_some_and(|since| *since <= one.start)
+            written.get(&key).is_some_and(|since| *since <= operation.start)
                 || !history.header.initial_of(key).is_null()
         };
-        one.f == "read" && answer.is_null() && held_value()
+        operation.f == "read" && answer.is_null() && held_value()
     })
 }
 

@@ -103,7 +103,8 @@ fn script(key: &str, answers: &[Value]) -> Option<Invocation> {
 }
 
 async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value, ClientError> {
-    let (prefix, element) = (format!("{}/", invocation.key_text()), &invocation.value);
+    let prefix = format!("{}/", invocation.key_text());
+    let element = &invocation.value;
     // Leading zeros make a range return the elements in numerical order.
     let key = format!("{prefix}{:0>6}", element.to_string());
     let step = match invocation.f {

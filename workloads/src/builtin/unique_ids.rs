@@ -101,9 +101,9 @@ impl Workload for UniqueIds {
             let Some(before) = given.insert(value_text(id), operation) else { continue };
             again += 1;
             first.get_or_insert_with(|| {
-                let [one, other] = [before, operation].map(process_and_node);
+                let [earlier, later] = [before, operation].map(process_and_node);
                 let sentence =
-                    format!("{one} received the id {}, and so did {other}.", shortened(id));
+                    format!("{earlier} received the id {}, and so did {later}.", shortened(id));
                 PromiseViolation::new(Rule::DuplicateId, &[before, operation], sentence)
             });
         }

@@ -138,7 +138,8 @@ pub trait KvClient: Send {
     ) -> BoxFuture<'a, Result<Value, ClientError>> {
         let _ = deadline;
         let message = format!("there is no {} here", invocation.f);
-        let (class, code) = (ErrorClass::Definite, "unsupported");
+        let class = ErrorClass::Definite;
+        let code = "unsupported";
         Box::pin(async move { Err(ClientError { class, code, message }) })
     }
 
@@ -294,7 +295,8 @@ mod tests {
     #[test]
     fn a_wrong_answer_is_described_within_bounds() {
         let error = |code, message: &str| {
-            let (class, message) = (ErrorClass::Indefinite, message.to_owned());
+            let class = ErrorClass::Indefinite;
+            let message = message.to_owned();
             match run("write", json!(3), Err(ClientError { class, code, message })) {
                 Completion::Info { error } => error,
                 other => panic!("{other:?}"),

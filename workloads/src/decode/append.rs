@@ -64,7 +64,10 @@ impl Decode for ListDecoder {
     fn key(&self, operation: &Operation) -> Option<String> {
         // Lists with the same name under two keys are different lists.
         let own = operation.key.as_ref().map(ToString::to_string);
-        let op = self.op(operation).ok().filter(|_| self.by_key);
+        if !self.by_key {
+            return own;
+        }
+        let op = self.op(operation).ok();
         match (own, op.and_then(|op| Transactions::key(&op))) {
             (Some(own), Some(list)) => Some(format!("{own}, list {list}")),
             (own, list) => list.or(own),
@@ -131,10 +134,11 @@ mod tests {
     use checker::{Limits, Verdict};
     use history::read_jsonl;
 
-    fn ruling(lines: &[&str]) -> Verdict {
+    fn verdict(lines: &[&str]) -> Verdict {
         let text = format!("{{\"history\":1,\"workload\":\"append\"}}\n{}\n", lines.join("\n"));
         let history = read_jsonl(text.as_bytes()).expect("a history");
-        let (limits, stop) = (Limits::default(), &|| false);
+        let limits = Limits::default();
+        let stop = &|| false;
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
         let append = by_name("append").expect("it is listed");
         append.judge(&history, &options).expect("it makes sense").ruling
@@ -156,7 +160,7 @@ mod tests {
         };
         for (key, expected) in [("a", Verdict::Invalid), ("b", Verdict::Valid)] {
             let read = read(key);
-            assert_eq!(ruling(&[append[0], append[1], &read[0], &read[1]]), expected, "{key}");
+            assert_eq!(verdict(&[append[0], append[1], &read[0], &read[1]]), expected, "{key}");
         }
     }
 }

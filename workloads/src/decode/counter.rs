@@ -104,7 +104,8 @@ mod tests {
             "\n",
         );
         let history = read_jsonl(text.as_bytes()).expect("a history");
-        let (limits, stop) = (Limits::default(), &|| false);
+        let limits = Limits::default();
+        let stop = &|| false;
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
         let refused = by_name("counter").expect("it is listed").judge(&history, &options);
         let error = refused.expect_err("it makes no sense").to_string();

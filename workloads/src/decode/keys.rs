@@ -193,13 +193,24 @@ fn is_null_read(operation: &Operation) -> bool {
 /// Prefetches operations into the CPU cache. The operations of one key are scattered in memory.
 /// This loop only touches a few fields of each, so the cache misses overlap.
 fn prefetch(operations: &[Operation], places: &[u32]) {
-    let met = places.iter().fold(0, |met, place| {
+    // The checksum means nothing. It only keeps the compiler from removing the loads.
+    let mut checksum = 0_u64;
+    for place in places {
         let operation = &operations[*place as usize];
-        let said = u64::from(matches!(operation.outcome, Outcome::Ok { .. }));
-        let asked = u64::from(operation.input.is_null()) ^ u64::from(operation.key.is_none());
-        met ^ operation.index ^ operation.start ^ operation.invoked.0 ^ asked ^ said
-    });
-    std::hint::black_box(met);
+        checksum ^= u64::from(matches!(operation.outcome, Outcome::Ok { .. }));
+        checksum ^= u64::from(operation.input.is_null()) ^ u64::from(operation.key.is_none());
+        checksum ^= operation.index ^ operation.start ^ operation.invoked.0;
+    }
+    std::hint::black_box(checksum);
+}
+
+/// An entry of the key cache.
+#[derive(Clone, Copy)]
+struct CachedKey {
+    /// The address and length of the interned name.
+    name: (*const u8, usize),
+    /// The index of the key's part.
+    part: usize,
 }
 
 /// Groups the positions of the operations by key.
@@ -209,21 +220,20 @@ pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u3
     // Key names are interned, so most keys can be recognised by their address. Each slot caches the
     // last key that hashed to it.
     let slots = history.operations.len().next_power_of_two().clamp(2, MAX_SLOTS);
-    let mut known: Vec<Option<(*const u8, usize, usize)>> = vec![None; slots];
+    let mut cache: Vec<Option<CachedKey>> = vec![None; slots];
     // The index in `parts` of the group for keyless operations.
     let mut nameless: Option<usize> = None;
     for (place, operation) in (0_u32..).zip(&history.operations) {
-        let own = decode.uses_recorded_key();
-        let shared = match &operation.key {
-            Some(key) if own => Some((key.as_ptr(), key.len())),
+        let uses_recorded_key = decode.uses_recorded_key();
+        let interned = match &operation.key {
+            Some(key) if uses_recorded_key => Some((key.as_ptr(), key.len())),
             _ => None,
         };
-        let slot = shared.map(|(text, _)| slot(text, slots));
-        let number = match (shared, slot.and_then(|slot| known[slot]), nameless) {
-            (Some((text, length)), Some(known), _) if (text, length) == (known.0, known.1) => {
-                known.2
-            }
-            (None, _, Some(nameless)) if own => nameless,
+        let slot = interned.map(|(address, _)| slot(address, slots));
+        let cached = slot.and_then(|slot| cache[slot]);
+        let number = match (interned, cached, nameless) {
+            (Some(name), Some(cached), _) if name == cached.name => cached.part,
+            (None, _, Some(nameless)) if uses_recorded_key => nameless,
             _ => {
                 let key = decode.key(operation);
                 *numbers.entry(key).or_insert_with_key(|key| {
@@ -232,11 +242,13 @@ pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u3
                 })
             }
         };
-        if own && shared.is_none() {
+        if uses_recorded_key && interned.is_none() {
             nameless = Some(number);
         }
-        if let (Some((text, length)), Some(slot)) = (shared, slot) {
-            known[slot] = Some((text, length, number));
+        if let Some(name) = interned
+            && let Some(slot) = slot
+        {
+            cache[slot] = Some(CachedKey { name, part: number });
         }
         let part = &mut parts[number];
         part.calls.push(place);

@@ -231,7 +231,7 @@ pub(crate) fn initial<T>(
 /// Fails if the header of a history states an initial value.
 pub(crate) fn refuse_initial_value(history: &History) -> Result<(), DecodeError> {
     let problem = || "this workload takes no initial value".to_owned();
-    initial(history, |value| value.is_null().then_some(()).ok_or_else(problem))
+    initial(history, |value| if value.is_null() { Ok(()) } else { Err(problem()) })
 }
 
 /// Converts the elements that a read shows. Null counts as an empty list. The error says why the answer is impossible.
@@ -270,7 +270,8 @@ pub(crate) fn call<D: Decode>(
     let Process::Client(process) = operation.process else {
         return Err(refuse("the nemesis performs no operations".to_owned()));
     };
-    let (index, start) = (operation.index, operation.start);
+    let index = operation.index;
+    let start = operation.start;
     let answer = match (decode.response(operation, &op).map_err(refuse)?, operation.end) {
         (Response::DidNotHappen, _) => return Ok(Decoded::DidNotHappen),
         (Response::Unknown, _) => None,

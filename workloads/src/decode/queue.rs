@@ -287,7 +287,8 @@ mod tests {
         let mut options = ForeignOptions::new(Format::Txt);
         options.workload = Some(workload.to_owned());
         let history = read_foreign(text.as_bytes(), &options).expect("a history");
-        let (limits, stop) = (Limits::default(), &|| false);
+        let limits = Limits::default();
+        let stop = &|| false;
         let options = JudgeOptions { limits, stop, threads: 1, certify: true };
         let workload = by_name(workload).expect("it is listed");
         workload.judge(&history, &options).expect("it makes sense")

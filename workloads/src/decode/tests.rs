@@ -134,10 +134,10 @@ fn a_null_that_says_nothing_observes_nothing() {
     history.operations.push(operation("read", Value::Null, ok(Value::Null)));
     let options =
         JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
-    for (is_unknown, ruling) in [(true, Verdict::Valid), (false, Verdict::Invalid)] {
+    for (is_unknown, verdict) in [(true, Verdict::Valid), (false, Verdict::Invalid)] {
         history.null_reads_are_unknown = is_unknown;
         let judged = by_name("kv").expect("it is listed").judge(&history, &options);
-        assert_eq!(judged.expect("it makes sense").ruling, ruling);
+        assert_eq!(judged.expect("it makes sense").ruling, verdict);
     }
 }
 
@@ -187,9 +187,9 @@ fn a_key_may_begin_with_a_value_of_its_own() {
         ("porcupine-kv", "\"x\""),
         ("set", "[7]"),
     ] {
-        for (key, ruling) in [("a", Verdict::Valid), ("b", Verdict::Invalid)] {
+        for (key, verdict) in [("a", Verdict::Valid), ("b", Verdict::Invalid)] {
             let values = format!("{{\"{key}\":{value}}}");
-            assert_eq!(judged(workload, "read", value, &values), Ok(ruling), "{workload}");
+            assert_eq!(judged(workload, "read", value, &values), Ok(verdict), "{workload}");
         }
     }
     let error = judged("lock", "acquire", "null", r#"{"a":7}"#).expect_err("a lock begins free");

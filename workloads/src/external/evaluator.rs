@@ -78,7 +78,8 @@ impl Tables {
         if let Some(id) = self.text_ids.get(text) {
             return *id;
         }
-        let (id, text) = (self.texts.len() as TextId, Arc::<str>::from(text));
+        let id = self.texts.len() as TextId;
+        let text = Arc::<str>::from(text);
         self.bytes += ENTRY_BYTES + text.len() as u64;
         self.texts.push(Arc::clone(&text));
         self.text_ids.insert(text, id);
@@ -124,7 +125,8 @@ impl Tables {
 
     /// Returns a request for the first of `steps`, and how many it holds.
     fn request(&self, steps: &[Step]) -> (String, usize) {
-        let (mut request, mut count) = (String::with_capacity(1024), 0);
+        let mut request = String::with_capacity(1024);
+        let mut count = 0;
         while count < steps.len() && request.len() < REQUEST_BYTES {
             let (state, input) = steps[count];
             request += if count == 0 { "[{\"state\":" } else { ",{\"state\":" };
@@ -136,7 +138,8 @@ impl Tables {
     }
 
     fn describe(&self, (state, input): Step) -> String {
-        let (state, input) = (&self.texts[state as usize], &self.inputs[input as usize]);
+        let state = &self.texts[state as usize];
+        let input = &self.inputs[input as usize];
         format!("{} in the state {}", input.text, clipped(state))
     }
 
@@ -204,7 +207,8 @@ impl Evaluator {
     ) -> (Arc<Input>, usize) {
         let Tables { inputs, input_ids, sequence, bytes, .. } = &mut *self.tables();
         let id = *input_ids.entry(fields).or_insert_with_key(|fields| {
-            let (id, (text, is_read)) = (inputs.len() as u32, describe());
+            let id = inputs.len() as u32;
+            let (text, is_read) = describe();
             *bytes += 2 * (ENTRY_BYTES + fields.len() as u64) + text.len() as u64;
             inputs.push(Arc::new(Input { id, fields: fields.clone(), text, is_read }));
             id
@@ -234,8 +238,11 @@ impl Evaluator {
         let (request, count) = tables.request(&steps);
         for (step, outcomes) in steps.into_iter().zip(self.program.ask(&request, count)?) {
             let outcomes = tables.intern_outcomes(&outcomes);
-            if tables.inputs[step.1 as usize].is_read && outcomes.iter().any(|one| one.1 != state) {
-                let (step, outcomes) = (tables.describe(step), tables.describe_outcomes(&outcomes));
+            if tables.inputs[step.1 as usize].is_read
+                && outcomes.iter().any(|outcome| outcome.1 != state)
+            {
+                let step = tables.describe(step);
+                let outcomes = tables.describe_outcomes(&outcomes);
                 self.program.fail(format!(
                     "changes the state in one of its `reads`: {step} gave {outcomes}"
                 ));
@@ -250,9 +257,9 @@ impl Evaluator {
 
     /// Asks steps a second time and in reverse order, and fails the program if an answer differs. A violation rests on
     /// every step that was asked. For a valid history, a sample is asked.
-    pub(super) fn ask_again(&self, ruling: Verdict) {
+    pub(super) fn ask_again(&self, verdict: Verdict) {
         let tables = &mut *self.tables();
-        let stride = match ruling {
+        let stride = match verdict {
             Verdict::Valid => tables.asked.len() / REPEATED_STEPS + 1,
             Verdict::Invalid => 1,
             Verdict::Unknown => return,
@@ -264,7 +271,8 @@ impl Evaluator {
             let (request, count) = tables.request(&rest[..rest.len().min(8 * NEIGHBOURS)]);
             let Some(answers) = self.program.ask(&request, count) else { return };
             for (step, outcomes) in rest.iter().zip(answers) {
-                let (second, first) = (tables.intern_outcomes(&outcomes), &tables.outcomes[step]);
+                let second = tables.intern_outcomes(&outcomes);
+                let first = &tables.outcomes[step];
                 if second != *first {
                     return self.program.fail(format!(
                         "answers differently to the same step: {} gave {} and then {}",
@@ -290,7 +298,8 @@ impl Evaluator {
             _ => "the check was stopped before this key was decided".to_owned(),
         };
         for key in result.unknown.iter_mut().filter(|key| key.halt.is_none()) {
-            (key.halt, key.reason) = (Some(halt), reason.clone());
+            key.halt = Some(halt);
+            key.reason = reason.clone();
         }
         result.include(Vec::new());
     }

@@ -26,7 +26,7 @@ const MAX_KEYS: usize = 20;
 
 /// Replaces long counterexamples by excerpts.
 pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: &JudgeOptions<'_>) {
-    let long = result.violations.iter_mut().filter(|one| one.operations.len() > SHORT);
+    let long = result.violations.iter_mut().filter(|violation| violation.operations.len() > SHORT);
     let long = Vec::from_iter(long.take(MAX_KEYS));
     if long.is_empty() {
         return;
@@ -37,7 +37,7 @@ pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: 
     }
     for violation in long.into_iter().take_while(|_| !(options.stop)()) {
         let key = violation.key.clone();
-        let operations = keys.iter().find(|(one, _)| **one == key.as_deref());
+        let operations = keys.iter().find(|(name, _)| **name == key.as_deref());
         let calls = decoder.calls(operations.map_or(&[], |(_, operations)| operations));
         let shorter = excerpt(&decoder.start_of(key.as_deref()), &calls)
             .and_then(|excerpt| explain(decoder, key, excerpt, options))

@@ -249,8 +249,8 @@ fn solo_disagreement(history: &History, violations: &[Violation]) -> Option<Stri
     history.header.seed.as_ref()?;
     let is_solo =
         |key: &str| key.starts_with(ExternalModel::SOLO_PREFIX) || key.starts_with("recovery-n0");
-    let solo = violations.iter().filter(|one| one.key.as_deref().is_some_and(is_solo));
-    let first = solo.min_by_key(|one| one.operations.last())?;
+    let solo = violations.iter().filter(|violation| violation.key.as_deref().is_some_and(is_solo));
+    let first = solo.min_by_key(|violation| violation.operations.last())?;
     let step = first.blocked.last().map(|blocked| {
         format!(": the system answered {}, but the model {}", blocked.text, blocked.why)
     });

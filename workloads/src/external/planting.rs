@@ -58,37 +58,52 @@ fn prefixes<'a>(decoder: &Decoder<'a>) -> Vec<Prefix<'a>> {
     keys.into_iter().map(prefix).collect()
 }
 
+/// A recorded answer, which can be replaced by a wrong one.
+struct Site<'a> {
+    prefix: &'a Prefix<'a>,
+    /// The position of the call in the prefix.
+    place: usize,
+    answer: &'a Ret,
+}
+
 /// Returns a warning for each function for which the model accepts three quarters of the planted answers.
 pub(super) fn warnings(decoder: &Decoder<'_>) -> Vec<String> {
     let prefixes = prefixes(decoder);
-    let mut functions: BTreeMap<&str, Vec<(&Prefix<'_>, usize, &Ret)>> = BTreeMap::new();
+    let mut functions: BTreeMap<&str, Vec<Site<'_>>> = BTreeMap::new();
     for prefix in &prefixes {
         for (place, call) in prefix.calls.iter().enumerate() {
             let answer = call.answer.as_ref().filter(|answer| answer.end <= prefix.until);
-            let operation = prefix.operations.iter().find(|one| one.index == call.index);
-            if let Some((answer, operation)) = answer.zip(operation) {
-                functions.entry(operation.f.as_str()).or_default().push((
-                    prefix,
-                    place,
-                    &answer.ret,
-                ));
+            let operation =
+                prefix.operations.iter().find(|operation| operation.index == call.index);
+            if let Some(answer) = answer
+                && let Some(operation) = operation
+            {
+                let site = Site { prefix, place, answer: &answer.ret };
+                functions.entry(operation.f.as_str()).or_default().push(site);
             }
         }
     }
-    let warning = |(f, answers): (&str, Vec<(&Prefix<'_>, usize, &Ret)>)| {
-        let plant = |(number, (prefix, place, ret)): (usize, &(&Prefix<'_>, usize, &Ret))| {
-            let mut others = answers[number..].iter().chain(&answers);
-            prefix.accepts(*place, others.find(|other| other.2 != *ret)?.2)
-        };
-        let results =
-            Vec::from_iter(answers.iter().enumerate().take(MAX_PLANTED).filter_map(plant));
-        let (planted, accepted) = (results.len(), results.iter().filter(|one| **one).count());
-        (planted >= LEAST_PLANTED && accepted * 4 >= planted * 3).then(|| {
-            format!(
-                "the model accepts {accepted} of {planted} wrong answers that were planted in `{f}`, \
-                 so it may miss bugs; check that it allows only the outcomes that the system promises"
-            )
-        })
-    };
-    functions.into_iter().filter_map(warning).collect()
+    functions.into_iter().filter_map(|(f, sites)| warning(f, &sites)).collect()
+}
+
+/// Replaces answers of the function `f` by the next different one, and warns if the model accepts most.
+fn warning(f: &str, sites: &[Site<'_>]) -> Option<String> {
+    let mut planted = 0;
+    let mut accepted = 0;
+    for (number, site) in sites.iter().enumerate().take(MAX_PLANTED) {
+        let mut others = sites[number..].iter().chain(sites);
+        if let Some(other) = others.find(|other| other.answer != site.answer)
+            && let Some(is_accepted) = site.prefix.accepts(site.place, other.answer)
+        {
+            planted += 1;
+            accepted += usize::from(is_accepted);
+        }
+    }
+    if planted < LEAST_PLANTED || accepted * 4 < planted * 3 {
+        return None;
+    }
+    Some(format!(
+        "the model accepts {accepted} of {planted} wrong answers that were planted in `{f}`, \
+         so it may miss bugs; check that it allows only the outcomes that the system promises"
+    ))
 }

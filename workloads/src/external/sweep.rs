@@ -119,29 +119,35 @@ impl Sweeper<'_> {
     /// Extends every order until it contains the call at `place`, and closes that call.
     fn complete(&mut self, place: usize) -> Option<()> {
         let slot = self.slots.iter().position(|call| *call == Some(place))?;
-        let (open, due) = (self.open(), 1 << slot);
-        let mut pending = Vec::from_iter(self.frontier.drain(..).map(|one| (one, false)));
-        let (mut seen, mut complete) = (HashSet::new(), Vec::new());
-        while let Some((mut one, is_redundant)) = pending.pop() {
-            if one.placed & due != 0 {
-                complete.push(one);
+        let open = self.open();
+        let due = 1 << slot;
+        let mut pending =
+            Vec::from_iter(self.frontier.drain(..).map(|configuration| (configuration, false)));
+        let mut seen = HashSet::new();
+        let mut complete = Vec::new();
+        while let Some((mut configuration, is_redundant)) = pending.pop() {
+            if configuration.placed & due != 0 {
+                complete.push(configuration);
                 continue;
             }
-            if !seen.insert((one.clone(), is_redundant)) {
+            if !seen.insert((configuration.clone(), is_redundant)) {
                 continue;
             }
-            let successors = self.successors(&mut one, &open)?;
+            let successors = self.successors(&mut configuration, &open)?;
             // Orders that only extend a complete one can be formed later, unless they give the call an effect.
-            let is_satisfied = one.satisfied & due != 0;
+            let is_satisfied = configuration.satisfied & due != 0;
             if !is_satisfied || !self.calls[place].op.is_pure {
                 pending.extend(successors.into_iter().map(|next| (next, is_satisfied)));
             }
-            complete.extend((is_satisfied && !is_redundant).then_some(one));
+            if is_satisfied && !is_redundant {
+                complete.push(configuration);
+            }
         }
         self.slots[slot] = None;
-        for mut one in complete {
-            (one.placed, one.satisfied) = (one.placed & !due, one.satisfied & !due);
-            self.add(one)?;
+        for mut configuration in complete {
+            configuration.placed &= !due;
+            configuration.satisfied &= !due;
+            self.add(configuration)?;
         }
         Some(())
     }
@@ -156,7 +162,8 @@ impl Sweeper<'_> {
         let mut moves = Vec::new();
         for (bit, place) in open.iter().filter(|(bit, _)| from.placed & bit == 0) {
             let call = &self.calls[*place];
-            let states = from.state.after(&call.op, call.answer.as_ref().map(|one| &one.ret))?;
+            let states =
+                from.state.after(&call.op, call.answer.as_ref().map(|answer| &answer.ret))?;
             if states == from.state.states {
                 from.satisfied |= bit & !self.unknown;
             } else if !states.is_empty() {
@@ -176,11 +183,11 @@ impl Sweeper<'_> {
     fn add(&mut self, new: Configuration) -> Option<()> {
         self.spend(self.frontier.len() / 8)?;
         let unknown = self.unknown;
-        let covers = |one: &Configuration, other: &Configuration| {
-            (one.placed ^ other.placed) & !unknown == 0
-                && one.placed & !other.placed == 0
-                && other.satisfied & !one.satisfied == 0
-                && one.state == other.state
+        let covers = |a: &Configuration, b: &Configuration| {
+            let places_same_known_calls = (a.placed ^ b.placed) & !unknown == 0;
+            let places_no_more = a.placed & !b.placed == 0;
+            let satisfies_no_fewer = b.satisfied & !a.satisfied == 0;
+            places_same_known_calls && places_no_more && satisfies_no_fewer && a.state == b.state
         };
         if !self.frontier.iter().any(|old| covers(old, &new)) {
             self.frontier.retain(|old| !covers(&new, old));
@@ -190,14 +197,22 @@ impl Sweeper<'_> {
     }
 
     fn note_cut(&mut self) {
-        let (first, all) = (&self.frontier[0], &self.frontier);
-        let agrees = |one: &Configuration| {
-            one.state == first.state && (one.placed ^ first.placed) & !self.unknown == 0
+        let first = &self.frontier[0];
+        let all = &self.frontier;
+        let agrees = |configuration: &Configuration| {
+            configuration.state == first.state
+                && (configuration.placed ^ first.placed) & !self.unknown == 0
         };
-        let ([state], true) = (&first.state.states[..], all.iter().all(agrees)) else { return };
-        let open =
-            self.open().into_iter().filter(|(bit, _)| all.iter().any(|one| one.placed & bit == 0));
-        let open = open.map(|(bit, place)| (place, all.iter().any(|one| one.satisfied & bit != 0)));
+        let [state] = &first.state.states[..] else { return };
+        if !all.iter().all(agrees) {
+            return;
+        }
+        let is_unplaced =
+            |bit: Slots| all.iter().any(|configuration| configuration.placed & bit == 0);
+        let is_satisfied =
+            |bit: Slots| all.iter().any(|configuration| configuration.satisfied & bit != 0);
+        let open = self.open().into_iter().filter(|(bit, _)| is_unplaced(*bit));
+        let open = open.map(|(bit, place)| (place, is_satisfied(bit)));
         let cut = Cut { state: *state, started: self.found.started, open: open.collect() };
         if self.found.cuts.len() == MAX_CUTS {
             self.found.cuts.pop_front();

@@ -123,6 +123,10 @@ impl SharedState {
     }
 
     fn invocation(&mut self, reads_only: bool, worker: &mut Worker) -> Invocation {
+        // Positions in `weights`.
+        const WRITE: usize = 1;
+        const CAS: usize = 2;
+        const DELETE: usize = 3;
         let FunctionWeights { read, write, cas, delete } = self.weights;
         let grows = self.keys.emphasis == Emphasis::Growth;
         let write = if grows { write * GROWTH_WRITES } else { write };
@@ -138,26 +142,30 @@ impl SharedState {
         let is_active = |value: &(String, i64)| self.keys.is_active(&value.0);
         let known_value = worker.known_value.clone().filter(is_active);
         let old_value = worker.old_value.clone().filter(is_active);
-        let is_old = drawn == 2 && worker.draw.below(100) < OLD_VALUE_PERCENT;
-        match (drawn, old_value.filter(|_| is_old).or(known_value)) {
-            _ if reads_only && grows && worker.draw.below(2) == 0 => {
-                read_of(self.keys.draw_recent(&mut worker.draw))
+        let is_old = drawn == CAS && worker.draw.below(100) < OLD_VALUE_PERCENT;
+        if reads_only {
+            if grows && worker.draw.below(2) == 0 {
+                return read_of(self.keys.draw_recent(&mut worker.draw));
             }
-            _ if reads_only => {
-                let last = self.last_changed.clone().filter(|key| self.keys.is_active(key));
-                read_of(
-                    last.filter(|_| worker.draw.below(100) < LAST_CHANGE_PERCENT).unwrap_or(key),
-                )
+            if let Some(last) = &self.last_changed
+                && self.keys.is_active(last)
+                && worker.draw.below(100) < LAST_CHANGE_PERCENT
+            {
+                return read_of(last.clone());
             }
-            (1, _) => {
+            return read_of(key);
+        }
+        let expected = if is_old { old_value.or(known_value) } else { known_value };
+        match (drawn, expected) {
+            (WRITE, _) => {
                 let value = self.value(&mut worker.draw);
                 Invocation { f: "write", key: Some(key), value: json!(value) }
             }
-            (2, Some((key, from))) => {
+            (CAS, Some((key, from))) => {
                 let to = self.value(&mut worker.draw);
                 Invocation { f: "cas", key: Some(key), value: json!([from, to]) }
             }
-            (3, _) => Invocation { f: "delete", key: Some(key), value: Value::Null },
+            (DELETE, _) => Invocation { f: "delete", key: Some(key), value: Value::Null },
             _ => read_of(key),
         }
     }
@@ -281,11 +289,11 @@ mod tests {
 
     #[test]
     fn a_seed_and_the_same_completions_give_the_same_operations() {
-        let one = play(&mut generator(5, Values::Unique), 9, 500);
-        let two = play(&mut generator(5, Values::Unique), 9, 500);
+        let first = play(&mut generator(5, Values::Unique), 9, 500);
+        let second = play(&mut generator(5, Values::Unique), 9, 500);
         let other = play(&mut generator(6, Values::Unique), 9, 500);
-        assert_eq!(one, two);
-        assert_ne!(one, other);
+        assert_eq!(first, second);
+        assert_ne!(first, other);
     }
 
     /// A worker's random choices do not depend on how many operations the other workers generate.

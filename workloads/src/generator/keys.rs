@@ -152,7 +152,8 @@ mod tests {
         let used = |emphasis, operations| {
             let settings = Settings { seed: 1, keys: 8, retire_operations: 300, retire_unknown: 9 };
             let mut keys = ActiveKeys { emphasis, ..ActiveKeys::new(&settings) };
-            let (mut draw, mut used) = (Random::new(1, 1), std::collections::HashSet::new());
+            let mut draw = Random::new(1, 1);
+            let mut used = std::collections::HashSet::new();
             for _ in 0..operations {
                 let key = keys.draw(&mut draw);
                 keys.count_operation(&key);

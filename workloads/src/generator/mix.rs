@@ -59,8 +59,10 @@ impl MixGenerator {
         rows: &[MixRow],
         final_read: Option<&'static str>,
     ) -> Self {
-        let (keys, streams) = (ActiveKeys::new(settings), WorkerStreams::new(settings.seed));
-        let (rows, latest) = (rows.to_vec(), HashMap::new());
+        let keys = ActiveKeys::new(settings);
+        let streams = WorkerStreams::new(settings.seed);
+        let rows = rows.to_vec();
+        let latest = HashMap::new();
         Self { rows, final_read, final_argument: Value::Null, keys, streams, latest }
     }
 

@@ -47,8 +47,11 @@ impl<'a> Collected<'a> {
         history: &'a History,
         scope: Sessions,
     ) -> Result<Self, DecodeError> {
-        let (mut keys, mut values, mut sessions) = (HashMap::new(), HashMap::new(), HashMap::new());
-        let (mut initials, mut impossible) = (Vec::new(), None);
+        let mut keys = HashMap::new();
+        let mut values = HashMap::new();
+        let mut sessions = HashMap::new();
+        let mut initials = Vec::new();
+        let mut impossible = None;
         let mut operations = Vec::with_capacity(history.operations.len());
         let mut recorded = Vec::with_capacity(history.operations.len());
         let unsettled = unanswered_keys(history);
@@ -78,13 +81,14 @@ impl<'a> Collected<'a> {
                 true => Numbered::INITIAL,
                 false => Numbered::INITIAL + 1 + number(&mut values, value),
             };
-            let node = operation.node.filter(|_| scope == Sessions::AtOneNode);
-            let mut one =
+            let node = if scope == Sessions::AtOneNode { operation.node } else { None };
+            let mut numbered =
                 Numbered::new(number(&mut sessions, (call.process, node)), key, call.start, end);
-            (one.read, one.write) = (read.map(&mut value), write.map(&mut value));
-            one.refused = one.read.take_if(|_| is_refused);
-            one.is_final = is_marked(operation) && !unsettled.contains(&name);
-            operations.push(one);
+            numbered.read = read.map(&mut value);
+            numbered.write = write.map(&mut value);
+            numbered.refused = if is_refused { numbered.read.take() } else { None };
+            numbered.is_final = is_marked(operation) && !unsettled.contains(&name);
+            operations.push(numbered);
             recorded.push(operation);
         }
         let processes: HashSet<u64> = sessions.keys().map(|(process, _)| *process).collect();
@@ -93,7 +97,8 @@ impl<'a> Collected<'a> {
             recorded,
             keys: keys.len(),
             has_moves: processes.len() < sessions.len(),
-            has_marks: !unsettled.is_empty() || operations.iter().any(|one| one.is_final),
+            has_marks: !unsettled.is_empty()
+                || operations.iter().any(|operation| operation.is_final),
             lacks_final_answers: !unsettled.is_empty(),
             operations,
             impossible,
@@ -104,20 +109,27 @@ impl<'a> Collected<'a> {
     /// node, if no write began later. Without nodes, each session counts as one.
     pub(super) fn with_last_reads_final(&self) -> Vec<Numbered> {
         let mut operations = self.operations.clone();
-        let (mut is_written, mut readers) = (vec![false; self.keys], HashSet::new());
-        for (one, recorded) in operations.iter_mut().zip(&self.recorded).rev() {
-            is_written[one.key as usize] |= one.write.is_some();
-            one.is_final = !is_written[one.key as usize]
-                && one.read.is_some()
-                && readers.insert((one.key, recorded.node.ok_or(one.session)));
+        let mut is_written = vec![false; self.keys];
+        let mut readers = HashSet::new();
+        for (numbered, recorded) in operations.iter_mut().zip(&self.recorded).rev() {
+            is_written[numbered.key as usize] |= numbered.write.is_some();
+            numbered.is_final = !is_written[numbered.key as usize]
+                && numbered.read.is_some()
+                && readers.insert((numbered.key, recorded.node.ok_or(numbered.session)));
         }
         operations
     }
 
     /// Returns a result on all keys together.
-    pub(super) fn result(&self, ruling: Verdict, message: String) -> CheckResult {
-        let valid = if ruling == Verdict::Valid { self.keys } else { 0 };
-        CheckResult { ruling, message, partitions: self.keys, valid, ..CheckResult::default() }
+    pub(super) fn result(&self, verdict: Verdict, message: String) -> CheckResult {
+        let valid = if verdict == Verdict::Valid { self.keys } else { 0 };
+        CheckResult {
+            ruling: verdict,
+            message,
+            partitions: self.keys,
+            valid,
+            ..CheckResult::default()
+        }
     }
 }
 
@@ -127,9 +139,9 @@ fn is_marked(operation: &Operation) -> bool {
 
 /// Returns the keys whose final read one of the last nodes did not answer. A write may have survived there.
 fn unanswered_keys(history: &History) -> HashSet<Option<&str>> {
-    let asked = |one: &Operation| one.unusual.as_ref().map_or(one.node, |unusual| unusual.asked);
-    let marked = Vec::from_iter(history.operations.iter().filter(|one| is_marked(one)));
-    let last_reads = history.operations.iter().rev().take_while(|one| one.f == "read");
+    let asked = |read: &Operation| read.unusual.as_ref().map_or(read.node, |unusual| unusual.asked);
+    let marked = Vec::from_iter(history.operations.iter().filter(|operation| is_marked(operation)));
+    let last_reads = history.operations.iter().rev().take_while(|operation| operation.f == "read");
     let nodes: HashSet<_> = last_reads.chain(marked.iter().copied()).map(asked).collect();
     let mut answered = HashMap::<_, HashSet<_>>::new();
     for read in marked {
@@ -161,17 +173,17 @@ pub(super) fn stored(operation: &Operation) -> Option<&Value> {
 /// may have held that value from the start.
 pub(crate) fn early_values(operations: &[Operation]) -> BTreeMap<String, Value> {
     let mut written = HashMap::new();
-    for (one, value) in operations.iter().filter_map(|one| Some((one, stored(one)?))) {
-        written.entry((&one.key, Datum::from_json(value))).or_insert(one.start);
+    for (write, value) in operations.iter().filter_map(|write| Some((write, stored(write)?))) {
+        written.entry((&write.key, Datum::from_json(value))).or_insert(write.start);
     }
-    let is_early = |one: &Operation, value: &Value| {
-        let start = written.get(&(&one.key, Datum::from_json(value)));
+    let is_early = |read: &Operation, value: &Value| {
+        let start = written.get(&(&read.key, Datum::from_json(value)));
         !value.is_null()
-            && answer_and_end(one).is_some_and(|(_, end)| start.is_none_or(|start| end < *start))
+            && answer_and_end(read).is_some_and(|(_, end)| start.is_none_or(|start| end < *start))
     };
-    let early = operations.iter().rev().filter_map(|one| {
-        let value = found(one).filter(|value| is_early(one, value))?;
-        Some((one.key.as_deref().unwrap_or_default().to_owned(), value.clone()))
+    let early = operations.iter().rev().filter_map(|read| {
+        let value = found(read).filter(|value| is_early(read, value))?;
+        Some((read.key.as_deref().unwrap_or_default().to_owned(), value.clone()))
     });
     early.collect()
 }

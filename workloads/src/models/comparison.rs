@@ -1,7 +1,7 @@
 //! Says which models hold for a history of registers, and how stale its reads were.
 
 use super::collect::{Collected, Sessions};
-use super::{Ruling, decide, explain, has_models, why_halted, with_short_search};
+use super::{ModelOutcome, decide, explain, has_models, why_halted, with_short_search};
 use crate::decode::register::RegisterDecoder;
 use crate::{JudgeOptions, LevelVerdict, Workload};
 use checker::Verdict;
@@ -63,41 +63,44 @@ impl<'a> RegisterHistory<'a> {
         options: &JudgeOptions<'_>,
     ) -> (Vec<LevelVerdict>, Option<ModelViolation>) {
         let options = with_short_search(options, self.0.history);
-        let (mut rows, mut weakest) = (BTreeMap::<Model, (Verdict, Option<&str>)>::new(), None);
-        // If the strongest model holds, most others need no check. A violation is found from below.
+        let mut rows = BTreeMap::<Model, (Verdict, Option<&str>)>::new();
+        let mut weakest: Option<(Model, _)> = None;
+        // If the strongest model holds, most others need no check. The others are checked from the weakest up.
         for &model in Model::ALL[..1].iter().chain(Model::ALL.iter().rev()) {
             if rows.contains_key(&model) {
                 continue;
             }
-            let row = match decide(&self.0, model, &options) {
-                Ruling::Holds(_) if self.0.has_moves && model.has_sessions() => {
+            let (verdict, reason) = match decide(&self.0, model, &options) {
+                ModelOutcome::Holds(_) if self.0.has_moves && model.has_sessions() => {
                     (Verdict::Valid, Some("while a client stays with one node"))
                 }
-                Ruling::Holds(_) => (Verdict::Valid, None),
-                Ruling::Halted(halt) => (Verdict::Unknown, Some(why_halted(halt))),
-                Ruling::Unclear(why) => (Verdict::Unknown, Some(why)),
-                Ruling::Violated(anomaly) => {
+                ModelOutcome::Holds(_) => (Verdict::Valid, None),
+                ModelOutcome::Halted(halt) => (Verdict::Unknown, Some(why_halted(halt))),
+                ModelOutcome::Unclear(why) => (Verdict::Unknown, Some(why)),
+                ModelOutcome::Violated(anomaly) => {
                     let reason = explain::rule(&anomaly).summary();
-                    weakest =
-                        weakest.filter(|(known, _)| *known > model).or(Some((model, anomaly)));
+                    if weakest.as_ref().is_none_or(|(known, _)| *known <= model) {
+                        weakest = Some((model, anomaly));
+                    }
                     (Verdict::Invalid, Some(reason))
                 }
             };
-            let follows = |other: &&Model| match row.0 {
+            let follows = |other: &&Model| match verdict {
                 Verdict::Valid => model.implies(**other),
                 Verdict::Invalid => other.implies(model),
                 Verdict::Unknown => **other == model,
             };
-            rows.extend(Model::ALL.iter().filter(follows).map(|other| (*other, row)));
+            rows.extend(Model::ALL.iter().filter(follows).map(|other| (*other, (verdict, reason))));
         }
-        let levels = rows.into_iter().map(|(model, (ruling, reason))| LevelVerdict {
+        let levels = rows.into_iter().map(|(model, (verdict, reason))| LevelVerdict {
             level: model.name(),
-            ruling,
+            ruling: verdict,
             reason: reason.map(str::to_owned),
         });
         let weakest = weakest.map(|(model, anomaly)| {
             let (violation, _, summary) = explain::violation(&self.0, &anomaly);
-            let (level, operations) = (model.name().to_owned(), violation.operations);
+            let level = model.name().to_owned();
+            let operations = violation.operations;
             ModelViolation {
                 level,
                 operations,
@@ -113,17 +116,19 @@ impl<'a> RegisterHistory<'a> {
     pub fn staleness(&self) -> Staleness {
         let Collected { operations, recorded, .. } = &self.0;
         let stale = stale_reads(operations);
-        let delays = stale.iter().map(|one| match recorded[one.missed as usize].outcome {
+        let delays = stale.iter().map(|read| match recorded[read.missed as usize].outcome {
             Outcome::Ok { time, .. } => {
-                recorded[one.read as usize].invoked.0.saturating_sub(time.0)
+                recorded[read.read as usize].invoked.0.saturating_sub(time.0)
             }
             Outcome::Fail { .. } | Outcome::Info { .. } => 0,
         });
         let (median_ns, worst_ns) = median_and_worst(delays.collect());
-        let versions = stale.iter().map(|one| u64::from(one.versions));
+        let versions = stale.iter().map(|read| u64::from(read.versions));
         let (median_versions, worst_versions) = median_and_worst(versions.collect());
-        let reads =
-            operations.iter().filter(|one| one.write.or(one.refused).is_none()).count() as u64;
+        let reads = operations
+            .iter()
+            .filter(|operation| operation.write.or(operation.refused).is_none())
+            .count() as u64;
         Staleness {
             reads,
             stale: stale.len() as u64,

@@ -30,8 +30,11 @@ pub(super) fn violation(
 ) -> (Violation, TransactionProof, AnomalySummary) {
     let at = |place: u32| collected.recorded[place as usize];
     let mut operations = Vec::from_iter(anomaly.operations.iter().copied().map(at));
-    let (read, other, key) = (anomaly.read.map(at), anomaly.other.map(at), &operations[0].key);
-    let words = Words { collected, names_keys: operations.iter().any(|one| one.key != *key) };
+    let read = anomaly.read.map(at);
+    let other = anomaly.other.map(at);
+    let key = &operations[0].key;
+    let words =
+        Words { collected, names_keys: operations.iter().any(|operation| operation.key != *key) };
     let (headline, objection, mut sentences) = match (read, other) {
         (Some(read), Some(other)) => words.contradiction(anomaly, read, other),
         (Some(read), None) if failed(read) => (
@@ -43,15 +46,16 @@ pub(super) fn violation(
             )],
         ),
         (Some(read), None) => {
-            let is_source =
-                |one: &&Operation| failed(one) && one.key == read.key && stored(one) == found(read);
+            let is_source = |write: &&Operation| {
+                failed(write) && write.key == read.key && stored(write) == found(read)
+            };
             let refused = collected.history.operations.iter().find(is_source);
             operations.extend(refused);
             words.unwritten(read, refused)
         }
         (None, _) => words.cycles(anomaly),
     };
-    if anomaly.has_other_sources && anomaly.operations.iter().any(|one| failed(at(*one))) {
+    if anomaly.has_other_sources && anomaly.operations.iter().any(|place| failed(at(*place))) {
         sentences.push(
             "A refused compare-and-set does not show which value it found. The promise is also broken with each other write that it may have seen.".to_owned(),
         );
@@ -60,18 +64,19 @@ pub(super) fn violation(
             "Some values were written more than once. The promise is also broken if the reads returned the other writes of their values.".to_owned(),
         );
     }
-    operations.sort_by_key(|one| one.index);
-    let indexes = operations.iter().map(|one| one.index).collect();
+    operations.sort_by_key(|operation| operation.index);
+    let indexes = operations.iter().map(|operation| operation.index).collect();
     let violation = Violation {
-        key: key.as_ref().filter(|_| !words.names_keys).map(ToString::to_string),
+        key: if words.names_keys { None } else { key.as_ref().map(ToString::to_string) },
         exact: operations.len() <= 3,
         ..direct_violation(rule(anomaly).code(), indexes, sentences.clone())
     };
-    let rows = operations.iter().map(|one| words.action(one)).collect();
-    let has_ended =
-        |one: &&Operation| one.end.zip(read).is_some_and(|(end, read)| end < read.start);
+    let rows = operations.iter().map(|operation| words.action(operation)).collect();
+    let has_ended = |operation: &&Operation| {
+        operation.end.zip(read).is_some_and(|(end, read)| end < read.start)
+    };
     let [culprit, contradicted] =
-        [read, other.filter(has_ended)].map(|one| one.map(|one| one.index));
+        [read, other.filter(has_ended)].map(|role| role.map(|operation| operation.index));
     let summary = AnomalySummary {
         headline,
         culprit,
@@ -113,7 +118,8 @@ fn found_text(read: &Operation) -> String {
 
 /// Returns the beginning of a headline: `c1 on n2 read 3 from key x`.
 fn reading(read: &Operation) -> String {
-    let (reader, value) = (process_and_node(read), text(found(read)));
+    let reader = process_and_node(read);
+    let value = text(found(read));
     match failed(read) {
         true => {
             format!("{reader} was refused a compare-and-set from {value}{}", key(" on key ", read))
@@ -123,21 +129,22 @@ fn reading(read: &Operation) -> String {
 }
 
 impl Words<'_> {
-    fn action(&self, one: &Operation) -> String {
-        let (found, stored) = (text(found(one)), text(stored(one)));
-        let key = if self.names_keys { key(" ", one) } else { String::new() };
-        match one.f.as_str() {
+    fn action(&self, operation: &Operation) -> String {
+        let found = text(found(operation));
+        let stored = text(stored(operation));
+        let key = if self.names_keys { key(" ", operation) } else { String::new() };
+        match operation.f.as_str() {
             "read" => format!("read{key} → {found}"),
             "write" if self.names_keys => format!("write{key} = {stored}"),
             "write" => format!("write {stored}"),
-            "cas" if failed(one) => format!("refused cas{key} {found} → {stored}"),
+            "cas" if failed(operation) => format!("refused cas{key} {found} → {stored}"),
             "cas" => format!("cas{key} {found} → {stored}"),
             f => format!("{f}{key}"),
         }
     }
 
-    fn name(&self, one: &Operation) -> String {
-        format!("{}'s {}", one.process, self.action(one))
+    fn name(&self, operation: &Operation) -> String {
+        format!("{}'s {}", operation.process, self.action(operation))
     }
 
     fn ends(&self, step: &Step) -> [&Operation; 2] {
@@ -160,9 +167,11 @@ impl Words<'_> {
     }
 
     fn contradiction(&self, anomaly: &Anomaly, read: &Operation, other: &Operation) -> Story {
-        let (did, old, name) = (reading(read), found_text(read), self.name(other));
-        let (mut path, written) =
-            (anomaly.cases.concat(), stored(other).filter(|_| !failed(other)));
+        let did = reading(read);
+        let old = found_text(read);
+        let name = self.name(other);
+        let mut path = anomaly.cases.concat();
+        let written = if failed(other) { None } else { stored(other) };
         let new = written.map_or_else(|| found_text(other), shortened);
         let is_delete = written.is_some_and(Value::is_null);
         // The paths from several final reads may share steps.

@@ -12,31 +12,42 @@ pub(super) fn judge(
     collected: &Collected<'_>,
     options: &JudgeOptions<'_>,
 ) -> Result<TransactionVerdict, DecodeError> {
-    let (history, all) = (collected.history, collected.operations.iter().zip(&collected.recorded));
-    let finals: HashSet<u64> = all.filter(|one| one.0.is_final).map(|one| one.1.index).collect();
+    let history = collected.history;
+    let all = collected.operations.iter().zip(&collected.recorded);
+    let finals: HashSet<u64> =
+        all.filter(|(numbered, _)| numbered.is_final).map(|(_, recorded)| recorded.index).collect();
     let is_answer = |value: &Value| !value.is_null() || !history.null_reads_are_unknown;
-    let mut transactions =
-        select(history, |one| one.f != "read" || found(one).is_some_and(is_answer));
+    let mut transactions = select(history, |operation| {
+        operation.f != "read" || found(operation).is_some_and(is_answer)
+    });
     // A transaction cannot write null, so with deletes a missing key has a value of its own.
-    let has_deletes = history.operations.iter().any(|one| stored(one).is_some_and(Value::is_null));
+    let has_deletes =
+        history.operations.iter().any(|operation| stored(operation).is_some_and(Value::is_null));
     let encoded = |value: &Value| {
         if has_deletes && value.is_null() { json!("(missing)") } else { value.clone() }
     };
     let Header { initial, initial_values, .. } = &mut transactions.header;
-    initial_values.values_mut().chain([initial]).for_each(|value| *value = encoded(value));
+    for value in initial_values.values_mut().chain([initial]) {
+        *value = encoded(value);
+    }
     let mut sessions = HashMap::new();
-    for one in &mut transactions.operations {
-        one.process = Process::Client(number(&mut sessions, (one.process, one.node)).into());
-        let key = one.key.as_deref().unwrap_or("x");
+    for operation in &mut transactions.operations {
+        let session = number(&mut sessions, (operation.process, operation.node));
+        operation.process = Process::Client(session.into());
+        let key = operation.key.as_deref().unwrap_or("x");
         let steps = |found: Option<&Value>| {
-            let write = stored(one).map(|value| json!(["w", key, encoded(value)]));
-            Value::from_iter(found.map(|value| json!(["r", key, value])).into_iter().chain(write))
+            let read = found.map(|value| json!(["r", key, value]));
+            let write = stored(operation).map(|value| json!(["w", key, encoded(value)]));
+            Value::from_iter(read.into_iter().chain(write))
         };
-        let mark = json!(finals.contains(&one.index).then_some(FINAL));
-        let (input, answer) =
-            (steps(found(one).and(Some(&mark))), steps(found(one).map(encoded).as_ref()));
-        (one.f, one.key, one.input, one.unusual) = ("txn".into(), None, input, None);
-        if let Outcome::Ok { value, .. } = &mut one.outcome {
+        let mark = json!(finals.contains(&operation.index).then_some(FINAL));
+        let input = steps(found(operation).and(Some(&mark)));
+        let answer = steps(found(operation).map(encoded).as_ref());
+        operation.f = "txn".into();
+        operation.key = None;
+        operation.input = input;
+        operation.unusual = None;
+        if let Outcome::Ok { value, .. } = &mut operation.outcome {
             *value = answer;
         }
     }

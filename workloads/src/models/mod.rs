@@ -34,7 +34,7 @@ pub(crate) const OWN_MODELS: &[&str] =
 /// Returns `None` for other workloads, for linearizability and for isolation levels.
 #[must_use]
 pub fn register_model(workload: &dyn Workload, consistency: Option<&str>) -> Option<Model> {
-    Model::from_name(consistency?).filter(|_| has_models(workload))
+    if has_models(workload) { Model::from_name(consistency?) } else { None }
 }
 
 /// Returns `consistency` if `workload` has registers that are then not judged by linearizability.
@@ -61,7 +61,7 @@ fn is_weaker(promise: &str) -> bool {
 }
 
 /// What is known about one model.
-enum Ruling {
+enum ModelOutcome {
     /// The model holds on this number of keys.
     Holds(usize),
     Violated(Anomaly),
@@ -91,31 +91,37 @@ pub(crate) fn judge(
         return Ok(verdict(promise, CheckResult { violations: vec![violation], ..judged }));
     }
     let Some(model) = Model::from_name(promise) else {
-        return if_linearizable()
-            .map_or_else(|| judge_level(decoder, promise, &collected, options), Ok);
+        return match if_linearizable() {
+            Some(verdict) => Ok(verdict),
+            None => judge_level(decoder, promise, &collected, options),
+        };
     };
     let short = with_short_search(options, history);
-    let mut ruling = decide(&collected, model, &short);
-    if (options.certify || matches!(ruling, Ruling::Halted(_) | Ruling::Unclear(_)))
+    let mut outcome = decide(&collected, model, &short);
+    if (options.certify || matches!(outcome, ModelOutcome::Halted(_) | ModelOutcome::Unclear(_)))
         && let Some(verdict) = if_linearizable()
     {
         return Ok(verdict);
     }
-    if let Ruling::Halted(_) = ruling {
-        ruling = decide(&collected, model, options);
+    if let ModelOutcome::Halted(_) = outcome {
+        outcome = decide(&collected, model, options);
     }
-    if matches!(ruling, Ruling::Holds(_)) && collected.has_moves {
-        if let Some(verdict) = model.has_sessions().then(if_linearizable).flatten() {
+    if matches!(outcome, ModelOutcome::Holds(_)) && collected.has_moves {
+        if model.has_sessions()
+            && let Some(verdict) = if_linearizable()
+        {
             return Ok(verdict);
         }
         collected = Collected::new(decoder, history, Sessions::AcrossNodes)?;
-        ruling = decide(&collected, model, options);
-        if let (Ruling::Violated(anomaly), true) = (&ruling, model.has_sessions()) {
+        outcome = decide(&collected, model, options);
+        if model.has_sessions()
+            && let ModelOutcome::Violated(anomaly) = &outcome
+        {
             return Ok(broken_by_moves(&collected, model, anomaly));
         }
     }
-    let holds = matches!(ruling, Ruling::Holds(_));
-    let mut verdict = conclude(&collected, model.name(), ruling);
+    let holds = matches!(outcome, ModelOutcome::Holds(_));
+    let mut verdict = conclude(&collected, model.name(), outcome);
     if holds {
         warn_of_last_reads(&mut verdict, &collected, &short);
     }
@@ -134,7 +140,7 @@ fn judge_level(
     if judged.isolation.judgement.ruling != Verdict::Valid {
         return Ok(judged);
     }
-    if collected.operations.iter().any(|one| one.refused.is_some()) {
+    if collected.operations.iter().any(|operation| operation.refused.is_some()) {
         let Promise { level, criterion, .. } = Promise::from_name(promise);
         let implies = |weaker| criterion == Criterion::Level && level.implies(weaker);
         if implies(Level::StrongSnapshotIsolation) {
@@ -143,16 +149,16 @@ fn judge_level(
         let is_sequential = implies(Level::StrongSessionSnapshotIsolation);
         // Without sessions, any committed value explains a refusal.
         let model = if is_sequential { Model::Sequential } else { Model::Eventual };
-        let ruling = decide(collected, model, options);
-        let counts = match &ruling {
-            Ruling::Violated(anomaly) if anomaly.kind == AnomalyKind::Unwritten => {
+        let outcome = decide(collected, model, options);
+        let counts = match &outcome {
+            ModelOutcome::Violated(anomaly) if anomaly.kind == AnomalyKind::Unwritten => {
                 level.implies(Level::ReadCommitted)
             }
-            Ruling::Violated(_) | Ruling::Halted(_) => is_sequential,
-            Ruling::Holds(_) | Ruling::Unclear(_) => false,
+            ModelOutcome::Violated(_) | ModelOutcome::Halted(_) => is_sequential,
+            ModelOutcome::Holds(_) | ModelOutcome::Unclear(_) => false,
         };
         if counts {
-            return Ok(conclude(collected, promise, ruling));
+            return Ok(conclude(collected, promise, outcome));
         }
     }
     if judged.warnings.is_empty() {
@@ -172,21 +178,24 @@ fn warn_of_last_reads(
     let missing =
         |all: &[Operation]| missing_write(all, options.limits, options.stop).ok().flatten();
     let is_long = |anomaly: &Anomaly| {
-        let time =
-            |one: Option<u32>| one.map_or(0, |one| collected.recorded[one as usize].invoked.0);
-        Duration::from_nanos(time(anomaly.read).saturating_sub(time(anomaly.other))) >= LONGEST_LAG
+        let time = |place: Option<u32>| {
+            place.map_or(0, |place| collected.recorded[place as usize].invoked.0)
+        };
+        let lag_ns = time(anomaly.read).saturating_sub(time(anomaly.other));
+        Duration::from_nanos(lag_ns) >= LONGEST_LAG
     };
-    let marked = collected.has_marks.then(|| missing(&collected.operations)).flatten();
-    if let Some(lost) =
-        marked.or_else(|| missing(&collected.with_last_reads_final()).filter(is_long))
-    {
+    let mut lost = if collected.has_marks { missing(&collected.operations) } else { None };
+    if lost.is_none() {
+        lost = missing(&collected.with_last_reads_final()).filter(is_long);
+    }
+    if let Some(lost) = lost {
         judgement.message += "; an acknowledged write seems lost";
         verdict.warnings.push(format!(
             "a write seems lost, which does not violate {promise}. {}",
             headline(&lost)
         ));
     } else if collected.has_marks
-        && let Ruling::Violated(anomaly) = decide(collected, Model::Eventual, options)
+        && let ModelOutcome::Violated(anomaly) = decide(collected, Model::Eventual, options)
     {
         let headline = headline(&anomaly);
         verdict.warnings.push(format!(
@@ -201,44 +210,44 @@ fn with_short_search<'a>(options: &JudgeOptions<'a>, history: &History) -> Judge
     JudgeOptions { limits: Limits { steps, ..options.limits }, ..options.clone() }
 }
 
-fn decide(collected: &Collected<'_>, model: Model, options: &JudgeOptions<'_>) -> Ruling {
+fn decide(collected: &Collected<'_>, model: Model, options: &JudgeOptions<'_>) -> ModelOutcome {
     let is_eventual = model == Model::Eventual;
     let guessed = (is_eventual && !collected.has_marks).then(|| collected.with_last_reads_final());
     let operations = guessed.as_ref().unwrap_or(&collected.operations);
     match check(operations, model, options.limits, options.stop) {
-        Err(halt) => Ruling::Halted(halt),
+        Err(halt) => ModelOutcome::Halted(halt),
         Ok(Some(Anomaly { kind: AnomalyKind::Diverged | AnomalyKind::Lost, .. }))
             if guessed.is_some() =>
         {
-            Ruling::Unclear("the last reads have not converged, but none is marked as final")
+            ModelOutcome::Unclear("the last reads have not converged, but none is marked as final")
         }
-        Ok(Some(anomaly)) => Ruling::Violated(anomaly),
+        Ok(Some(anomaly)) => ModelOutcome::Violated(anomaly),
         Ok(None) if is_eventual && collected.lacks_final_answers => {
-            Ruling::Unclear("a node did not answer the final read of a key")
+            ModelOutcome::Unclear("a node did not answer the final read of a key")
         }
         Ok(None) if is_eventual => converged_keys(operations),
-        Ok(None) => Ruling::Holds(collected.keys),
+        Ok(None) => ModelOutcome::Holds(collected.keys),
     }
 }
 
 /// Counts the written keys whose final reads agree, in a history that does not violate `eventual`.
-fn converged_keys(operations: &[Operation]) -> Ruling {
+fn converged_keys(operations: &[Operation]) -> ModelOutcome {
     let mut values = HashMap::new();
-    if operations
-        .iter()
-        .any(|one| one.is_final && *values.entry(one.key).or_insert(one.read) != one.read)
-    {
-        return Ruling::Unclear(
+    if operations.iter().any(|operation| {
+        operation.is_final
+            && *values.entry(operation.key).or_insert(operation.read) != operation.read
+    }) {
+        return ModelOutcome::Unclear(
             "the last reads disagree, but a write may have arrived between them",
         );
     }
     match operations
         .iter()
-        .filter(|one| one.write.is_some() && values.remove(&one.key).is_some())
+        .filter(|operation| operation.write.is_some() && values.remove(&operation.key).is_some())
         .count()
     {
-        0 => Ruling::Unclear("no key was read after its last write"),
-        keys => Ruling::Holds(keys),
+        0 => ModelOutcome::Unclear("no key was read after its last write"),
+        keys => ModelOutcome::Holds(keys),
     }
 }
 
@@ -252,11 +261,11 @@ fn verdict(promise: &str, judgement: CheckResult) -> TransactionVerdict {
     .into()
 }
 
-fn conclude(collected: &Collected<'_>, name: &str, ruling: Ruling) -> TransactionVerdict {
+fn conclude(collected: &Collected<'_>, name: &str, outcome: ModelOutcome) -> TransactionVerdict {
     let undecided =
         |why| collected.result(Verdict::Unknown, format!("{name} is not decided: {why}"));
-    let judgement = match ruling {
-        Ruling::Holds(keys) => {
+    let judgement = match outcome {
+        ModelOutcome::Holds(keys) => {
             let mut message = format!("{name} holds on {}", pluralized(keys, "key"));
             if keys < collected.keys {
                 message +=
@@ -264,10 +273,11 @@ fn conclude(collected: &Collected<'_>, name: &str, ruling: Ruling) -> Transactio
             }
             collected.result(Verdict::Valid, message)
         }
-        Ruling::Unclear(why) => undecided(why),
-        Ruling::Halted(halt) => {
+        ModelOutcome::Unclear(why) => undecided(why),
+        ModelOutcome::Halted(halt) => {
             let reached = "all keys are judged together".to_owned();
-            let (reason, halt) = (why_halted(halt), Some(halt));
+            let reason = why_halted(halt);
+            let halt = Some(halt);
             let unknown = UnknownKey {
                 key: None,
                 reason: reason.to_owned(),
@@ -278,7 +288,7 @@ fn conclude(collected: &Collected<'_>, name: &str, ruling: Ruling) -> Transactio
             };
             CheckResult { unknown: vec![unknown], ..undecided(reason) }
         }
-        Ruling::Violated(anomaly) => {
+        ModelOutcome::Violated(anomaly) => {
             let (violation, proof, summary) = explain::violation(collected, &anomaly);
             let message = format!("{name} is violated: {}", explain::rule(&anomaly).summary());
             let judged = collected.result(Verdict::Invalid, message);

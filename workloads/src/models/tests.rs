@@ -19,7 +19,7 @@ fn history(model: &str, script: &str) -> History {
         for (kind, value) in [("invoke", input), end] {
             let event = json!({"index": events.len(), "time": events.len() * 10, "process": process,
                 "type": kind, "f": words[1], "key": words[2], "value": value, "node": option(&["n1", "n2"]),
-                "error": option(&["mismatch"]).filter(|_| kind == "fail")});
+                "error": if kind == "fail" { option(&["mismatch"]) } else { None }});
             events.push(serde_json::from_value::<Event>(event).unwrap());
         }
     }
@@ -35,7 +35,7 @@ fn judge(history: &History) -> TransactionVerdict {
     by_name("kv").unwrap().judge_transactions(history, &options()).unwrap().unwrap()
 }
 
-fn ruling(model: &str, script: &str) -> Verdict {
+fn verdict_of(model: &str, script: &str) -> Verdict {
     judge(&history(model, script)).isolation.judgement.ruling
 }
 
@@ -44,7 +44,8 @@ fn told(model: &str, script: &str) -> String {
     let whole = history(model, script);
     let verdict = judge(&whole);
     let violation = &verdict.isolation.judgement.violations[0];
-    let alone = crate::promise::select(&whole, |one| violation.operations.contains(&one.index));
+    let alone =
+        crate::promise::select(&whole, |operation| violation.operations.contains(&operation.index));
     assert_eq!(judge(&alone).summaries, verdict.summaries);
     format!("{}. {}", verdict.summaries[0].headline, violation.sentences.join(" "))
 }
@@ -77,12 +78,12 @@ fn the_table_names_the_weakest_model_that_each_classic_anomaly_violates() {
             RegisterHistory::new(by_name("kv").unwrap(), &history).unwrap().models(&options());
         assert_eq!(proof.unwrap().level, weakest, "{script}");
         assert_eq!(
-            levels.iter().find(|one| one.ruling == Valid).unwrap().level,
+            levels.iter().find(|result| result.ruling == Valid).unwrap().level,
             strongest,
             "{script}"
         );
         for row in levels {
-            assert_eq!(ruling(row.level, script), row.ruling, "{} {script}", row.level);
+            assert_eq!(verdict_of(row.level, script), row.ruling, "{} {script}", row.level);
         }
     }
 }
@@ -133,7 +134,7 @@ fn a_client_that_moves_or_gets_no_answer_accuses_nobody() {
         ("0 write x 1 info; 1 write x 2; 1 read x 2; 1 read x 1", Valid),
         ("0 write x 1; 1 read x null final n1; 2 read x null final n2 info", Valid),
     ] {
-        assert_eq!(ruling("ordered-sequential", script), expected, "{script}");
+        assert_eq!(verdict_of("ordered-sequential", script), expected, "{script}");
     }
 }
 
@@ -150,7 +151,7 @@ fn only_final_reads_must_have_converged() {
         ("2 write x 3 info; 3 read x 3 final n1; 4 read x 2 final n2", Unknown),
     ] {
         assert_eq!(
-            ruling("eventual", &format!("0 write x 1; 1 write x 2; {end}")),
+            verdict_of("eventual", &format!("0 write x 1; 1 write x 2; {end}")),
             expected,
             "{end}"
         );
@@ -168,13 +169,16 @@ fn a_node_that_lags_at_the_end_is_a_warning_if_the_model_allows_it() {
 #[test]
 fn an_isolation_level_takes_each_operation_for_a_transaction() {
     let script = "0 write x 1; 0 cas x [1,2]; 0 read x 1";
-    assert_ne!(ruling("serializable", &format!("{script}; 0 delete x null")), Invalid);
-    assert_eq!(ruling("strong-session-serializable", "0 write x 1 n1; 0 read x null n2"), Valid);
-    assert_eq!(ruling("serializable", script), Valid);
-    assert_eq!(ruling("strong-session-serializable", script), Invalid);
+    assert_ne!(verdict_of("serializable", &format!("{script}; 0 delete x null")), Invalid);
+    assert_eq!(
+        verdict_of("strong-session-serializable", "0 write x 1 n1; 0 read x null n2"),
+        Valid
+    );
+    assert_eq!(verdict_of("serializable", script), Valid);
+    assert_eq!(verdict_of("strong-session-serializable", script), Invalid);
     let lost_update = "0 write x 1; 1 cas x [1,2]; 2 cas x [1,3]";
-    assert_eq!(ruling("read-committed", lost_update), Valid);
-    assert_eq!(ruling("snapshot-isolation", lost_update), Invalid);
+    assert_eq!(verdict_of("read-committed", lost_update), Valid);
+    assert_eq!(verdict_of("snapshot-isolation", lost_update), Invalid);
 }
 
 #[test]
@@ -209,8 +213,8 @@ fn a_lost_write_passes_no_model_in_silence() {
             assert!(judged.ruling == Invalid || judged.message.contains("lost"), "{judged:?}");
         }
         assert!(told("causal", &script).contains("is missing at the end"));
-        assert_eq!(ruling("strong-session-serializable", &script), Invalid);
-        assert_eq!(ruling("pram", &script), Valid);
+        assert_eq!(verdict_of("strong-session-serializable", &script), Invalid);
+        assert_eq!(verdict_of("pram", &script), Valid);
     }
     let lagging = format!("{writes}; 2 read x 1 final n1; 3 read x 3 final n2");
     assert_eq!(
@@ -225,7 +229,7 @@ fn a_refused_compare_and_set_found_another_value() {
     let foreign = "1 write x 1; 0 cas x [1,2] fail mismatch";
     let unwritten = "0 cas x [null,2] fail mismatch; 0 read x null";
     for model in Model::ALL.iter().filter(|model| **model != Model::Eventual) {
-        let is_invalid = |script| ruling(model.name(), script) == Invalid;
+        let is_invalid = |script| verdict_of(model.name(), script) == Invalid;
         assert_eq!(is_invalid(own), model.implies(Model::ReadYourWrites), "{model:?}");
         assert_eq!(is_invalid(foreign), *model == Model::ReadAfterWrite, "{model:?}");
         assert!(is_invalid(unwritten) && !is_invalid("0 write x 1; 0 cas x [1,2] fail"));
@@ -236,7 +240,7 @@ fn a_refused_compare_and_set_found_another_value() {
         ("strong-snapshot-isolation", [Invalid; 3]),
     ] {
         assert_eq!(
-            [own, foreign, unwritten].map(|script| ruling(level, script)),
+            [own, foreign, unwritten].map(|script| verdict_of(level, script)),
             expected,
             "{level}"
         );

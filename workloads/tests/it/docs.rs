@@ -14,7 +14,8 @@ fn the_histories_of_the_docs_are_legal() {
         let history = read_jsonl(block.as_bytes()).expect("a history");
         assert!(history.warnings.is_empty(), "{:?}", history.warnings);
         let workload = by_name(&history.header.workload).expect("a workload");
-        let (limits, stop) = (Limits::default(), &|| false);
+        let limits = Limits::default();
+        let stop = &|| false;
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
         let judgement = workload.judge(&history, &options).expect("operations of the workload");
         assert_eq!(judgement.ruling, Verdict::Valid, "{}: {}", workload.name(), judgement.message);

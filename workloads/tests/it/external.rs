@@ -21,8 +21,9 @@ fn model(
 ) -> ExternalModel {
     let ask = move |request: &str| {
         let steps: Vec<Value> = serde_json::from_str(request).unwrap();
-        let outcomes =
-            steps.iter().map(|one| step(&one["state"], one["f"].as_str().unwrap(), &one["value"]));
+        let outcomes = steps
+            .iter()
+            .map(|asked| step(&asked["state"], asked["f"].as_str().unwrap(), &asked["value"]));
         Ok(Value::from_iter(outcomes).to_string())
     };
     ExternalModel::new("m", &first_line.to_string(), ask).unwrap()
@@ -94,14 +95,17 @@ fn writes_and_reads(key: &str, count: u64, last: u64) -> Vec<Value> {
 /// Simulates four clients of an object. Some outcomes are unknown, and a few answers are wrong.
 fn random_history(seed: u64, initial: &Value, step: Step, functions: &[&str]) -> History {
     let mut random = Random::new(seed);
-    let (mut state, mut events, mut processes) = (initial.clone(), Vec::new(), 4..);
+    let mut state = initial.clone();
+    let mut events = Vec::new();
+    let mut processes = 4..;
     let mut clients: [(usize, Option<Value>, Option<Value>); 4] =
         std::array::from_fn(|process| (process, None, None));
     let ticks_per_time = *random.one(&[1, 1, 4]);
     for tick in 0..30 + random.below(40) {
         let (process, open, result) = &mut clients[random.below(4)];
         let Some(event) = open else {
-            let (f, number) = (*random.one(functions), random.below(4));
+            let f = *random.one(functions);
+            let number = random.below(4);
             let value = match f {
                 "cas" => json!([random.below(4), number]),
                 "write" | "enqueue" => json!(number),
@@ -113,15 +117,18 @@ fn random_history(seed: u64, initial: &Value, step: Step, functions: &[&str]) ->
         };
         match result.take() {
             _ if random.percent(4) => {
-                (event["type"], *process) = (json!("info"), processes.next().unwrap());
+                event["type"] = json!("info");
+                *process = processes.next().unwrap();
             }
             None => {
                 let outcome = &step(&state, event["f"].as_str().unwrap(), &event["value"])[0];
-                (*result, state) = (Some(outcome[0].clone()), outcome[1].clone());
+                *result = Some(outcome[0].clone());
+                state = outcome[1].clone();
                 continue;
             }
             Some(result) if result == "mismatch" => {
-                (event["type"], event["error"]) = (json!("fail"), result)
+                event["type"] = json!("fail");
+                event["error"] = result;
             }
             Some(result) => {
                 let is_wrong = event["value"].is_null() && random.percent(20);
@@ -152,7 +159,8 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
     ];
     for (name, initial, step, functions) in objects {
         let outside = model(&json!({"initial": initial, "reads": ["read"]}), step);
-        let (mut invalid, mut excerpts) = (0, 0);
+        let mut invalid = 0;
+        let mut excerpts = 0;
         for seed in 0..150 {
             let history = random_history(seed, &initial, step, functions);
             let result = judge(&outside, &history);
@@ -164,8 +172,8 @@ fn a_register_and_a_queue_agree_with_the_built_in_ones() {
             if let Some(violation) = result.violations.first() {
                 let again = judge(&outside, &counterexample(&history, &result));
                 assert_eq!(again.ruling, Verdict::Invalid, "{name} {seed}");
-                (invalid, excerpts) =
-                    (invalid + 1, excerpts + usize::from(violation.earlier.is_some()));
+                invalid += 1;
+                excerpts += usize::from(violation.earlier.is_some());
             }
         }
         assert!((20..130).contains(&invalid) && excerpts > 0, "{name}: {invalid}, {excerpts}");
@@ -188,15 +196,15 @@ fn a_read_decides_between_possible_states() {
         "toss" => json!([[null, "heads"], [null, "tails"]]),
         _ => json!([[state, state]]),
     });
-    let ruling = |events: &[&str]| {
+    let verdict = |events: &[&str]| {
         let operation = |event: &&str| match *event {
             "toss" => ("toss", Value::Null, Value::Null),
             side => ("read", Value::Null, json!(side)),
         };
         judge(&coin, &history(&header(), in_turn("k", events.iter().map(operation)))).ruling
     };
-    assert_eq!(ruling(&["toss", "heads", "heads", "toss", "tails"]), Verdict::Valid);
-    assert_eq!(ruling(&["toss", "heads", "tails"]), Verdict::Invalid);
+    assert_eq!(verdict(&["toss", "heads", "heads", "toss", "tails"]), Verdict::Valid);
+    assert_eq!(verdict(&["toss", "heads", "tails"]), Verdict::Invalid);
 }
 
 #[test]
@@ -283,7 +291,9 @@ fn a_model_that_accepts_wrong_answers_is_noticed() {
         _ => register(state, f, value),
     });
     let warnings = lax.warnings(&history, &options()).unwrap();
-    assert!(matches!(&warnings[..], [one] if one.contains("20 of 20") && one.contains("`read`")));
+    assert!(
+        matches!(&warnings[..], [warning] if warning.contains("20 of 20") && warning.contains("`read`"))
+    );
 }
 
 #[test]
@@ -292,7 +302,8 @@ fn operations_are_drawn_from_the_first_line() {
     let model =
         model(&json!({"initial": 0, "operations": operations, "reads": ["get", "list"]}), register);
     let settings = Settings { seed: 1, keys: 1, retire_operations: 1_000, retire_unknown: 1 };
-    let (mut generator, mut latest) = (model.generator(&settings).unwrap(), 0);
+    let mut generator = model.generator(&settings).unwrap();
+    let mut latest = 0;
     for worker in 0..200 {
         let reads_only = worker % 2 == 1;
         let drawn = generator.next(&Caller { worker, reads_only });
@@ -323,16 +334,20 @@ fn a_coarse_clock_accuses_no_system_with_several_keys() {
     let outside = of_registers(register);
     for seed in 0..300 {
         let mut random = Random::new(seed);
-        let (mut values, mut events) = ([Value::Null, Value::Null], Vec::new());
+        let mut values = [Value::Null, Value::Null];
+        let mut events = Vec::new();
         for _ in 0..10 {
-            let (process, key, is_write) = (random.below(3), random.below(2), random.percent(50));
+            let process = random.below(3);
+            let key = random.below(2);
+            let is_write = random.percent(50);
             let input = if is_write { json!(random.below(2)) } else { Value::Null };
             if is_write {
                 values[key] = input.clone();
             }
             let f = if is_write { "write" } else { "read" };
             for mut event in in_turn(&format!("k{key}"), [(f, input, values[key].clone())]) {
-                (event["process"], event["time"]) = (json!(process), json!(1));
+                event["process"] = json!(process);
+                event["time"] = json!(1);
                 events.push(event);
             }
         }

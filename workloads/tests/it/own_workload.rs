@@ -75,8 +75,11 @@ fn history(operations: impl IntoIterator<Item = (Invocation, Value)>) -> History
     let mut events = Vec::new();
     for (Invocation { f, key, value }, answer) in operations {
         for (kind, value) in [(Kind::Invoke, value), (Kind::Ok, answer)] {
-            let (index, process) = (events.len() as u64, Process::Client(0));
-            let (time, f, key) = (Nanos(index), f.to_owned(), key.clone());
+            let index = events.len() as u64;
+            let process = Process::Client(0);
+            let time = Nanos(index);
+            let f = f.to_owned();
+            let key = key.clone();
             events.push(Event {
                 index,
                 time,
@@ -93,7 +96,7 @@ fn history(operations: impl IntoIterator<Item = (Invocation, Value)>) -> History
     History::from_events(Header::new("maximum"), events, Order::Time).expect("well formed")
 }
 
-fn one(f: &'static str, argument: Value, answer: Value) -> History {
+fn single_call(f: &'static str, argument: Value, answer: Value) -> History {
     history([(Invocation::on_key(f, "k", argument), answer)])
 }
 
@@ -117,24 +120,29 @@ fn a_violation_of_its_own_specification_is_found_and_explained() {
 fn a_run_ends_with_the_function_that_has_no_argument() {
     assert_eq!(MAXIMUM.functions(), ["offer", "peek"]);
     let history = run(u64::max);
-    let last: Vec<&str> = history.operations[100..].iter().map(|one| one.f.as_str()).collect();
+    let last: Vec<&str> =
+        history.operations[100..].iter().map(|operation| operation.f.as_str()).collect();
     assert!(last.len() > 3 && last[0] == "offer" && last[1..].iter().all(|f| *f == "peek"));
 }
 
 #[test]
 fn a_malformed_answer_is_a_violation_and_a_malformed_invocation_an_error() {
-    assert_eq!(judge(&one("peek", Value::Null, json!("x"))).ruling, Verdict::Invalid);
+    assert_eq!(judge(&single_call("peek", Value::Null, json!("x"))).ruling, Verdict::Invalid);
     let refused = |history| MAXIMUM.judge(&history, &options()).expect_err("refused").to_string();
-    assert!(refused(one("offer", json!("x"), json!(1))).ends_with("take the argument \"x\""));
-    assert!(refused(one("read", json!(1), json!(1))).ends_with("there are `offer`, `peek`"));
-    let mut history = one("peek", Value::Null, json!(5));
+    assert!(
+        refused(single_call("offer", json!("x"), json!(1))).ends_with("take the argument \"x\"")
+    );
+    assert!(
+        refused(single_call("read", json!(1), json!(1))).ends_with("there are `offer`, `peek`")
+    );
+    let mut history = single_call("peek", Value::Null, json!(5));
     history.header.initial = json!(5);
     assert!(refused(history).ends_with("takes no initial value"));
 }
 
 #[test]
 fn its_own_properties_are_used() {
-    let offered = one("offer", json!(1), json!(1));
+    let offered = single_call("offer", json!(1), json!(1));
     assert!(workloads::why_nothing_observed_with(&MAXIMUM.properties(), &offered).is_some());
     let counts = workloads::plant_violations(&MAXIMUM, &run(u64::max), &options());
     assert_eq!((counts.len(), counts[0].kind), (1, "stale read"));

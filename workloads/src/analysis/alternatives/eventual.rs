@@ -173,11 +173,12 @@ impl<'a> SetOperations<'a> {
             // On timeout, treat the history as valid to avoid a false alarm.
             _ if stop() => true,
             ReadResult::All(shown) => {
-                let changed = self.changes.keys().filter(|_| last.is_last(read));
-                let mut missing =
-                    changed.chain(&self.held).filter(|element| !shown.contains(*element));
+                let is_shown_or_may_lack = |element: &Datum| {
+                    shown.contains(element) || self.may_be(read, element, false, last)
+                };
                 shown.iter().all(|element| self.may_be(read, element, true, last))
-                    && missing.all(|element| self.may_be(read, element, false, last))
+                    && (!last.is_last(read) || self.changes.keys().all(is_shown_or_may_lack))
+                    && self.held.iter().all(is_shown_or_may_lack)
             }
             ReadResult::One(element, there) => {
                 let start = last.start.max(asked[element]);
@@ -205,7 +206,8 @@ impl<'a> SetOperations<'a> {
 fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> {
     let amount = |value| number(value, "").map(i128::from).ok();
     let start = if history.header.initial.is_null() { 0 } else { amount(&history.header.initial)? };
-    let (mut adds, mut reads) = (Vec::new(), Vec::new());
+    let mut adds = Vec::new();
+    let mut reads = Vec::new();
     for operation in history.operations.iter().filter(|operation| !failed(operation)) {
         match (operation.f.as_str(), answer_and_end(operation)) {
             ("add", _) => adds.push((operation, amount(&operation.input)?)),
@@ -231,7 +233,8 @@ fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> 
         if !last.is_last(read) {
             continue;
         }
-        let (mut certain, mut open) = (0, Vec::new());
+        let mut certain = 0;
+        let mut open = Vec::new();
         for (add, amount) in &adds {
             if last.shows(read, add) {
                 certain += amount;

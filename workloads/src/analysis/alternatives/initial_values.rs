@@ -107,9 +107,10 @@ fn of_all_keys(
     }
     let mut history = case.history.clone();
     history.header.initial_values.extend(values.clone());
-    let ruling = case.judge(&history)?.ruling;
-    let (values, decided) = (KeyValues::ByKey(values), ruling == Verdict::Valid);
-    (ruling != Verdict::Invalid).then_some(InitialValues { values, decided })
+    let verdict = case.judge(&history)?.ruling;
+    let values = KeyValues::ByKey(values);
+    let decided = verdict == Verdict::Valid;
+    (verdict != Verdict::Invalid).then_some(InitialValues { values, decided })
 }
 
 /// Returns the initial values implied by the first answers on a key. Only these values are tried
@@ -190,7 +191,7 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
 /// Judges a key with an initial value. Returns true if the key is valid, false if it is undecided, and `None` if it is
 /// invalid.
 fn is_valid_from(case: &InvalidHistory<'_>, part: &History, start: &Value) -> Option<bool> {
-    let legal = |ruling| match ruling {
+    let legal = |verdict| match verdict {
         Verdict::Valid => Some(true),
         Verdict::Unknown => Some(false),
         Verdict::Invalid => None,
@@ -343,7 +344,9 @@ fn is_timeout(operation: &Operation) -> bool {
 /// Returns, for each value, when the first operation `f` with this value started. Ignores operations that were refused.
 fn first_starts(operations: &[Operation], f: &str) -> HashMap<Datum, u64> {
     let mut starts: HashMap<Datum, u64> = HashMap::new();
-    for operation in operations.iter().filter(|one| one.f == f && (!failed(one) || is_timeout(one)))
+    for operation in operations
+        .iter()
+        .filter(|operation| operation.f == f && (!failed(operation) || is_timeout(operation)))
     {
         if let Some(value) = Datum::from_json(&operation.input) {
             let start = starts.entry(value).or_insert(u64::MAX);

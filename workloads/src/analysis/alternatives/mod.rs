@@ -80,8 +80,8 @@ pub fn alternatives(
     if let Some(found) = weaker_model(&case, judgement) {
         return Some(found);
     }
-    let start = history.initial_assumed.then(|| other_initial_values(&case, judgement)).flatten();
-    let promise = history.workload_assumed.then(|| weaker_promise(&case, "")).flatten();
+    let start = if history.initial_assumed { other_initial_values(&case, judgement) } else { None };
+    let promise = if history.workload_assumed { weaker_promise(&case, "") } else { None };
     let (mut legal, mut strict): (Vec<Assumption>, Vec<DefaultAssumption>) =
         start.into_iter().chain(promise).unzip();
     if legal.is_empty() {
@@ -235,8 +235,8 @@ fn other_initial_values(
             Assumption { condition, hint: Some(hint) }
         }
         KeyValues::ByKey(values) => {
-            let one = |(key, value): (&String, &Value)| format!("key {key} held {value}");
-            let mut named: Vec<String> = values.iter().take(MAX_NAMED).map(one).collect();
+            let describe_key = |(key, value): (&String, &Value)| format!("key {key} held {value}");
+            let mut named: Vec<String> = values.iter().take(MAX_NAMED).map(describe_key).collect();
             if values.len() > MAX_NAMED {
                 named.push(format!("{} more keys something else", values.len() - MAX_NAMED));
             }
@@ -289,7 +289,8 @@ fn other_start_and_promise(
         let from_value = InvalidHistory::new(case.workload, &history, case.options.clone());
         let flags = format!(" --initial {}", shell_word(&value.to_string()));
         let (mut legal, strict) = weaker_promise(&from_value, &flags)?;
-        let (name, value) = (case.workload.name(), shortened(&value));
+        let name = case.workload.name();
+        let value = shortened(&value);
         legal.condition = format!("the {name} held {value} at first and {}", legal.condition);
         Some((legal, strict))
     })
@@ -310,8 +311,8 @@ fn weaker_promise(
         _ => return None,
     };
     let judged = weaker.and_then(by_name).map(|weaker| judge(weaker, case.history, &case.options));
-    let ruling = judged.and_then(Result::ok).map(|judged| judged.ruling);
-    let then = match ruling {
+    let verdict = judged.and_then(Result::ok).map(|judged| judged.ruling);
+    let then = match verdict {
         Some(Verdict::Valid) => "then it is valid",
         _ => "then no violation is known",
     };
@@ -349,7 +350,7 @@ fn likely_mistake(case: &InvalidHistory<'_>, index: u64) -> Option<String> {
     let shown = answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice);
     let peers = case.keys.get(&read.key.as_ref())?.iter();
     let peers = peers.map(|place| &case.history.operations[*place]);
-    let is_write = |one: &&Operation| matches!(one.f.as_str(), "write" | "add" | "enqueue");
+    let is_write = |peer: &&Operation| matches!(peer.f.as_str(), "write" | "add" | "enqueue");
     peers.filter(is_write).filter(|write| !precedes(read, write)).find_map(|write| {
         let name = || format!("{} (operation {})", case.workload.describe(write), write.index);
         if failed(write) && shown.contains(&write.input) {

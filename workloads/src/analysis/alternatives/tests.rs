@@ -23,7 +23,8 @@ fn history(workload: &str, lines: &[Line<'_>]) -> History {
 
 fn operation((line, number): (&Line<'_>, u64)) -> Operation {
     let (key, start, end, f, input, answer) = *line;
-    let (index, time) = (2 * number + 1, Nanos(end));
+    let index = 2 * number + 1;
+    let time = Nanos(end);
     let outcome = match answer {
         "info" => Outcome::Info { index: None, time: None, error: None },
         "fail" => Outcome::Fail { index, time, error: None },
@@ -94,7 +95,8 @@ fn a_weaker_model_in_the_header_is_not_accused_of_breaking_a_stronger_one() {
     let stale: [Line<'_>; 2] = [("", 0, 1, "add", "1", "1"), ("", 2, 3, "read", "null", "0")];
     let told_with = |model: &str, lines: &[Line<'_>]| {
         let mut history = history("counter", lines);
-        (history.workload_assumed, history.initial_assumed) = (false, false);
+        history.workload_assumed = false;
+        history.initial_assumed = false;
         history.header.consistency = Some(model.to_owned());
         told(&history)
     };
@@ -403,13 +405,13 @@ fn a_queue_may_have_no_order() {
 /// Returns a few operations at random times, with random answers.
 fn random(
     draw: &mut Random,
-    one: &dyn Fn(&mut Random) -> (&'static str, String, String),
+    draw_call: &dyn Fn(&mut Random) -> (&'static str, String, String),
 ) -> History {
     let count = 2 + draw.below(5);
     let drawn: Vec<(u64, u64, &str, String, String)> = (0..count)
         .map(|place| {
             let start = 3 * place + draw.below(3);
-            let (f, input, answer) = one(draw);
+            let (f, input, answer) = draw_call(draw);
             (start, start + 1 + draw.below(8), f, input, answer)
         })
         .collect();
@@ -435,11 +437,12 @@ fn shown(operation: &Operation) -> String {
 fn compare(
     workload: &str,
     starts: &[Value],
-    one: &dyn Fn(&mut Random) -> (&'static str, String, String),
+    draw_call: &dyn Fn(&mut Random) -> (&'static str, String, String),
 ) {
-    let (mut invalid, mut unknown) = (0, 0);
+    let mut invalid = 0;
+    let mut unknown = 0;
     for seed in 0..400 {
-        let mut history = random(&mut Random::new(seed, 7), one);
+        let mut history = random(&mut Random::new(seed, 7), draw_call);
         workload.clone_into(&mut history.header.workload);
         history.workload_assumed = false;
         // In a history ordered by time, null reads always count as answered, regardless of the
@@ -478,15 +481,16 @@ fn a_register_is_invalid_only_if_it_is_from_every_start_value() {
     let starts: Vec<Value> = [json!(null)].into_iter().chain((0..9).map(|n| json!(n))).collect();
     compare("register", &starts, &|draw| {
         let value = |draw: &mut Random| draw.below(3).to_string();
-        let (one, two) = (value(draw), value(draw));
-        let pair = format!("[{one},{two}]");
+        let first = value(draw);
+        let second = value(draw);
+        let pair = format!("[{first},{second}]");
         match draw.below(9) {
-            0 | 1 => ("write", one.clone(), one),
-            2 => ("write", one, "info".to_owned()),
+            0 | 1 => ("write", first.clone(), first),
+            2 => ("write", first, "info".to_owned()),
             3 => ("cas", pair.clone(), pair),
             4 => ("cas", pair, "info".to_owned()),
             5 => ("cas", pair, "mismatch".to_owned()),
-            _ => ("read", "null".to_owned(), one),
+            _ => ("read", "null".to_owned(), first),
         }
     });
 }

@@ -12,12 +12,18 @@ use std::collections::HashSet;
 
 /// Reduces a violation if one of its reads lacks an acknowledged element that was never removed.
 pub(super) fn reduce(history: &History, violation: &mut Violation) -> Option<()> {
-    let operations =
-        history.operations.iter().filter(|one| one.key.as_deref() == violation.key.as_deref());
-    let removes = operations.clone().filter(|one| one.f == "remove" && !failed(one));
-    let removed: HashSet<Datum> = removes.filter_map(|one| Datum::from_json(&one.input)).collect();
+    let operations = history
+        .operations
+        .iter()
+        .filter(|operation| operation.key.as_deref() == violation.key.as_deref());
+    let removes =
+        operations.clone().filter(|operation| operation.f == "remove" && !failed(operation));
+    let removed: HashSet<Datum> =
+        removes.filter_map(|remove| Datum::from_json(&remove.input)).collect();
     let proof: HashSet<u64> = violation.operations.iter().copied().collect();
-    let mut reads = operations.clone().filter(|one| one.f == "read" && proof.contains(&one.index));
+    let mut reads = operations
+        .clone()
+        .filter(|operation| operation.f == "read" && proof.contains(&operation.index));
     let (add, read, answer, count) = reads.find_map(|read| {
         let (answer, _) = answer_and_end(read)?;
         let shown: HashSet<Datum> = elements(answer).ok()?.into_iter().collect();
@@ -25,7 +31,9 @@ pub(super) fn reduce(history: &History, violation: &mut Violation) -> Option<()>
             let element = Datum::from_json(&add.input);
             element.is_some_and(|element| !shown.contains(&element) && !removed.contains(&element))
         };
-        let adds = operations.clone().filter(|one| one.f == "add" && answer_and_end(one).is_some());
+        let adds = operations
+            .clone()
+            .filter(|operation| operation.f == "add" && answer_and_end(operation).is_some());
         let add = adds.filter(|add| precedes(add, read)).find(is_missing)?;
         Some((add, read, answer, shown.len()))
     })?;
@@ -61,7 +69,8 @@ mod tests {
         let shown: Vec<u32> = (0..500).filter(|element| *element != 77).collect();
         let text = format!("{}1 :invoke :read nil\n1 :ok :read {shown:?}\n", adds.concat());
         let history = read_foreign(text.as_bytes(), &ForeignOptions::new(Format::Txt)).unwrap();
-        let (set, limits) = (by_name("set").unwrap(), Limits::default());
+        let set = by_name("set").unwrap();
+        let limits = Limits::default();
         let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: false };
         let mut judgement = set.judge(&history, &options).unwrap();
         explain(set, &history, &mut judgement, &options);

@@ -13,6 +13,7 @@
 //! explanation names more operations, they are added and the counterexample is judged again
 //! ([`Explainer::explain_until_stable`]).
 
+mod misplaced;
 mod missing_element;
 mod values;
 
@@ -21,12 +22,11 @@ pub(crate) use values::are_alike;
 use crate::analysis::judge::counterexample_header;
 use crate::decode::{IMPOSSIBLE, label};
 use crate::promise::{
-    self, answer_and_end, explain_failure, failed, find, may_have_happened, precedes, shortened,
-    truncated,
+    self, answer_and_end, explain_failure, failed, find, may_have_happened, precedes, truncated,
 };
 use crate::{JudgeOptions, MISMATCH, Object, Properties, Workload};
 use checker::{CheckResult, Limits, Verdict, Violation};
-use history::{Header, History, Operation, Outcome, Process, value_text};
+use history::{Header, History, Operation, Outcome, Process};
 use serde_json::Value;
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -76,7 +76,8 @@ pub fn explain_mistakes(
     let explainer = Explainer { workload, properties, options, searches: Cell::new(MAX_SEARCHES) };
     let peers = by_key(history, &judgement.violations);
     let violations = std::mem::take(&mut judgement.violations);
-    let mut ranked: Vec<_> = violations.into_iter().map(|one| (one, (false, 0))).collect();
+    let mut ranked: Vec<_> =
+        violations.into_iter().map(|violation| (violation, (false, 0))).collect();
     for (violation, found) in ranked.iter_mut().take(MAX_EXPLAINED) {
         if properties.object == Object::Set && violation.blocked.is_empty() {
             missing_element::reduce(history, violation);
@@ -182,19 +183,22 @@ impl Explainer<'_> {
             advice: Vec::new(),
             operations: violation.operations.iter().copied().collect(),
         };
-        let blocked = violation.blocked.iter().filter_map(|one| find(history, one.operation));
-        let blocked: Vec<&Operation> = blocked.filter(|one| one.end.is_some()).collect();
-        let (mut named, mut context) = (BTreeSet::new(), BTreeSet::new());
+        let blocked =
+            violation.blocked.iter().filter_map(|blocked| find(history, blocked.operation));
+        let blocked: Vec<&Operation> =
+            blocked.filter(|operation| operation.end.is_some()).collect();
+        let mut named = BTreeSet::new();
+        let mut context = BTreeSet::new();
         for operation in &blocked {
             let peers = peers.get(&operation.key.as_deref()).into_iter().flatten().copied();
-            let peers = peers.filter(|one| one.index != operation.index).collect();
+            let peers = peers.filter(|peer| peer.index != operation.index).collect();
             let case = BlockedOperation { history, operation, peers };
             if explanation.advice.is_empty()
                 && let Some((advice, operations)) = self.find_mistake(&case, violation)
             {
                 explanation.advice = advice;
                 let failures = operations.iter().filter_map(|index| find(history, *index));
-                for failure in failures.filter(|one| failed(one)) {
+                for failure in failures.filter(|operation| failed(operation)) {
                     context.extend(self.cas_dependencies(&case, failure));
                 }
                 named.extend(operations);
@@ -202,7 +206,8 @@ impl Explainer<'_> {
             context.extend(self.missing_writers(&case, &explanation.operations));
         }
         context.extend(&named);
-        let suspects = blocked.iter().map(|one| one.index).chain(named.iter().copied()).collect();
+        let suspects =
+            blocked.iter().map(|operation| operation.index).chain(named.iter().copied()).collect();
         for more in [context, named] {
             let all: BTreeSet<u64> = explanation.operations.union(&more).copied().collect();
             if all.len() > explanation.operations.len() && self.is_sound(history, &all, &suspects) {
@@ -216,12 +221,12 @@ impl Explainer<'_> {
     /// Returns whether the `suspects` make `all` invalid, rather than the absence of other
     /// operations.
     fn is_sound(&self, history: &History, all: &BTreeSet<u64>, suspects: &BTreeSet<u64>) -> bool {
-        let ruling = |operations| self.ruling(&part(history, operations));
+        let verdict = |operations| self.verdict(&part(history, operations));
         let rest = all.difference(suspects).copied().collect();
-        ruling(&rest) == Some(Verdict::Valid) && ruling(all) == Some(Verdict::Invalid)
+        verdict(&rest) == Some(Verdict::Valid) && verdict(all) == Some(Verdict::Invalid)
     }
 
-    fn ruling(&self, history: &History) -> Option<Verdict> {
+    fn verdict(&self, history: &History) -> Option<Verdict> {
         self.workload.judge(history, &self.options).ok().map(|judgement| judgement.ruling)
     }
 
@@ -239,19 +244,21 @@ impl Explainer<'_> {
         let failures = self.failures(case, violation);
         // If a successful operation wrote the required value, this may be a stale read. In that
         // case, blame a failed operation only if its error is indefinite.
-        let is_likely =
-            |one: &&Operation| !unwritten_values.is_empty() || may_have_happened(reason(one));
+        let is_likely = |failure: &&Operation| {
+            !unwritten_values.is_empty() || may_have_happened(reason(failure))
+        };
         if !failures.is_empty()
             && (!self.properties.shows_written_values || failures.iter().all(is_likely))
         {
-            let names: Vec<String> = failures.iter().map(|one| self.describe(case, one)).collect();
+            let names: Vec<String> =
+                failures.iter().map(|failure| self.describe(case, failure)).collect();
             let mut advice = vec![format!(
                 "{} could follow if {} had happened.",
                 self.describe(case, case.operation),
                 names.join(" and ")
             )];
-            advice.extend(failures.first().and_then(|one| explain_failure(one)));
-            return Some((advice, failures.iter().map(|one| one.index).collect()));
+            advice.extend(failures.first().and_then(|failure| explain_failure(failure)));
+            return Some((advice, failures.iter().map(|failure| failure.index).collect()));
         }
         unwritten_values
             .into_iter()
@@ -266,15 +273,18 @@ impl Explainer<'_> {
         case: &BlockedOperation<'_>,
     ) -> Option<(Vec<String>, Vec<u64>)> {
         let written_values = self.written_values(case.operation);
-        let saw_it = |one: &&&Operation| {
-            let others = case.peers.iter().copied().filter(|other| other.index != one.index);
-            let other =
-                BlockedOperation { history: case.history, operation: one, peers: others.collect() };
-            !precedes(one, case.operation)
+        let saw_it = |peer: &&&Operation| {
+            let others = case.peers.iter().copied().filter(|other| other.index != peer.index);
+            let other = BlockedOperation {
+                history: case.history,
+                operation: peer,
+                peers: others.collect(),
+            };
+            !precedes(peer, case.operation)
                 && self.unwritten_values(&other).iter().any(|item| written_values.contains(item))
         };
-        let may_see = |one: &&&Operation| {
-            self.required_values(one).iter().any(|item| written_values.contains(item))
+        let may_see = |peer: &&&Operation| {
+            self.required_values(peer).iter().any(|item| written_values.contains(item))
         };
         let witness = case.peers.iter().filter(may_see).take(MAX_VALUES).find(saw_it)?;
         let mut advice = vec![format!(
@@ -294,55 +304,59 @@ impl Explainer<'_> {
         violation: &Violation,
     ) -> Vec<&'a Operation> {
         let required_values = self.required_values(case.operation);
-        let is_needed = |one: &Operation| {
-            self.written_values(one).iter().any(|item| required_values.contains(item))
+        let is_needed = |failure: &Operation| {
+            self.written_values(failure).iter().any(|item| required_values.contains(item))
         };
-        let may_change = |one: &Operation| !self.properties.reads.contains(&one.f.as_str());
+        let may_change = |peer: &Operation| !self.properties.reads.contains(&peer.f.as_str());
         let mut failures: Vec<&Operation> = case
             .peers
             .iter()
             .copied()
-            .filter(|one| failed(one) && may_change(one) && !precedes(case.operation, one))
+            .filter(|peer| failed(peer) && may_change(peer) && !precedes(case.operation, peer))
             .collect();
         // Try the most likely causes last, because the minimisation below keeps the last ones.
-        failures.sort_by_key(|one| (is_needed(one), one.index));
+        failures.sort_by_key(|failure| (is_needed(failure), failure.index));
         failures.drain(..failures.len().saturating_sub(MAX_FAILURES));
         let explains = |failures: &[&Operation]| {
             let mut operations: BTreeSet<u64> = violation.operations.iter().copied().collect();
-            operations.extend(failures.iter().flat_map(|one| self.cas_dependencies(case, one)));
+            operations
+                .extend(failures.iter().flat_map(|failure| self.cas_dependencies(case, failure)));
             let mut part = part(case.history, &operations);
-            part.operations.retain(|one| failures.iter().all(|failure| failure.index != one.index));
+            part.operations
+                .retain(|kept| failures.iter().all(|failure| failure.index != kept.index));
             part.operations.extend(failures.iter().copied().cloned());
-            part.operations.sort_by_key(|one| one.index);
+            part.operations.sort_by_key(|operation| operation.index);
             make_outcomes_unknown(&mut part.operations, failures);
-            self.ruling(&part) == Some(Verdict::Valid)
+            self.verdict(&part) == Some(Verdict::Valid)
         };
         if failures.is_empty() || !explains(&failures) {
             return Vec::new();
         }
         let mut place = 0;
         while place < failures.len() {
-            let one = failures.remove(place);
+            let failure = failures.remove(place);
             if failures.is_empty() || !explains(&failures) {
-                failures.insert(place, one);
+                failures.insert(place, failure);
                 place += 1;
             }
         }
-        failures.truncate(if failures.len() > MAX_NAMED { 0 } else { MAX_NAMED });
+        if failures.len() > MAX_NAMED {
+            failures.clear();
+        }
         failures
     }
 
     /// Returns the values that an operation requires but no operation wrote in time.
     fn unwritten_values<'a>(&self, case: &BlockedOperation<'a>) -> Vec<WrittenValue<'a>> {
         let mut required_values = self.required_values(case.operation);
-        let may_bring = |one: &&&Operation| !failed(one) && !precedes(case.operation, one);
+        let may_bring = |peer: &&&Operation| !failed(peer) && !precedes(case.operation, peer);
         let brought: HashSet<WrittenValue<'a>> = match required_values.is_empty() {
             true => HashSet::new(),
             false => case
                 .peers
                 .iter()
                 .filter(may_bring)
-                .flat_map(|one| self.written_values(one))
+                .flat_map(|peer| self.written_values(peer))
                 .collect(),
         };
         required_values.retain(|item| !case.held_at_first(item) && !brought.contains(item));
@@ -355,67 +369,12 @@ impl Explainer<'_> {
         case: &BlockedOperation<'a>,
         item: &WrittenValue<'_>,
     ) -> Option<&'a Operation> {
-        let may_bring = |one: &&&Operation| {
-            !failed(one)
-                && !precedes(case.operation, one)
-                && self.written_values(one).contains(item)
+        let may_bring = |peer: &&&Operation| {
+            !failed(peer)
+                && !precedes(case.operation, peer)
+                && self.written_values(peer).contains(item)
         };
         case.peers.iter().rev().find(may_bring).copied()
-    }
-
-    /// Explains an unexpected value in an answer: it was written as another type, too late, or
-    /// under another key.
-    fn explain_misplaced(
-        &self,
-        case: &BlockedOperation<'_>,
-        item: WrittenValue<'_>,
-    ) -> Option<(Vec<String>, Vec<u64>)> {
-        let (list, value) = item;
-        let value_shown = shortened(value);
-        let what = self.describe(case, case.operation);
-        let puts = |one: &Operation, wanted: &dyn Fn(&WrittenValue<'_>) -> bool| {
-            !failed(one) && one.f != "cas" && self.written_values(one).iter().any(wanted)
-        };
-        let peer = |wanted: &dyn Fn(&WrittenValue<'_>) -> bool| {
-            case.peers.iter().copied().find(|one| puts(one, wanted))
-        };
-        if let Some(one) = peer(&|other| other.0 == list && are_alike(other.1, value)) {
-            let written = self.written_values(one);
-            let written = written.iter().find(|other| are_alike(other.1, value))?;
-            let advice = format!(
-                "{what} shows {value_shown} where {} was written, by {}: these are different values. Does the client record \
-                 what it reads as it records what it writes?",
-                shortened(written.1),
-                self.describe(case, one)
-            );
-            return Some((vec![advice], vec![one.index]));
-        }
-        if let Some(one) = peer(&|other| *other == item) {
-            let advice = format!(
-                "{what} shows {value_shown} before {} began, which wrote it. If the system is right, the clocks of the \
-                 clients differ, or the events are not in the order in which they happened.",
-                self.describe(case, one)
-            );
-            return Some((vec![advice], vec![one.index]));
-        }
-        if case.history.operations.len() > MANY_OPERATIONS {
-            self.searches.set(self.searches.get().checked_sub(1)?);
-        }
-        let elsewhere = |one: &&Operation| {
-            one.key != case.operation.key && !precedes(case.operation, one)
-                || list.is_some() && one.key == case.operation.key
-        };
-        let mut others = case.history.operations.iter().filter(elsewhere);
-        let one = others.find(|one| puts(one, &|other| other.1 == value))?;
-        let written_values = self.written_values(one);
-        let home = written_values.iter().find(|other| other.1 == value).and_then(|other| other.0);
-        let home = home.map(value_text).or(one.key.as_deref().map(str::to_owned))?;
-        let advice = format!(
-            "{what} shows {value_shown}, which only {} wrote, under key {}: are keys mixed up?",
-            self.describe(case, one),
-            truncated(home)
-        );
-        Some((vec![advice], vec![one.index]))
     }
 
     /// Finds the writers of the required values that no `kept` operation wrote. If a writer is a
@@ -423,10 +382,10 @@ impl Explainer<'_> {
     fn missing_writers(&self, case: &BlockedOperation<'_>, kept: &BTreeSet<u64>) -> Vec<u64> {
         let mut missing_writers = Vec::new();
         for item in self.required_values(case.operation).into_iter().take(MAX_VALUES) {
-            let is_kept = |one: &&Operation| kept.contains(&one.index) && !failed(one);
+            let is_kept = |peer: &&Operation| kept.contains(&peer.index) && !failed(peer);
             let mut brought = case.peers.iter().copied().filter(is_kept);
             if case.held_at_first(&item)
-                || brought.any(|one| self.written_values(one).contains(&item))
+                || brought.any(|peer| self.written_values(peer).contains(&item))
             {
                 continue;
             }
@@ -449,9 +408,10 @@ impl Explainer<'_> {
             let before =
                 BlockedOperation { history: case.history, operation: next, peers: peers.collect() };
             let item = (None, from);
-            let last_writer =
-                self.last_writer(&before, &item).filter(|_| !before.held_at_first(&item));
-            let Some(last_writer) = last_writer else { break };
+            if before.held_at_first(&item) {
+                break;
+            }
+            let Some(last_writer) = self.last_writer(&before, &item) else { break };
             cas_dependencies.push(last_writer.index);
             next = last_writer;
         }
@@ -552,13 +512,13 @@ fn make_outcomes_unknown(operations: &mut [Operation], failures: &[&Operation]) 
 
 fn by_key<'a>(history: &'a History, violations: &[Violation]) -> OperationsByKey<'a> {
     let blocked = violations.iter().flat_map(|violation| &violation.blocked);
-    let blocked = blocked.filter_map(|one| find(history, one.operation));
+    let blocked = blocked.filter_map(|blocked| find(history, blocked.operation));
     let mut peers: OperationsByKey<'a> =
-        blocked.map(|one| (one.key.as_deref(), Vec::new())).collect();
+        blocked.map(|operation| (operation.key.as_deref(), Vec::new())).collect();
     if !peers.is_empty() {
-        for one in &history.operations {
-            if let Some(peers) = peers.get_mut(&one.key.as_deref()) {
-                peers.push(one);
+        for operation in &history.operations {
+            if let Some(peers) = peers.get_mut(&operation.key.as_deref()) {
+                peers.push(operation);
             }
         }
     }
@@ -578,9 +538,10 @@ fn starting_header(header: &Header, violation: &Violation) -> Header {
 /// become the initial value. Includes the failed operations on the same key, because any of them
 /// may have happened.
 fn without_earlier(history: &History, violation: &Violation) -> History {
-    let may_explain =
-        |one: &&Operation| failed(one) && one.key.as_deref() == violation.key.as_deref();
-    let failures = history.operations.iter().filter(may_explain).map(|one| one.index);
+    let may_explain = |operation: &&Operation| {
+        failed(operation) && operation.key.as_deref() == violation.key.as_deref()
+    };
+    let failures = history.operations.iter().filter(may_explain).map(|failure| failure.index);
     let operations = failures.chain(violation.operations.iter().copied()).collect();
     let mut later = part(history, &operations);
     later.header = starting_header(&history.header, violation);

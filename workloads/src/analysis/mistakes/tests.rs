@@ -44,7 +44,8 @@ fn explained(history: &History) -> CheckResult {
 /// Writes the counterexample of a violation as a file, and judges it again.
 fn again(history: &History, violation: &Violation) -> (String, Vec<Violation>) {
     let kept = violation.operations.iter().copied().collect();
-    let excerpt = by_name(&history.header.workload).and_then(|one| one.excerpt(history, &kept));
+    let excerpt =
+        by_name(&history.header.workload).and_then(|workload| workload.excerpt(history, &kept));
     let mut history = excerpt.unwrap_or_else(|| part(history, &kept));
     history.header = starting_header(&history.header, violation);
     let file = write_counterexample(Vec::new(), &history, &kept).expect("memory");
@@ -197,7 +198,8 @@ fn a_violation_with_a_mistake_comes_before_a_smaller_one() {
         (0, "read", "b", "null", "ok", "38"),
     ];
     let violations = explained(&rows("kv", &operations)).violations;
-    let keys: Vec<Option<&str>> = violations.iter().map(|one| one.key.as_deref()).collect();
+    let keys: Vec<Option<&str>> =
+        violations.iter().map(|violation| violation.key.as_deref()).collect();
     assert_eq!(keys, [Some("b"), Some("a")]);
     assert!(violations[0].operations.len() > violations[1].operations.len());
 }
@@ -227,13 +229,13 @@ fn random(workload: &str, draw: &mut Random, clock: u64) -> String {
             None => {
                 let f =
                     functions[usize::try_from(draw.below(functions.len() as u64)).expect("small")];
-                let one = value(draw);
+                let argument = value(draw);
                 let input = match f {
                     "read" | "dequeue" | "acquire" | "release" | "delete" => "null".to_owned(),
-                    "cas" => format!("[{one},{}]", value(draw)),
+                    "cas" => format!("[{argument},{}]", value(draw)),
                     "txn" if draw.below(2) == 0 => "[[\"r\",\"x\",null]]".to_owned(),
-                    "txn" => format!("[[\"append\",\"x\",{one}]]"),
-                    _ => one,
+                    "txn" => format!("[[\"append\",\"x\",{argument}]]"),
+                    _ => argument,
                 };
                 let key = if draw.below(4) == 0 { "b" } else { "a" };
                 let new = (f.to_owned(), key.to_owned(), input.clone());
@@ -281,7 +283,8 @@ fn random(workload: &str, draw: &mut Random, clock: u64) -> String {
 fn a_counterexample_tells_the_same_story() {
     const WORKLOADS: [&str; 8] =
         ["kv", "register", "set", "counter", "queue", "lock", "append", "porcupine-kv"];
-    let (mut told, mut differ) = (0, Vec::new());
+    let mut told = 0;
+    let mut differ = Vec::new();
     for (stream, workload) in (0..).zip(WORKLOADS) {
         let mut draw = Random::new(11, stream);
         for round in 0..200 {
@@ -293,10 +296,11 @@ fn a_counterexample_tells_the_same_story() {
                 let (file, again) = again(&history, violation);
                 // The lists in a counterexample are shorter, because they omit the elements of
                 // other transactions.
-                let is_same =
-                    |one: &Violation| workload == "append" || one.sentences == violation.sentences;
+                let is_same = |found: &Violation| {
+                    workload == "append" || found.sentences == violation.sentences
+                };
                 if !again.iter().any(is_same) {
-                    let again = again.into_iter().map(|one| one.sentences).collect::<Vec<_>>();
+                    let again = again.into_iter().map(|found| found.sentences).collect::<Vec<_>>();
                     differ.push((workload, text.clone(), violation.clone(), file, again));
                 }
             }
@@ -304,7 +308,7 @@ fn a_counterexample_tells_the_same_story() {
     }
     assert!(told > 500, "{told}");
     if let Some((workload, text, violation, file, again)) = differ.first() {
-        let count = |name: &str| differ.iter().filter(|one| one.0 == name).count();
+        let count = |name: &str| differ.iter().filter(|case| case.0 == name).count();
         let counts = WORKLOADS.map(|name| (name, count(name)));
         panic!(
             "{} of {told} differ, {counts:?}; the first, of {workload}:\n{text}{violation:#?}\n{file}{again:#?}",

@@ -119,10 +119,10 @@ impl ExpectedForms {
             ("watch", "watch") => match answer["changes"].as_array() {
                 Some(changes) if answer["through"].is_u64() => changes
                     .iter()
-                    .map(|one| {
-                        one[0].is_u64()
-                            && one[1].is_string()
-                            && self.is_written(&one[2]) != Some(false)
+                    .map(|change| {
+                        change[0].is_u64()
+                            && change[1].is_string()
+                            && self.is_written(&change[2]) != Some(false)
                     })
                     .max(),
                 _ => Some(false),

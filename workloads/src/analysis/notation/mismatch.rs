@@ -20,9 +20,11 @@ pub fn misspelled_mismatches(
     if !workload.is_key_value() {
         return None;
     }
-    let first = history.operations.iter().find(|one| misspelled(one).is_some())?;
+    let first = history.operations.iter().find(|operation| misspelled(operation).is_some())?;
     let mut strict = history.clone();
-    for operation in strict.operations.iter_mut().filter(|one| misspelled(one).is_some()) {
+    for operation in
+        strict.operations.iter_mut().filter(|operation| misspelled(operation).is_some())
+    {
         if let Outcome::Fail { error, .. } = &mut operation.outcome {
             *error = Some(MISMATCH.into());
         }

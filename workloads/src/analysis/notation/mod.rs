@@ -51,9 +51,10 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
         .or_else(|| in_rows(history))
         .or_else(|| in_answers(history, &expected))?;
     let name = workload.name();
-    let is_pair = |one: &Operation| one.input.as_array().is_some_and(|pair| pair.len() == 2);
+    let is_pair =
+        |operation: &Operation| operation.input.as_array().is_some_and(|pair| pair.len() == 2);
     let mut hints = Vec::new();
-    if history.operations.iter().all(|one| one.key.is_none() && is_pair(one)) {
+    if history.operations.iter().all(|operation| operation.key.is_none() && is_pair(operation)) {
         hints.push("`--independent` if each value is a pair, [key value]".to_owned());
     }
     hints.extend([
@@ -103,60 +104,69 @@ struct Finding<'a> {
 
 /// Finds arguments that seem to name a key, which the workload would ignore or take for a value.
 fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
-    let names_key = |one: &Operation| {
-        let (input, answer) = (&one.input, answer(one).unwrap_or(&Value::Null));
-        match one.f.as_str() {
+    if expected.has_transactions() {
+        return None;
+    }
+    let names_key = |operation: &Operation| {
+        let input = &operation.input;
+        let answer = answer(operation).unwrap_or(&Value::Null);
+        match operation.f.as_str() {
             "cas" => input[1].is_array() && expected.is_written(&input[0]) == Some(false),
             _ if input.is_array() || input.is_object() => input != answer,
             _ => !input.is_null() && (answer.is_null() || answer[0] == *input),
         }
     };
     ["read", "dequeue", "cas"].into_iter().find_map(|f| {
-        let all = || history.operations.iter().filter(|one| one.f == f);
-        let example = all().find(|one| answer(one).is_some_and(|value| !value.is_null()))?;
+        let all = || history.operations.iter().filter(|operation| operation.f == f);
+        let example =
+            all().find(|operation| answer(operation).is_some_and(|value| !value.is_null()))?;
         // One argument names one object, unless it is a map with a place for each key.
-        let names_several = all().any(|one| one.input != example.input)
-            || example
-                .input
-                .as_object()
-                .is_some_and(|keys| keys.values().all(Value::is_null) && keys.len() > 1);
+        let is_map_of_keys = example
+            .input
+            .as_object()
+            .is_some_and(|keys| keys.values().all(Value::is_null) && keys.len() > 1);
+        let names_several =
+            is_map_of_keys || all().any(|operation| operation.input != example.input);
         let is_keyed = all().all(names_key) && names_several;
         let what = format!("the argument of every {f} seems to name a key");
-        (is_keyed && !expected.has_transactions()).then_some(Finding {
-            what,
-            example,
-            remainder: None,
-        })
+        is_keyed.then_some(Finding { what, example, remainder: None })
     })
 }
 
 /// Finds a word such as `:empty` that stands for null. No answer is then null, and no client wrote the word.
 fn for_nothing(history: &History) -> Option<Finding<'_>> {
-    let takes = |one: &Operation| matches!(one.f.as_str(), "read" | "dequeue");
+    let takes = |operation: &Operation| matches!(operation.f.as_str(), "read" | "dequeue");
     let is_word = |value: &Value| {
         let word = value.as_str().unwrap_or_default();
         WORDS_FOR_NOTHING.iter().any(|known| known.eq_ignore_ascii_case(word))
     };
     let all = || history.operations.iter();
-    let example = all().find(|one| takes(one) && answer(one).is_some_and(is_word))?;
+    let example =
+        all().find(|operation| takes(operation) && answer(operation).is_some_and(is_word))?;
     let word = answer(example)?;
-    let is_written = |one: &Operation| one.input == *word || one.input[1] == *word;
-    if all().any(|one| is_written(one) || takes(one) && answer(one) == Some(&Value::Null)) {
+    let is_written =
+        |operation: &Operation| operation.input == *word || operation.input[1] == *word;
+    let returns =
+        |operation: &Operation, value: &Value| takes(operation) && answer(operation) == Some(value);
+    if all().any(|operation| is_written(operation) || returns(operation, &Value::Null)) {
         return None;
     }
-    let remainder = without_answers(history, |one| takes(one) && answer(one) == Some(word));
+    let remainder = without_answers(history, |operation| returns(operation, word));
     let what = format!("no {} returns null, and some return {word}", example.f);
     Some(Finding { what, example, remainder: Some(remainder) })
 }
 
 /// Finds transactions whose completions hold something else in place of every value that they wrote.
 fn in_write_steps<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
-    let writes = |one: &'a Operation| {
-        let steps = answer(one).and_then(Value::as_array).into_iter().flatten();
+    if !expected.has_transactions() {
+        return None;
+    }
+    let writes = |txn: &'a Operation| {
+        let steps = answer(txn).and_then(Value::as_array).into_iter().flatten();
         steps.filter(|step| step[0] == "w" || step[0] == "append")
     };
-    let all = || history.operations.iter().filter(|_| expected.has_transactions());
-    let example = all().find(|one| writes(one).next().is_some())?;
+    let all = || history.operations.iter();
+    let example = all().find(|txn| writes(txn).next().is_some())?;
     let is_odd = all().flat_map(writes).all(|step| expected.is_written(&step[2]) != Some(true));
     let what = "no completion repeats the values that its transaction wrote".to_owned();
     is_odd.then_some(Finding { what, example, remainder: None })
@@ -164,24 +174,27 @@ fn in_write_steps<'a>(history: &'a History, expected: &ExpectedForms) -> Option<
 
 /// Finds a counter whose reads return a row such as `[3]`, so that it was taken for a set.
 fn in_rows(history: &History) -> Option<Finding<'_>> {
-    let of = |f: &'static str| history.operations.iter().filter(move |one| one.f == f);
+    let of = |f: &'static str| history.operations.iter().filter(move |operation| operation.f == f);
     let is_row = |value: &Value| value[0].is_i64() && value.get(1).is_none();
-    let (example, amount) = (of("read").rfind(|one| answer(one).is_some())?, of("add").nth(1)?);
+    let example = of("read").rfind(|read| answer(read).is_some())?;
+    let second_add = of("add").nth(1)?;
     let rows = || of("read").filter_map(answer);
     if !rows().all(is_row) || !of("add").all(|add| add.input.is_i64()) {
         return None;
     }
     let added: HashSet<Option<i64>> = of("add").map(|add| add.input.as_i64()).collect();
+    let repeats_amount = of("add").all(|add| add.input == second_add.input);
     // A set that has lost elements may show a sum by chance, but it shows only what was added.
-    let is_counter = of("add").all(|add| add.input == amount.input)
-        || rows().any(|row| !added.contains(&row[0].as_i64())) && may_be_sum(example, of("add"));
+    let shows_new_number = rows().any(|row| !added.contains(&row[0].as_i64()));
+    let is_counter = repeats_amount || (shows_new_number && may_be_sum(example, of("add")));
     let what = "every read returns a list of one number, like the row of a counter".to_owned();
     is_counter.then_some(Finding { what, example, remainder: None })
 }
 
 /// Returns whether the row of a read is between the least and the greatest sum that the adds allow.
 fn may_be_sum<'a>(read: &Operation, adds: impl Iterator<Item = &'a Operation>) -> bool {
-    let (mut least, mut greatest) = (0, 0);
+    let mut least = 0;
+    let mut greatest = 0;
     for add in adds.filter(|add| !failed(add) && !precedes(read, add)) {
         let amount = i128::from(add.input.as_i64().unwrap_or_default());
         let is_certain = answer(add).is_some() && precedes(add, read);
@@ -200,17 +213,19 @@ fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Find
             *has_usual.entry(expected.function(operation)).or_default() |= fits;
         }
     }
-    let is_odd = |one: &Operation| {
-        has_usual.get(expected.function(one)) == Some(&false) && expected.fits(one).is_some()
+    let is_odd = |operation: &Operation| {
+        has_usual.get(expected.function(operation)) == Some(&false)
+            && expected.fits(operation).is_some()
     };
-    let example = history.operations.iter().find(|one| is_odd(one))?;
+    let example = history.operations.iter().find(|operation| is_odd(operation))?;
     let mut remainder = Some(history.clone());
     for (f, _) in has_usual.iter().filter(|(_, has_usual)| !**has_usual) {
-        let is_doubtful = |one: &Operation| expected.function(one) == *f && is_odd(one);
+        let is_doubtful =
+            |operation: &Operation| expected.function(operation) == *f && is_odd(operation);
         remainder = remainder.and_then(|mut rest| match *f {
             // These change nothing, so they can be left out.
             "read" | "contains" | "poll" => {
-                rest.operations.retain(|one| !is_doubtful(one));
+                rest.operations.retain(|operation| !is_doubtful(operation));
                 Some(rest)
             }
             "txn" if expected.has_transactions() => Some(without_answers(&rest, is_doubtful)),
@@ -227,18 +242,21 @@ fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Find
 /// it wrote.
 fn reads_arguments(history: &History) -> bool {
     let all = || history.operations.iter();
-    let argument =
-        |one: &Operation| Datum::from_json(if one.f == "cas" { &one.input[1] } else { &one.input });
+    let argument = |operation: &Operation| {
+        Datum::from_json(if operation.f == "cas" { &operation.input[1] } else { &operation.input })
+    };
     let written: HashSet<Datum> = all().filter_map(argument).collect();
-    let mut read =
-        all().filter(|one| one.f == "read").filter_map(answer).filter_map(Datum::from_json);
+    let mut read = all()
+        .filter(|operation| operation.f == "read")
+        .filter_map(answer)
+        .filter_map(Datum::from_json);
     read.all(|value| written.contains(&value))
 }
 
 /// Returns a copy of the history in which the chosen operations answer null.
 fn without_answers(history: &History, is_chosen: impl Fn(&Operation) -> bool) -> History {
     let mut copy = history.clone();
-    for operation in copy.operations.iter_mut().filter(|one| is_chosen(one)) {
+    for operation in copy.operations.iter_mut().filter(|operation| is_chosen(operation)) {
         if let Outcome::Ok { value, .. } = &mut operation.outcome {
             *value = Value::Null;
         }

@@ -18,15 +18,17 @@ fn guessed(workload: &str, lines: &[Line]) -> Option<Notation> {
 
 #[test]
 fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess() {
-    let (write, add) = (Ok("write", "1", "1"), Ok("add", "1", "1"));
-    let (enqueue, send) = (Ok("enqueue", "1", "1"), Ok("send", "1", "0"));
-    let (grant, changes) =
-        (Ok("grant", r#"{"ttl_ms":9}"#, "1"), r#"{"through":1,"changes":[[1,"",1]]}"#);
+    let write = Ok("write", "1", "1");
+    let add = Ok("add", "1", "1");
+    let enqueue = Ok("enqueue", "1", "1");
+    let send = Ok("send", "1", "0");
+    let grant = Ok("grant", r#"{"ttl_ms":9}"#, "1");
+    let changes = r#"{"through":1,"changes":[[1,"",1]]}"#;
     let transfer = Ok("transfer", r#"{"from":1,"to":2,"amount":5}"#, "null");
-    let (append, put) =
-        (Ok("txn", r#"[["append",1,1]]"#, "null"), Ok("txn", r#"[["w",1,1]]"#, "null"));
-    let (read, steps) =
-        (r#"[["r",1,null]]"#, Ok("send", r#"[["send",1,1]]"#, r#"[["send",1,[0,1]]]"#));
+    let append = Ok("txn", r#"[["append",1,1]]"#, "null");
+    let put = Ok("txn", r#"[["w",1,1]]"#, "null");
+    let read = r#"[["r",1,null]]"#;
+    let steps = Ok("send", r#"[["send",1,1]]"#, r#"[["send",1,[0,1]]]"#);
     for (workload, first, f, input, odd, usual) in [
         ("register", write, "read", "null", r#"{"value":1}"#, "7"),
         ("register", write, "read", "null", r#""1""#, "1"),
@@ -72,7 +74,8 @@ fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess(
         ("echo", Info("echo", "1"), "echo", "1", r#"{"body":1}"#, "2"),
         ("unique-ids", Info("generate", "null"), "generate", "null", "null", "2"),
     ] {
-        let (odd, usual) = (Ok(f, input, odd), Ok(f, input, usual));
+        let odd = Ok(f, input, odd);
+        let usual = Ok(f, input, usual);
         assert!(guessed(workload, &[first, odd, odd]).is_some(), "{workload}: {odd:?}");
         assert!(guessed(workload, &[first, odd, usual]).is_none(), "{workload}: {usual:?}");
         let stated = history(workload, &[first, odd, odd]);
@@ -97,7 +100,8 @@ fn the_other_answers_are_judged_without_the_notation() {
     assert_eq!(register("72"), None, "the answer of a write may be its value");
     let lost = [Ok("write", "1", "1"), Ok("read", "null", "[1]"), Ok("read", "null", "null")];
     assert_eq!(remainder("register", &lost), Some(Verdict::Invalid));
-    let (enqueue, empty) = (Ok("enqueue", "1", "1"), Ok("dequeue", "null", r#""empty""#));
+    let enqueue = Ok("enqueue", "1", "1");
+    let empty = Ok("dequeue", "null", r#""empty""#);
     let dequeue = Ok("dequeue", "null", "1");
     assert_eq!(remainder("queue", &[enqueue, dequeue, empty]), Some(Verdict::Valid));
     assert_eq!(remainder("queue", &[enqueue, empty, dequeue]), Some(Verdict::Invalid));
@@ -105,7 +109,8 @@ fn the_other_answers_are_judged_without_the_notation() {
 
 #[test]
 fn a_counter_may_answer_with_a_row_and_an_acquire_with_its_argument() {
-    let (add, read) = (Ok("add", "1", "1"), Ok("read", "null", "[2]"));
+    let add = Ok("add", "1", "1");
+    let read = Ok("read", "null", "[2]");
     assert!(guessed("set", &[add, add, read]).is_some());
     assert!(guessed("set", &[add, Ok("add", "2", "2"), read]).is_none());
     let with_sum =

@@ -17,7 +17,11 @@ pub(super) struct AnswerPart<'a> {
 /// Returns the answers for each object, in invocation order.
 pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<AnswerPart<'_>>> {
     let mut objects: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let last_read = history.operations.iter().rfind(|one| one.f == "read").map(|one| one.index);
+    let last_read = history
+        .operations
+        .iter()
+        .rfind(|operation| operation.f == "read")
+        .map(|operation| operation.index);
     for operation in &history.operations {
         let Some((answer, _)) = answer_and_end(operation) else { continue };
         let mut add = |object: String, pointer, value| {
@@ -31,14 +35,13 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
                 operation.input == FINAL || Some(operation.index) == last_read
             }
             AnswerSource::Fields(f) => {
-                for (name, value) in
-                    answer.as_object().filter(|_| operation.f == f).into_iter().flatten()
+                if operation.f == f
+                    && let Some(fields) = answer.as_object()
                 {
-                    add(
-                        name.clone(),
-                        format!("/{}", name.replace('~', "~0").replace('/', "~1")),
-                        value,
-                    );
+                    for (name, value) in fields {
+                        let pointer = format!("/{}", name.replace('~', "~0").replace('/', "~1"));
+                        add(name.clone(), pointer, value);
+                    }
                 }
                 false
             }

@@ -86,9 +86,10 @@ impl<'a> EditLocation<'a> {
     /// Returns the successful operations on this key that precede this answer in real time, latest
     /// first.
     fn acknowledged(self) -> impl Iterator<Item = &'a Operation> {
-        let (all, own) = (&self.history.operations, self.operation());
-        let before = all[..all.partition_point(|one| one.index < own.index)].iter().rev();
-        before.take(SEARCHED).filter(move |one| one.key == own.key && precedes(one, own))
+        let all = &self.history.operations;
+        let own = self.operation();
+        let before = all[..all.partition_point(|other| other.index < own.index)].iter().rev();
+        before.take(SEARCHED).filter(move |other| other.key == own.key && precedes(other, own))
     }
 
     /// Returns the acknowledged operation that stored the value of this answer.
@@ -97,10 +98,10 @@ impl<'a> EditLocation<'a> {
         let key_pointer =
             self.answers[self.at].pointer.strip_suffix("/2").map(|step| format!("{step}/1"));
         let key = key_pointer.and_then(|at| answer_and_end(self.operation())?.0.pointer(&at));
-        self.acknowledged().find(|one| match one.f.as_str() {
-            "write" | "enqueue" => one.input == *value,
-            "cas" => one.input[1] == *value,
-            "txn" => (one.input.as_array().into_iter().flatten())
+        self.acknowledged().find(|earlier| match earlier.f.as_str() {
+            "write" | "enqueue" => earlier.input == *value,
+            "cas" => earlier.input[1] == *value,
+            "txn" => (earlier.input.as_array().into_iter().flatten())
                 .any(|step| step[0] == "w" && Some(&step[1]) == key && step[2] == *value),
             _ => false,
         })
@@ -118,10 +119,10 @@ fn lose_value<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
     let same = old
         .onwards()
         .skip(1)
-        .take_while(|one| one.at < location.at || one.value() == location.value());
+        .take_while(|later| later.at < location.at || later.value() == location.value());
     Some(
-        same.filter(|one| one.value() == location.value())
-            .map(|one| one.edit(old.value().clone()))
+        same.filter(|later| later.value() == location.value())
+            .map(|later| later.edit(old.value().clone()))
             .collect(),
     )
 }
@@ -173,11 +174,11 @@ fn shift_sums<'a>(
 ) -> Edits<'a> {
     let amounts = location
         .acknowledged()
-        .filter_map(|one| one.input.as_i64().or(one.input["amount"].as_i64()));
+        .filter_map(|operation| operation.input.as_i64().or(operation.input["amount"].as_i64()));
     let amount = amounts.filter(|amount| *amount != 0).nth(random.below(8) as usize)?;
     location
         .onwards()
-        .map(|one| Some(one.edit(shift(one.value().as_i64()?, amount)?.into())))
+        .map(|later| Some(later.edit(shift(later.value().as_i64()?, amount)?.into())))
         .collect()
 }
 
@@ -210,12 +211,14 @@ fn double_element<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits
 /// Removes an acknowledged element from this read of a set and from all later reads.
 fn lose_member<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
     let members = location.value().as_array()?;
-    let lost =
-        &location.acknowledged().find(|one| one.f == "add" && members.contains(&one.input))?.input;
+    let lost = &location
+        .acknowledged()
+        .find(|earlier| earlier.f == "add" && members.contains(&earlier.input))?
+        .input;
     let without =
-        |one: EditLocation<'a>| {
-            Some(one.edit(
-                one.value().as_array()?.iter().filter(|item| *item != lost).cloned().collect(),
+        |later: EditLocation<'a>| {
+            Some(later.edit(
+                later.value().as_array()?.iter().filter(|item| *item != lost).cloned().collect(),
             ))
         };
     Some(location.onwards().filter_map(without).collect())

@@ -46,8 +46,10 @@ pub fn plant_violations(
     let workload = under_model(workload, history.header.consistency.as_deref());
     let properties = workload.properties();
     let is_strict = crate::models::weaker_promise(&history.header).is_none();
-    let violations =
-        properties.weak_violations.filter(|_| !is_strict).unwrap_or(properties.violations);
+    let violations = match properties.weak_violations {
+        Some(weak) if !is_strict => weak,
+        _ => properties.violations,
+    };
     let kinds: Vec<_> = violations.iter().copied().map(edits::kind).collect();
     let objects = answers::by_object(history, properties.answers);
     let sites = objects
@@ -57,7 +59,8 @@ pub fn plant_violations(
     let mut counts: Vec<PlantedCounts> =
         kinds.iter().map(|(kind, _)| PlantedCounts { kind, planted: 0, caught: 0 }).collect();
     let mut turns: std::collections::VecDeque<usize> = (0..kinds.len()).collect();
-    let (mut random, mut planted) = (Random::new(0, 0), Vec::new());
+    let mut random = Random::new(0, 0);
+    let mut planted = Vec::new();
     while let Some(kind) = turns.pop_front() {
         if planted.len() as u64 == PLANTED_VIOLATIONS || (options.stop)() {
             break;
@@ -85,12 +88,13 @@ fn is_caught(
 ) -> bool {
     // Linearizability is decided for each key, so the other keys need not be judged again.
     let is_local = workload.check() == "linearizable" && workload.properties().has_independent_keys;
-    let mut copy = select(history, |one| !is_local || one.key == edits[0].operation.key);
+    let mut copy =
+        select(history, |operation| !is_local || operation.key == edits[0].operation.key);
     copy.initial_assumed = history.initial_assumed;
     copy.workload_assumed = history.workload_assumed;
     for edit in edits {
         if let Ok(place) =
-            copy.operations.binary_search_by_key(&edit.operation.index, |one| one.index)
+            copy.operations.binary_search_by_key(&edit.operation.index, |operation| operation.index)
             && let Outcome::Ok { value, .. } = &mut copy.operations[place].outcome
             && let Some(part) = value.pointer_mut(edit.pointer)
         {
@@ -114,7 +118,10 @@ mod tests {
         let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: false };
         let register = crate::by_name("register").unwrap();
         let counts = plant_violations(register, &history("register", lines), &options);
-        (counts.iter().map(|one| one.planted).sum(), counts.iter().map(|one| one.caught).sum())
+        (
+            counts.iter().map(|count| count.planted).sum(),
+            counts.iter().map(|count| count.caught).sum(),
+        )
     }
 
     const TWO_VALUES: [Line; 5] = [

@@ -153,7 +153,8 @@ impl Workload for Bank {
         };
         let mut impossible = ImpossibleAnswers::default();
         let are_lists = reads::are_lists(&history.operations);
-        let (mut reads, mut turnover) = (Vec::new(), Turnovers::new());
+        let mut reads = Vec::new();
+        let mut turnover = Turnovers::new();
         for operation in &history.operations {
             match operation.f.as_str() {
                 "transfer" => {
@@ -173,7 +174,7 @@ impl Workload for Bank {
                     match balances(answer, are_lists) {
                         Ok(mut balances) => {
                             let is_positional = reads::is_positional(answer);
-                            if let Some(initial) = initial.as_ref().filter(|_| is_positional) {
+                            if is_positional && let Some(initial) = initial.as_ref() {
                                 balances = reads::named_after(balances, initial);
                             }
                             reads.push(Read { operation, balances, is_positional });
@@ -231,11 +232,15 @@ impl Bank {
             balances.keys().filter(|name| !optional.contains(name)).cloned().collect::<Vec<_>>()
         };
         let (wrong, right) = different(&all, &|read| names(&read.balances), initial.map(names));
-        findings.extend(wrong.map(|(count, read, other)| accounts(count, read, other, initial)));
+        if let Some((count, read, other)) = wrong {
+            findings.push(accounts(count, read, other, initial));
+        }
         // A read that lacks an account also has a different total, so leave those reads out here.
         let total = initial.map(|initial| initial.values().sum::<i128>());
         let (wrong, _) = different(&right, &|read| read.total(), total);
-        findings.extend(wrong.map(|(count, read, other)| totals(count, read, other, total)));
+        if let Some((count, read, other)) = wrong {
+            findings.push(totals(count, read, other, total));
+        }
         if self == Self::Covered {
             findings.extend(negative(reads));
         }
@@ -246,7 +251,8 @@ impl Bank {
         let shows_money = |read: &Read<'_>| {
             read.balances.values().any(|balance| *balance != 0 || self == Self::Overdraft)
         };
-        let is_used = |name: &String| turnover.get(name).is_some_and(|one| one.is_acknowledged);
+        let is_used =
+            |name: &String| turnover.get(name).is_some_and(|account| account.is_acknowledged);
         let shows_used = |read: &Read<'_>| read.is_positional || read.balances.keys().any(is_used);
         let count = pluralized(reads.len(), "read");
         if !reads.is_empty() && !reads.iter().any(shows_money) {
@@ -283,13 +289,14 @@ fn optional_accounts<'a>(
     let (_, right) = different(reads, &|read| read.total(), total);
     let states = || right.iter().map(|read| &read.balances).chain(initial);
     let first = states().next();
-    let are_alike = states().all(|state| first.is_some_and(|first| first.keys().eq(state.keys())));
+    let have_same_accounts =
+        states().all(|state| first.is_some_and(|first| first.keys().eq(state.keys())));
     // A system that was given every account, and shows empty ones, has no reason to leave one out.
     let is_initial = |name: &String| initial.is_some_and(|initial| initial.contains_key(name));
     let lists_all = initial.is_some()
-        && turnover.iter().all(|(name, one)| one.range() == 0 || is_initial(name));
+        && turnover.iter().all(|(name, account)| account.range() == 0 || is_initial(name));
     let shows_empty = right.iter().flat_map(|read| read.balances.values()).any(|money| *money == 0);
-    if are_alike || lists_all && shows_empty {
+    if have_same_accounts || (lists_all && shows_empty) {
         return BTreeSet::new();
     }
     let can_be_empty = |(name, balance): &(&String, &i128)| match turnover.get(*name) {
@@ -318,7 +325,7 @@ fn different<'a, T: Clone + Eq + std::hash::Hash>(
     let Some(expected) = expected.or_else(usual) else { return (None, Vec::new()) };
     let (right, wrong): (Vec<_>, Vec<_>) =
         reads.iter().copied().partition(|read| property(read) == expected);
-    let other = right.first().copied().filter(|_| !is_known);
+    let other = if is_known { None } else { right.first().copied() };
     (wrong.first().map(|first| (wrong.len(), *first, other)), right)
 }
 
@@ -339,7 +346,8 @@ fn accounts(
         truncated(balances.keys().map(String::as_str).collect::<Vec<_>>().join(", "))
     };
     let Some(other) = other else {
-        let (seen, expected) = (names(&read.balances), initial.map_or(String::new(), names));
+        let seen = names(&read.balances);
+        let expected = initial.map_or(String::new(), names);
         let sentence = format!("{} saw the accounts {seen}, not {expected}.", read.reader());
         return finding(Rule::WrongAccounts, message, &[read], sentence);
     };
@@ -397,8 +405,8 @@ fn negative(reads: &[Read<'_>]) -> Option<PromiseViolation> {
     Some(finding(Rule::NegativeBalance, message, &[read], sentence))
 }
 
-fn in_order<'a>(one: &'a Read<'a>, other: &'a Read<'a>) -> (&'a Read<'a>, &'a Read<'a>) {
-    if one.operation.index < other.operation.index { (one, other) } else { (other, one) }
+fn in_order<'a>(a: &'a Read<'a>, b: &'a Read<'a>) -> (&'a Read<'a>, &'a Read<'a>) {
+    if a.operation.index < b.operation.index { (a, b) } else { (b, a) }
 }
 
 /// Returns the source, the target and the amount of a transfer.

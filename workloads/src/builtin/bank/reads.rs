@@ -15,8 +15,9 @@ pub(super) type Balances = BTreeMap<String, i128>;
 
 /// Returns whether most reads answer with a list.
 pub(super) fn are_lists(operations: &[Operation]) -> bool {
-    let answers = || operations.iter().filter(|one| one.f == "read").filter_map(answer);
-    answers().filter(|one| one.is_array()).count() > answers().filter(|one| one.is_object()).count()
+    let answers = || operations.iter().filter(|operation| operation.f == "read").filter_map(answer);
+    answers().filter(|value| value.is_array()).count()
+        > answers().filter(|value| value.is_object()).count()
 }
 
 /// Returns whether an answer holds balances in one of the notations, or `None` if it is empty.

@@ -14,7 +14,7 @@ pub(super) struct Placement<'a> {
     pub(super) offset: i64,
     pub(super) message: String,
     pub(super) by: &'a Operation,
-    /// Whether a send reported the offset, and not a poll.
+    /// True if `by` sent the message, false if `by` polled it.
     pub(super) is_sent: bool,
 }
 
@@ -79,9 +79,9 @@ struct LogNames<'a> {
 
 impl<'a> LogNames<'a> {
     fn new(operations: &'a [Operation]) -> Self {
-        let polls = operations.iter().filter(|one| one.f == "poll");
+        let polls = operations.iter().filter(|operation| operation.f == "poll");
         let polled = polls.filter_map(|poll| poll.input.as_object()).flat_map(|logs| logs.keys());
-        let sent = operations.iter().filter_map(|one| one.key.as_deref());
+        let sent = operations.iter().filter_map(|operation| operation.key.as_deref());
         Self { polled: polled.map(String::as_str).collect(), sent: sent.collect() }
     }
 
@@ -126,8 +126,11 @@ impl<'a> LogHistory<'a> {
                 }
             }
             "commit_offsets" => {
-                for (log, offset) in asked()?.into_iter().filter(|_| !failed(by)) {
-                    self.log(log).commits.push((offset, by));
+                let offsets = asked()?;
+                if !failed(by) {
+                    for (log, offset) in offsets {
+                        self.log(log).commits.push((offset, by));
+                    }
                 }
             }
             "list_committed_offsets" => {
@@ -180,7 +183,8 @@ impl<'a> LogHistory<'a> {
 /// Parses the pairs `[offset, message]` that a poll returned for one log. Returns `None` if they have the wrong form.
 pub(super) fn placements<'a>(pairs: &Value, by: &'a Operation) -> Option<Vec<Placement<'a>>> {
     let placement = |pair: &Value| {
-        let (offset, message) = (pair[0].as_i64()?, value_text(pair.get(1)?));
+        let offset = pair[0].as_i64()?;
+        let message = value_text(pair.get(1)?);
         Some(Placement { offset, message, by, is_sent: false })
     };
     match pairs {

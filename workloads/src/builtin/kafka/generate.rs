@@ -22,7 +22,8 @@ pub(super) struct LogGenerator {
 
 impl LogGenerator {
     pub(super) fn new(settings: &Settings) -> Self {
-        let (keys, streams) = (ActiveKeys::new(settings), WorkerStreams::new(settings.seed));
+        let keys = ActiveKeys::new(settings);
+        let streams = WorkerStreams::new(settings.seed);
         Self { keys, streams, cursors: HashMap::new(), offsets: BTreeMap::new(), last_message: 0 }
     }
 }

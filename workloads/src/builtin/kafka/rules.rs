@@ -42,17 +42,24 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
         })
     };
     let found = cycle
-        .or_else(|| each(&check_aborted).filter(|_| has_transactions))
+        .or_else(|| if has_transactions { each(&check_aborted) } else { None })
         .or_else(|| each(&|log| check_offsets(log).map_err(|found| with_commits(found, &commits))))
         .or_else(|| each(&|log| check_sources(log, isolated)));
-    let (mut seen, mut unseen) = (0, 0);
+    let mut seen = 0;
+    let mut unseen = 0;
     for log in logs.values().filter(|log| !log.polls.is_empty()) {
-        let offsets: HashSet<i64> = polled(log).map(|one| one.offset).collect();
+        let offsets: HashSet<i64> = polled(log).map(|placement| placement.offset).collect();
         seen += offsets.len();
-        unseen += log.acknowledged.iter().filter(|one| !offsets.contains(&one.offset)).count();
+        unseen += log
+            .acknowledged
+            .iter()
+            .filter(|placement| !offsets.contains(&placement.offset))
+            .count();
         if !log.without_offset.is_empty() {
-            let messages: HashSet<&String> = polled(log).map(|one| &one.message).collect();
-            unseen += log.without_offset.iter().filter(|one| !messages.contains(one)).count();
+            let messages: HashSet<&String> =
+                polled(log).map(|placement| &placement.message).collect();
+            unseen +=
+                log.without_offset.iter().filter(|message| !messages.contains(message)).count();
         }
     }
     impossible.and(match found {
@@ -95,22 +102,26 @@ fn check_offsets(log: &LogOperations<'_>) -> Checked {
 fn check_order(log: &LogOperations<'_>) -> Checked {
     for Poll { from, after, messages } in &log.polls {
         let mut least = *from;
-        for one in messages {
-            if one.offset < least {
+        for placement in messages {
+            if placement.offset < least {
                 let sentence =
-                    format!("{}, where {least} or a later offset was expected.", one.text());
-                return violation(Rule::PollWentBack, &[one.by, after.unwrap_or(one.by)], sentence);
+                    format!("{}, where {least} or a later offset was expected.", placement.text());
+                return violation(
+                    Rule::PollWentBack,
+                    &[placement.by, after.unwrap_or(placement.by)],
+                    sentence,
+                );
             }
-            least = one.offset.saturating_add(1);
+            least = placement.offset.saturating_add(1);
         }
     }
     let mut latest = HashMap::new();
-    for one in &log.acknowledged {
-        if let Some(earlier) = latest.insert(one.by.process, one)
-            && earlier.offset > one.offset
+    for placement in &log.acknowledged {
+        if let Some(earlier) = latest.insert(placement.by.process, placement)
+            && earlier.offset > placement.offset
         {
-            let sentence = format!("{}, and later {}.", earlier.text(), one.text());
-            return violation(Rule::SendWentBack, &[earlier.by, one.by], sentence);
+            let sentence = format!("{}, and later {}.", earlier.text(), placement.text());
+            return violation(Rule::SendWentBack, &[earlier.by, placement.by], sentence);
         }
     }
     Ok(())
@@ -118,15 +129,16 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
 
 /// Checks rule 2.
 fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
-    let (mut contents, mut by_message) = (Contents::new(), HashMap::new());
-    for one in log.acknowledged.iter().chain(polled(log)) {
+    let mut contents = Contents::new();
+    let mut by_message = HashMap::new();
+    for placement in log.acknowledged.iter().chain(polled(log)) {
         for (other, rule) in [
-            (*contents.entry(one.offset).or_insert(one), Rule::OffsetReused),
-            (*by_message.entry(&one.message).or_insert(one), Rule::MessageDuplicated),
+            (*contents.entry(placement.offset).or_insert(placement), Rule::OffsetReused),
+            (*by_message.entry(&placement.message).or_insert(placement), Rule::MessageDuplicated),
         ] {
-            if (other.offset, &other.message) != (one.offset, &one.message) {
-                let sentence = format!("{}, but {}.", other.text(), one.text());
-                return violation(rule, &[other.by, one.by], sentence);
+            if (other.offset, &other.message) != (placement.offset, &placement.message) {
+                let sentence = format!("{}, but {}.", other.text(), placement.text());
+                return violation(rule, &[other.by, placement.by], sentence);
             }
         }
     }
@@ -172,17 +184,17 @@ fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
     let is_hidden = |send: &Operation| failed(send) && (isolated || !has_steps(send));
     for Poll { messages, .. } in &log.polls {
         let mut proof = Vec::new();
-        for one in messages {
-            let send = log.sends.get(&one.message).copied();
+        for placement in messages {
+            let send = log.sends.get(&placement.message).copied();
             proof.extend(send);
-            if send.is_none_or(|send| is_hidden(send) || precedes(one.by, send)) {
+            if send.is_none_or(|send| is_hidden(send) || precedes(placement.by, send)) {
                 let why = send.filter(|send| is_hidden(send)).and_then(explain_failure);
                 let why = why.as_deref().unwrap_or("No client had sent that.");
-                proof.push(one.by);
+                proof.push(placement.by);
                 let found = PromiseViolation::new(
                     Rule::UnsentMessage,
                     &proof,
-                    format!("{}. {why}", one.text()),
+                    format!("{}. {why}", placement.text()),
                 );
                 let message = "a message that was not sent is".to_owned();
                 return Err(PromiseViolation { message, ..found });

@@ -84,7 +84,8 @@ impl<'a> StepReader<'a> {
                 let seeks = by.input.get("from-beginning").and(answer(by));
                 let stays = answer(by).is_none()
                     && self.consumers.get(&by.process).is_some_and(|old| old.is_subscribed);
-                let (rewind, is_subscribed) = (seeks.map(|_| by), f == "subscribe" || stays);
+                let rewind = seeks.map(|_| by);
+                let is_subscribed = f == "subscribe" || stays;
                 let consumer = Consumer { rewind, is_subscribed, ..Consumer::default() };
                 self.consumers.insert(by.process, consumer);
                 return Ok(());
@@ -148,11 +149,12 @@ impl<'a> StepReader<'a> {
         let consumer = self.consumers.entry(by.process).or_default();
         let moved = result.and_then(|step| step[2]["rebalanced"].as_array());
         if moved.is_some() {
-            (consumer.is_subscribed, consumer.rewind) = (true, None);
+            consumer.is_subscribed = true;
+            consumer.rewind = None;
         }
         for (name, messages) in logs {
             if moved.is_some_and(|moved| moved.iter().any(|log| log_name(log) == name)) {
-                let alone = |one| Poll { from: UNKNOWN, after: None, messages: vec![one] };
+                let alone = |message| Poll { from: UNKNOWN, after: None, messages: vec![message] };
                 self.history.log(name).polls.extend(messages.into_iter().map(alone));
                 continue;
             }
@@ -176,7 +178,8 @@ impl<'a> StepReader<'a> {
     fn finish(mut self) -> LogHistory<'a> {
         for log in self.history.logs.values_mut() {
             let messages = log.polls.iter().flat_map(|poll| &poll.messages);
-            let polled: BTreeMap<_, _> = messages.map(|one| (one.offset, one.by)).collect();
+            let polled: BTreeMap<_, _> =
+                messages.map(|message| (message.offset, message.by)).collect();
             for poll in log.polls.iter_mut().filter(|poll| poll.from == UNKNOWN) {
                 let Placement { offset, by, .. } = poll.messages[0];
                 let may_be_taken = self.first_unanswered.is_some_and(|at| Some(at) <= by.end);

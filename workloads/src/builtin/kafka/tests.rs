@@ -39,7 +39,8 @@ fn each_answer_of_a_poll_gets_its_verdict() {
 
 #[test]
 fn the_committed_offset_may_lag_but_not_skip() {
-    let (all, commit) = (poll(r#"{"":[[2,10],[5,40]]}"#), Info("commit_offsets", r#"{"":2}"#));
+    let all = poll(r#"{"":[[2,10],[5,40]]}"#);
+    let commit = Info("commit_offsets", r#"{"":2}"#);
     let list = |answer| Ok("list_committed_offsets", r#"[""]"#, answer);
     assert_verdict(&[all, commit, list("{}"), list(r#"{"":5}"#)], "valid");
     assert_verdict(&[all, commit, list(r#"{"":6}"#)], "invalid: the committed offset skips");
@@ -57,7 +58,8 @@ fn only_the_sends_of_one_client_are_ordered() {
 
 #[test]
 fn a_log_that_vanishes_does_not_pass() {
-    let (all, none) = (poll(r#"{"":[[2,10],[5,40]]}"#), Ok("poll", r#"{"":0}"#, "{}"));
+    let all = poll(r#"{"":[[2,10],[5,40]]}"#);
+    let none = Ok("poll", r#"{"":0}"#, "{}");
     assert_verdict(&[none, all], "valid");
     assert_verdict(&[all, none], "unknown: a log that had messages");
 }
@@ -87,9 +89,10 @@ fn judge_steps(rest: &[(&'static str, &'static str, &'static str)]) -> String {
 fn the_start_of_a_poll_is_inferred_in_jepsens_notation() {
     let poll = |answer| ("poll", r#"[["poll"]]"#, answer);
     let all = poll(r#"[["poll",{"7":[[0,10],[1,11],[3,12]]}]]"#);
-    let (first, last) =
-        (poll(r#"[["poll",{"7":[[0,10]]}]]"#), poll(r#"[["poll",{"7":[[3,12]]}]]"#));
-    let (assign, subscribe) = (("assign", "[7]", "[7]"), ("subscribe", "[7]", "[7]"));
+    let first = poll(r#"[["poll",{"7":[[0,10]]}]]"#);
+    let last = poll(r#"[["poll",{"7":[[3,12]]}]]"#);
+    let assign = ("assign", "[7]", "[7]");
+    let subscribe = ("subscribe", "[7]", "[7]");
     let rewind = ("assign", r#"{"from-beginning":[7]}"#, "[7]");
     for (rest, expected) in [
         (&[assign, all, poll(r#"[["poll",{}]]"#)][..], "valid: 3 messages"),
@@ -168,11 +171,11 @@ fn only_an_uncommitted_read_may_show_a_part_of_a_transaction_of_sends() {
     ] {
         let poll = Ok("poll", r#"[["poll"]]"#, r#"[["poll",{"7":[[0,10]]}]]"#);
         let mut history = history("kafka", &[send, poll]);
-        let rulings =
+        let verdicts =
             ["read-committed", "read-uncommitted", "strong-read-uncommitted"].map(|level| {
                 history.header.consistency = Some(level.to_owned());
                 super::Kafka.judge(&history, &options).unwrap().ruling
             });
-        assert_eq!(rulings, [committed, Verdict::Valid, Verdict::Valid], "{send:?}");
+        assert_eq!(verdicts, [committed, Verdict::Valid, Verdict::Valid], "{send:?}");
     }
 }

@@ -46,7 +46,8 @@ pub(super) fn infer_commits<'a>(history: &mut LogHistory<'a>) -> BTreeMap<u64, D
                 && matches!(writer.outcome, Outcome::Info { .. })
                 && is_transaction(writer)
             {
-                let (log, message) = (name.clone(), message.clone());
+                let log = name.clone();
+                let message = message.clone();
                 let read = Dependency { writer, reader: by, log, message };
                 commits.entry(writer.index).or_insert(read);
             }
@@ -55,9 +56,11 @@ pub(super) fn infer_commits<'a>(history: &mut LogHistory<'a>) -> BTreeMap<u64, D
     for by in commits.values().map(|read| read.writer) {
         let steps = by.input.as_array().into_iter().flatten().enumerate();
         for (at, step) in steps.filter(|(_, step)| step[0] == "send") {
-            let (log, message) = (history.log(&log_name(&step[1])), value_text(&step[2]));
+            let log = history.log(&log_name(&step[1]));
+            let message = value_text(&step[2]);
             let pair = &results(by)[at][2];
-            match pair[0].as_i64().filter(|_| pair[1] == step[2]) {
+            let offset = if pair[1] == step[2] { pair[0].as_i64() } else { None };
+            match offset {
                 Some(offset) => {
                     log.acknowledged.push(Placement { offset, message, by, is_sent: true });
                 }
@@ -88,12 +91,17 @@ pub(super) fn with_commits(
 
 /// Checks that no poll returned a message of a transaction that aborted.
 pub(super) fn check_aborted(log: &LogOperations<'_>) -> Result<(), PromiseViolation> {
-    for one in log.polls.iter().flat_map(|poll| &poll.messages) {
-        if let Some(send) = log.sends.get(&one.message).filter(|send| is_transaction(send))
+    for placement in log.polls.iter().flat_map(|poll| &poll.messages) {
+        if let Some(send) = log.sends.get(&placement.message).filter(|send| is_transaction(send))
             && let Some(why) = explain_failure(send)
         {
-            let sentence = format!("{}, but its transaction aborted (G1a). {why}", one.text());
-            return Err(PromiseViolation::new(Rule::UncommittedPoll, &[send, one.by], sentence));
+            let sentence =
+                format!("{}, but its transaction aborted (G1a). {why}", placement.text());
+            return Err(PromiseViolation::new(
+                Rule::UncommittedPoll,
+                &[send, placement.by],
+                sentence,
+            ));
         }
     }
     Ok(())
@@ -102,8 +110,10 @@ pub(super) fn check_aborted(log: &LogOperations<'_>) -> Result<(), PromiseViolat
 /// Finds transactions that polled each other's messages, by a depth-first search.
 pub(super) fn find_cycle(history: &LogHistory<'_>) -> Option<PromiseViolation> {
     let writers = history.logs.values().flat_map(|log| log.sends.values().copied());
-    let mut unvisited: BTreeMap<u64, &Operation> =
-        writers.filter(|one| is_transaction(one)).map(|one| (one.index, one)).collect();
+    let mut unvisited: BTreeMap<u64, &Operation> = writers
+        .filter(|writer| is_transaction(writer))
+        .map(|writer| (writer.index, writer))
+        .collect();
     while let Some((index, root)) = unvisited.pop_first() {
         // The last dependency of each entry leads to the next entry.
         let mut path = vec![(index, dependencies(history, root))];

@@ -42,6 +42,7 @@ pub(super) const NEEDED: &[NeededAnswer] = &[
 
 /// Two leases compete for a lock. The first holder writes before and after the lock changes hands.
 pub(super) fn opening(lock: &str, answers: &[Value]) -> Option<Invocation> {
+    // `answers` has one entry for each finished step. Steps 0 and 1 give the leases, 2 and 6 the tokens.
     let lease = |step: usize| is_lease_id(&answers[step]).then(|| json!({"lease": answers[step]}));
     let token = || answers[2].as_u64();
     Some(match answers.len() {

@@ -13,24 +13,24 @@ use std::collections::HashMap;
 pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViolation> {
     // The write of each value; `None` if the value was written more than once.
     let mut writes = HashMap::new();
-    for write in operations.iter().filter(|one| !failed(one.recorded) && !one.answered(false)) {
+    for write in operations.iter().filter(|call| !failed(call.recorded) && !call.answered(false)) {
         if let LockFunction::Write { token, value } = write.function {
             writes
                 .entry((write.lock(), value))
-                .and_modify(|one| *one = None)
+                .and_modify(|only_write| *only_write = None)
                 .or_insert(Some((token, write)));
         }
     }
     let mut states: Vec<_> = operations
         .iter()
-        .filter_map(|one| Some((one.token_in_force()?, value_after(one)?, one)))
+        .filter_map(|call| Some((call.token_in_force()?, value_after(call)?, call)))
         .collect();
-    states.sort_by_key(|(.., one)| Reverse(one.recorded.end));
+    states.sort_by_key(|(.., call)| Reverse(call.recorded.end));
     // For each lock, the two distinct values observed under the greatest tokens. Two are enough,
     // because at least one of them differs from whatever a read returns.
     let mut newest: HashMap<&str, Vec<_>> = HashMap::new();
-    for read in operations.iter().filter(|one| one.function == LockFunction::Read) {
-        while let Some(state) = states.pop_if(|(.., one)| precedes(one.recorded, read.recorded)) {
+    for read in operations.iter().filter(|call| call.function == LockFunction::Read) {
+        while let Some(state) = states.pop_if(|(.., call)| precedes(call.recorded, read.recorded)) {
             let seen = newest.entry(state.2.lock()).or_default();
             seen.push(state);
             seen.sort_by_key(|(token, ..)| Reverse(*token));
@@ -75,7 +75,7 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
     // The first acquire of each token. An acquire of unknown outcome may have got any token, and is listed under `None`.
     let mut acquires = HashMap::new();
     for acquire in
-        operations.iter().filter(|one| matches!(one.function, LockFunction::Acquire { .. }))
+        operations.iter().filter(|call| matches!(call.function, LockFunction::Acquire { .. }))
     {
         let token = acquire.token_in_force();
         if token.is_some() || matches!(acquire.recorded.outcome, Outcome::Info { .. }) {
@@ -83,7 +83,8 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
         }
     }
     operations.iter().find_map(|operation| {
-        let (lock, token) = (operation.lock(), operation.token_in_force()?);
+        let lock = operation.lock();
+        let token = operation.token_in_force()?;
         let mut sources =
             [Some(token), None].into_iter().filter_map(|token| acquires.get(&(lock, token)));
         sources.all(|acquire| precedes(operation.recorded, acquire)).then(|| {

@@ -54,7 +54,7 @@ impl LockClient {
             _ => (&[("write", 8), ("renew", 2), ("release", 2), ("revoke", 1)], &self.held),
         };
         let weights =
-            mix.iter().map(|(f, weight)| weight * u64::from(excluded.iter().all(|one| one != f)));
+            mix.iter().map(|(f, weight)| weight * u64::from(excluded.iter().all(|name| name != f)));
         (mix[random.weighted(weights)].0, lock.as_ref())
     }
 
@@ -79,7 +79,8 @@ pub(super) struct LockGenerator {
 
 impl LockGenerator {
     pub(super) fn new(settings: &Settings) -> Self {
-        let (keys, streams) = (ActiveKeys::new(settings), WorkerStreams::new(settings.seed));
+        let keys = ActiveKeys::new(settings);
+        let streams = WorkerStreams::new(settings.seed);
         Self { keys, streams, clients: HashMap::new(), excluded: Vec::new(), last_value: 0 }
     }
 }

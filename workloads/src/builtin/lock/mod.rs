@@ -93,14 +93,14 @@ impl Workload for Locks {
     }
 
     fn culprit(&self, counterexample: &[&Operation]) -> Option<u64> {
-        let decoded = counterexample.iter().flat_map(|one| LockOperation::decode(one));
+        let decoded = counterexample.iter().flat_map(|operation| LockOperation::decode(operation));
         let operations: Vec<_> = decoded.collect();
         let mut found = match tenures::judge(&operations) {
             WorkloadVerdict::Invalid(mut found) => found.remove(0),
             _ => fencing::late_write(&operations)?,
         };
         let blameless = [Rule::IssuedTwice, Rule::ReleasedTwice, Rule::ImpossibleAnswer];
-        found.operations.pop().filter(|_| !blameless.contains(&found.rule))
+        if blameless.contains(&found.rule) { None } else { found.operations.pop() }
     }
 
     fn describe(&self, operation: &Operation) -> String {

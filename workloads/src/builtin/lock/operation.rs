@@ -35,7 +35,8 @@ impl<'a> LockFunction<'a> {
     fn parse(f: &str, input: &'a Value) -> Result<Self, String> {
         let lease = || {
             let missing = || format!("`{f}` needs {{\"lease\": id}}, not {}", shortened(input));
-            Some(&input["lease"]).filter(|id| is_lease_id(id)).ok_or_else(missing)
+            let id = &input["lease"];
+            if is_lease_id(id) { Ok(id) } else { Err(missing()) }
         };
         let field = |name: &str| {
             let missing =

@@ -46,8 +46,8 @@ struct Lifetime<'a> {
     release: Evidence<'a>,
 }
 
-fn first_ended<'a>(one: Evidence<'a>, other: Evidence<'a>) -> Evidence<'a> {
-    one.into_iter().chain(other).min_by_key(|operation| operation.recorded.end)
+fn first_ended<'a>(a: Evidence<'a>, b: Evidence<'a>) -> Evidence<'a> {
+    a.into_iter().chain(b).min_by_key(|operation| operation.recorded.end)
 }
 
 impl<'a> Lifetime<'a> {
@@ -150,7 +150,8 @@ impl<'a> Lifetimes<'a> {
     /// Records the next operation, in invocation order. Returns the violation if it breaks rule 1.
     fn record(&mut self, operation: &'a LockOperation<'a>) -> Option<PromiseViolation> {
         let lock = self.locks.entry(operation.lock()).or_default();
-        let (tenures, leases) = (&mut lock.tenures, &mut self.leases);
+        let tenures = &mut lock.tenures;
+        let leases = &mut self.leases;
         let mut twin = None;
         match operation.function {
             LockFunction::Grant { .. } => {
@@ -218,7 +219,9 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
         violations
             .extend(revived(&name, lease, lease).or_else(|| ended_early(&name, lease, lease)));
     }
-    let (mut handovers, mut expired, mut overdue) = (0, 0, None);
+    let mut handovers = 0;
+    let mut expired = 0;
+    let mut overdue = None;
     for (key, lock) in &lifetimes.locks {
         handovers +=
             lock.tenures.values().filter(|tenure| tenure.creation.is_some()).skip(1).count();
@@ -249,7 +252,8 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
 
 /// Checks rule 2.
 fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<PromiseViolation> {
-    let (over, in_force) = (lifetime.first_over?, lifetime.last_in_force?);
+    let over = lifetime.first_over?;
+    let in_force = lifetime.last_in_force?;
     if !precedes(over.recorded, in_force.recorded) {
         return None;
     }
@@ -258,8 +262,8 @@ fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<
         format!("But {} began later, and the system treated it as valid.", named(in_force)),
     ];
     // The grant is needed only if the end of the lease is the evidence.
-    let grant =
-        lease.creation.filter(|_| lease.first_over.is_some_and(|end| std::ptr::eq(end, over)));
+    let needs_grant = lease.first_over.is_some_and(|end| std::ptr::eq(end, over));
+    let grant = if needs_grant { lease.creation } else { None };
     let proof = [grant, lifetime.creation, Some(over), Some(in_force)];
     let rule = if std::ptr::eq(lifetime, lease) { Rule::LeaseRevived } else { Rule::TokenRevived };
     let message = format!("{name} was accepted after it had become invalid");
@@ -281,7 +285,8 @@ fn ended_early(
     lifetime: &Lifetime<'_>,
     lease: &Lifetime<'_>,
 ) -> Option<PromiseViolation> {
-    let (over, (renewal, ttl_ms)) = (expiry(lifetime, lease)?, lease.last_renewal()?);
+    let over = expiry(lifetime, lease)?;
+    let (renewal, ttl_ms) = lease.last_renewal()?;
     let Outcome::Ok { time, .. } = over.recorded.outcome else { return None };
     let when =
         match time.0.checked_sub(renewal.recorded.invoked.0).map(|nanos| nanos / NANOS_PER_MS) {
@@ -315,9 +320,8 @@ fn why_over(over: &LockOperation<'_>) -> &'static str {
 }
 
 fn is_overdue(tenure: &Lifetime<'_>, lease: &Lifetime<'_>) -> bool {
-    tenure.last_in_force.zip(lease.last_renewal()).is_some_and(|(held, (renewal, ttl_ms))| {
-        let age_ms =
-            held.recorded.invoked.0.saturating_sub(renewal.recorded.invoked.0) / NANOS_PER_MS;
-        age_ms > ttl_ms.saturating_mul(OVERDUE_TTLS)
-    })
+    let Some(held) = tenure.last_in_force else { return false };
+    let Some((renewal, ttl_ms)) = lease.last_renewal() else { return false };
+    let age_ns = held.recorded.invoked.0.saturating_sub(renewal.recorded.invoked.0);
+    age_ns / NANOS_PER_MS > ttl_ms.saturating_mul(OVERDUE_TTLS)
 }

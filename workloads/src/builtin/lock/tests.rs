@@ -109,7 +109,8 @@ fn a_guarded_write_takes_effect_exactly_if_it_is_accepted() {
             (220, "read", "null", read),
         ])
     };
-    let (written, empty) = (r#"{"token":6,"value":9}"#, r#"{"token":6,"value":null}"#);
+    let written = r#"{"token":6,"value":9}"#;
+    let empty = r#"{"token":6,"value":null}"#;
     assert_starts(&with("true", written), "valid");
     assert_starts(&with("false", empty), "valid");
     assert_starts(&with("true", empty), "invalid");

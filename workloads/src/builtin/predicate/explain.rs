@@ -62,7 +62,7 @@ impl<'a> Explainer<'a> {
             ];
             for (case, proof) in self.cases.iter().zip(&proofs) {
                 let choices: Vec<String> =
-                    case.choices.iter().map(|one| self.choice(*one)).collect();
+                    case.choices.iter().map(|choice| self.choice(*choice)).collect();
                 sentences.push(format!("If {}: {}", choices.join(", and "), proof.join(" ")));
             }
         }
@@ -75,7 +75,7 @@ impl<'a> Explainer<'a> {
             Some((txn, key)) => {
                 let (row, writers) = self.table.rows[key];
                 let inserter =
-                    writers.inserter.map_or("no transaction".to_owned(), |one| self.txn(one));
+                    writers.inserter.map_or("no transaction".to_owned(), |txn| self.txn(txn));
                 format!("A phantom: {}, which {inserter} inserted", self.access(txn, row, false))
             }
             None if cycle.is_empty() => proofs[0][0].trim_end_matches('.').to_owned(),
@@ -86,11 +86,11 @@ impl<'a> Explainer<'a> {
         };
         let proof = TransactionProof {
             operations: self.shown.iter().map(|txn| self.describe(*txn)).collect(),
-            cycle: cycle
-                .iter()
-                .filter(|_| proofs.len() == 1)
-                .map(|step| self.dependency(step).0)
-                .collect(),
+            cycle: if proofs.len() == 1 {
+                cycle.iter().map(|step| self.dependency(step).0).collect()
+            } else {
+                Vec::new()
+            },
         };
         let operations = self.shown.iter().map(|txn| self.table.operation(*txn).index).collect();
         let violation = direct_violation(rule.code(), operations, sentences.clone());
@@ -111,7 +111,7 @@ impl<'a> Explainer<'a> {
     }
 
     fn txn(&self, txn: usize) -> String {
-        format!("T{}", self.shown.partition_point(|one| *one < txn) + 1)
+        format!("T{}", self.shown.partition_point(|shown| *shown < txn) + 1)
     }
 
     /// Describes a transaction as it was recorded, and marks the reads that the proof uses.
@@ -169,8 +169,9 @@ impl<'a> Explainer<'a> {
             .iter()
             .filter(|step| step.has(row) || step.misses(row));
         let clauses: Vec<String> = steps.map(|step| clause(step, row)).collect();
-        let failure = writers.inserter.and_then(|one| explain_failure(self.table.operation(one)));
-        let objection = match (writers.inserter.map(|one| self.txn(one)), anomaly.kind) {
+        let failure =
+            writers.inserter.and_then(|inserter| explain_failure(self.table.operation(inserter)));
+        let objection = match (writers.inserter.map(|inserter| self.txn(inserter)), anomaly.kind) {
             (None, _) => "no transaction inserted that row".to_owned(),
             (Some(inserter), _) if failure.is_some() => {
                 format!("{inserter}, which inserted that row, failed")

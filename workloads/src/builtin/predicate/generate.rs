@@ -59,7 +59,8 @@ pub(super) fn is_recovery_row(row: Row) -> bool {
 impl Generator for PredicateGenerator {
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
-        let (mut steps, mut place) = (Vec::new(), 0);
+        let mut steps = Vec::new();
+        let mut place = 0;
         for _ in 0..2 + random.below(3) {
             if random.below(3) == 0 {
                 place = random.below(self.blocks.len() as u64) as usize;

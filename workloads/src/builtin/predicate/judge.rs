@@ -34,14 +34,18 @@ pub(super) fn judge(
         return Ok(verdict(promise, WorkloadVerdict::Invalid(vec![found])));
     }
     let (lost, doubt) = lost::changes(table);
-    if let Some(first) = lost.first().filter(|_| promise.is_durable()) {
+    if let Some(first) = lost.first()
+        && promise.is_durable()
+    {
         let found = verdict(promise, WorkloadVerdict::Invalid(vec![first.clone()]));
         return Ok(TransactionVerdict { lost_writes: lost.len(), ..found });
     }
     let mut found = judge_levels(&decoded, &to_check, lists_levels, options);
     if found.isolation.judgement.ruling == Verdict::Valid {
         found.is_durability_in_doubt = doubt.is_some() && promise.is_durable();
-        found.warnings.extend(lost.into_iter().take(1).flat_map(|one| one.sentences).chain(doubt));
+        found
+            .warnings
+            .extend(lost.into_iter().take(1).flat_map(|loss| loss.sentences).chain(doubt));
     }
     Ok(found)
 }
@@ -52,10 +56,13 @@ fn judge_levels(
     lists_levels: bool,
     options: &JudgeOptions<'_>,
 ) -> TransactionVerdict {
-    let (table, promise) = (&decoded.table, &to_check.promise);
+    let table = &decoded.table;
+    let promise = &to_check.promise;
     let prove = |table: &Table<'_>, promise: &Promise| {
         let mut found = Counterexample::find(table, promise, options);
-        found.iter_mut().flatten().for_each(|found| found.shrink(promise, options));
+        if let Ok(Some(counterexample)) = &mut found {
+            counterexample.shrink(promise, options);
+        }
         conclude(found, decoded, promise)
     };
     let is_on_replica = |txn| Marks::of(table.operation(txn)).is_on_replica;
@@ -72,9 +79,12 @@ fn judge_levels(
         return found;
     }
     let (mut found, reason) = prove(table, promise);
+    if !lists_levels || to_check.is_stated {
+        return found;
+    }
     let mut holding: Vec<Level> = Vec::new();
-    for level in STRONGEST_FIRST.into_iter().filter(|_| lists_levels && !to_check.is_stated) {
-        let (ruling, reason) = if level.name() == promise.name {
+    for level in STRONGEST_FIRST {
+        let (outcome, reason) = if level.name() == promise.name {
             (found.isolation.judgement.ruling, reason.clone())
         } else if holding.iter().any(|stronger| stronger.implies(level)) {
             (Verdict::Valid, None)
@@ -85,15 +95,17 @@ fn judge_levels(
             (found.isolation.judgement.ruling, reason)
         };
         // Repeatable read allows phantoms that even read atomic forbids.
-        holding
-            .extend((ruling == Verdict::Valid && level != Level::RepeatableRead).then_some(level));
-        found.isolation.levels.push(LevelVerdict { level: level.name(), ruling, reason });
+        if outcome == Verdict::Valid && level != Level::RepeatableRead {
+            holding.push(level);
+        }
+        found.isolation.levels.push(LevelVerdict { level: level.name(), ruling: outcome, reason });
     }
     found
 }
 
 fn verdict(promise: &Promise, judgement: impl Into<CheckResult>) -> TransactionVerdict {
-    let (judgement, promise) = (judgement.into(), promise.name.clone());
+    let judgement = judgement.into();
+    let promise = promise.name.clone();
     IsolationResult { judgement, proofs: Vec::new(), promise, levels: Vec::new() }.into()
 }
 

@@ -12,8 +12,8 @@ use history::{History, Nanos, Operation};
 
 /// Marks the reads from `from` on as final, if all `nodes` nodes answered them, and some node showed a row of the recovery.
 pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
-    let shows_recovery = |one: &Operation| {
-        answer(one).and_then(|steps| steps[0][2][0].as_i64()).is_some_and(is_recovery_row)
+    let shows_recovery = |operation: &Operation| {
+        answer(operation).and_then(|steps| steps[0][2][0].as_i64()).is_some_and(is_recovery_row)
     };
     if history.operations.iter().any(shows_recovery) {
         marks::mark_reads_of_all_nodes(history, from, nodes);
@@ -23,9 +23,9 @@ pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
 /// Returns a violation for each row whose last change no final read shows. Also describes a change that only seems
 /// lost, because the last read of its row lacks it and is not final.
 pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<String>) {
-    let is_final = |one: &Operation| Marks::of(one).is_final;
+    let is_final = |operation: &Operation| Marks::of(operation).is_final;
     let mut last_reads: Vec<Vec<(&Operation, &Step)>> = vec![Vec::new(); table.rows.len()];
-    for read in table.transactions.iter().rev().filter(|one| marks::is_answered_read(one.operation))
+    for read in table.transactions.iter().rev().filter(|txn| marks::is_answered_read(txn.operation))
     {
         let is_final = is_final(read.operation);
         for step in read.steps.iter().rev() {
@@ -35,7 +35,8 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
             rows.for_each(|reads| reads.push((read.operation, step)));
         }
     }
-    let (mut lost, mut doubt) = (Vec::new(), None);
+    let mut lost = Vec::new();
+    let mut doubt = None;
     for (&(row, writers), reads) in table.rows.iter().zip(last_reads) {
         let Some(inserter) = writers.inserter.map(|txn| table.operation(txn)) else { continue };
         let (writer, verb, finds) = match writers.deleter {

@@ -136,13 +136,13 @@ const CONCURRENT_INSERT: NeededAnswer = NeededAnswer {
     defect: "allows phantoms",
     is_in: |history| {
         let Ok(table::Decoded { table, .. }) = table::decode(history) else { return false };
-        table.transactions.iter().any(|one| {
-            let reads = one.steps.iter().filter(|step| matches!(step, Step::Read(..)));
+        table.transactions.iter().any(|transaction| {
+            let reads = transaction.steps.iter().filter(|step| matches!(step, Step::Read(..)));
             let inserters = reads
                 .flat_map(|read| table.keys(read))
                 .filter_map(|key| table.rows[key].1.inserter);
             inserters.map(|txn| table.operation(txn)).any(|other| {
-                let reader = one.operation;
+                let reader = transaction.operation;
                 other.process != reader.process
                     && Some(other.start) <= reader.end
                     && Some(reader.start) <= other.end

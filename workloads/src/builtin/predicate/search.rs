@@ -48,8 +48,10 @@ impl Search<'_> {
             return Ok(vec![certain]);
         }
         self.branches += 1;
-        let (absence, guess) =
-            self.suspect(&guessed).filter(|_| self.branches <= BRANCH_LIMIT).ok_or(Halt::Steps)?;
+        let (absence, guess) = self.suspect(&guessed).ok_or(Halt::Steps)?;
+        if self.branches > BRANCH_LIMIT {
+            return Err(Halt::Steps);
+        }
         let other = if guess == Access::AlreadyDeleted {
             Access::NotYetInserted
         } else {
@@ -82,15 +84,17 @@ impl Search<'_> {
         if report.levels[0].ruling == Verdict::Valid {
             return Ok(None);
         }
-        let is_certain = |one: &Anomaly| match self.promise.criterion {
+        let is_certain = |anomaly: &Anomaly| match self.promise.criterion {
             Criterion::Model(model) if depends_on_order_of_rows(model) => {
-                one.kind.is_impossible_read()
-                    || matches!(one.kind, AnomalyKind::G1a | AnomalyKind::G1b)
+                anomaly.kind.is_impossible_read()
+                    || matches!(anomaly.kind, AnomalyKind::G1a | AnomalyKind::G1b)
             }
             _ => true,
         };
-        let Some(anomaly) =
-            report.anomalies.into_iter().find(|one| self.promise.forbids(one) && is_certain(one))
+        let Some(anomaly) = report
+            .anomalies
+            .into_iter()
+            .find(|anomaly| self.promise.forbids(anomaly) && is_certain(anomaly))
         else {
             return Err(match report.levels.iter().find_map(|level| level.undecided) {
                 Some(Undecided::Halted(halt)) => halt,

@@ -42,14 +42,17 @@ pub(super) struct Decoded<'a> {
 }
 
 pub(super) fn decode(history: &History) -> Result<Decoded<'_>, DecodeError> {
-    let (mut transactions, mut impossible) = (Vec::new(), None);
-    let (mut changes, mut repeated) = (BTreeSet::new(), BTreeSet::new());
+    let mut transactions = Vec::new();
+    let mut impossible = None;
+    let mut changes = BTreeSet::new();
+    let mut repeated = BTreeSet::new();
     for operation in &history.operations {
         let (steps, why) =
             step::decode(operation).map_err(|problem| DecodeError::new(operation, problem))?;
         impossible = impossible.or(why.map(|why| (operation, why)));
-        for step in steps.iter().filter(|_| !failed(operation)) {
-            if let Step::Insert(row) | Step::Delete(row) = step
+        for step in &steps {
+            if !failed(operation)
+                && let Step::Insert(row) | Step::Delete(row) = step
                 && !changes.insert((*row, matches!(step, Step::Insert(_))))
             {
                 repeated.insert(*row);
@@ -118,21 +121,26 @@ impl<'a> Table<'a> {
         let kept: Vec<_> = kept.map(|txn| self.transactions[txn].clone()).collect();
         Self::new(kept.clone(), |row| {
             let Writers { inserter, deleter } = self.writers(row);
-            let is_missed = || kept.iter().flat_map(|one| &one.steps).any(|step| step.misses(row));
+            let is_missed = || {
+                kept.iter().flat_map(|transaction| &transaction.steps).any(|step| step.misses(row))
+            };
             // The absence of a row that was never inserted needs no explanation.
-            inserter.is_none_or(|txn| keeps(txn) && (deleter.is_none_or(&keeps) || !is_missed()))
+            let Some(inserter) = inserter else { return true };
+            keeps(inserter) && (deleter.is_none_or(&keeps) || !is_missed())
         })
     }
 
     /// Writes the table as a part of `whole`. Reads keep their marks.
     pub(super) fn to_history(&self, whole: &History) -> History {
-        let mut history = part(whole, self.transactions.iter().map(|one| one.operation));
+        let mut history =
+            part(whole, self.transactions.iter().map(|transaction| transaction.operation));
         for (operation, Transaction { steps, .. }) in
             history.operations.iter_mut().zip(&self.transactions)
         {
             if let Value::Array(asked) = &mut operation.input {
-                asked.retain(|one| {
-                    one[0] == "r" || Step::parse(one).is_some_and(|one| steps.contains(&one))
+                asked.retain(|step| {
+                    step[0] == "r"
+                        || Step::parse(step).is_some_and(|parsed| steps.contains(&parsed))
                 });
             }
             if let Outcome::Ok { value: Value::Array(answer), .. } = &mut operation.outcome {

@@ -58,7 +58,7 @@ impl<'a> Versions<'a> {
         allows_phantoms: bool,
         options: &JudgeOptions<'_>,
     ) -> Result<Self, Halt> {
-        let steps = table.transactions.iter().flat_map(|one| &one.steps);
+        let steps = table.transactions.iter().flat_map(|txn| &txn.steps);
         if steps.map(|step| table.keys(step).len() as u64).sum::<u64>()
             > options.limits.bytes / ACCESS_BYTES
         {
@@ -73,8 +73,8 @@ impl<'a> Versions<'a> {
     pub(super) fn guesses(&self, txn: usize) -> impl Iterator<Item = (Absence, Access)> {
         self.accesses[txn]
             .iter()
-            .filter(|one| one.is_guess)
-            .map(move |one| (one.absence(txn), one.access))
+            .filter(|row_access| row_access.is_guess)
+            .map(move |guess| (guess.absence(txn), guess.access))
     }
 
     /// Builds the checker's history. `choose` gets each absence with its guess, and returns `None` to leave it out.
@@ -85,12 +85,17 @@ impl<'a> Versions<'a> {
         &self,
         choose: impl Fn(Absence, Access) -> Option<Access>,
     ) -> (History, HashMap<usize, usize>) {
-        let (table, choose) = (self.table, &choose);
+        let table = self.table;
+        let choose = &choose;
         let chosen = |txn: usize| {
-            self.accesses[txn].iter().filter_map(move |one| {
+            self.accesses[txn].iter().filter_map(move |row_access| {
                 Some((
-                    one.key,
-                    if one.is_guess { choose(one.absence(txn), one.access)? } else { one.access },
+                    row_access.key,
+                    if row_access.is_guess {
+                        choose(row_access.absence(txn), row_access.access)?
+                    } else {
+                        row_access.access
+                    },
                 ))
             })
         };
@@ -103,7 +108,7 @@ impl<'a> Versions<'a> {
                 Access::AlreadyDeleted => table.rows[key as usize].1.deleter,
                 Access::Insert | Access::NotYetInserted => None,
             });
-            for writer in seen.filter(|one| !is_ok(one) && !failed(table.operation(*one))) {
+            for writer in seen.filter(|txn| !is_ok(txn) && !failed(table.operation(*txn))) {
                 witnesses.entry(writer).or_insert_with(|| {
                     committed.push(writer);
                     txn
@@ -139,8 +144,9 @@ impl KeyAccess {
 
 /// Invokes the transactions, and calls `complete` where each ended. Those of unknown outcome end last.
 fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> History {
-    let (mut history, mut open, mut latest) =
-        (History::new(DataType::List), BTreeSet::<(u64, usize)>::new(), HashMap::new());
+    let mut history = History::new(DataType::List);
+    let mut open = BTreeSet::<(u64, usize)>::new();
+    let mut latest = HashMap::new();
     for (txn, Transaction { operation, .. }) in table.transactions.iter().enumerate() {
         while let Some(&(end, ended)) = open.first()
             && end < operation.start
@@ -165,7 +171,8 @@ fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> Histor
 }
 
 fn accesses(table: &Table<'_>, txn: usize, allows_phantoms: bool) -> Vec<KeyAccess> {
-    let (steps, mut all) = (&table.transactions[txn].steps, Vec::new());
+    let steps = &table.transactions[txn].steps;
+    let mut all = Vec::new();
     for (at, step) in steps.iter().enumerate() {
         for key in table.keys(step) {
             let (row, writers) = table.rows[key];
@@ -187,10 +194,11 @@ fn accesses(table: &Table<'_>, txn: usize, allows_phantoms: bool) -> Vec<KeyAcce
 
 /// Guesses which absent rows were deleted, supposing that the reader saw one snapshot. A wrong guess only costs time.
 fn guess(table: &Table<'_>, txn: usize, accesses: &mut [KeyAccess]) {
-    let (mut seen, mut missed) = (BTreeSet::new(), BTreeSet::new());
-    for one in accesses.iter().filter(|one| !one.is_guess) {
-        let writers = table.rows[one.key as usize].1;
-        match one.access {
+    let mut seen = BTreeSet::new();
+    let mut missed = BTreeSet::new();
+    for row_access in accesses.iter().filter(|row_access| !row_access.is_guess) {
+        let (_, writers) = table.rows[row_access.key as usize];
+        match row_access.access {
             Access::Found | Access::Delete => {
                 seen.extend(writers.inserter);
                 missed.extend(writers.deleter);
@@ -199,17 +207,19 @@ fn guess(table: &Table<'_>, txn: usize, accesses: &mut [KeyAccess]) {
             Access::Insert | Access::AlreadyDeleted => {}
         }
     }
-    let later = missed.iter().chain([&txn]).map(|one| table.operation(*one));
-    let latest_snapshot = later.filter(|one| !failed(one)).filter_map(|one| one.end).min();
-    for one in accesses.iter_mut().filter(|one| one.is_guess) {
-        let writers = table.rows[one.key as usize].1;
+    let later = missed.iter().chain([&txn]).map(|txn| table.operation(*txn));
+    let latest_snapshot =
+        later.filter(|operation| !failed(operation)).filter_map(|operation| operation.end).min();
+    for row_access in accesses.iter_mut().filter(|row_access| row_access.is_guess) {
+        let (_, writers) = table.rows[row_access.key as usize];
         let Some((inserter, deleter)) = writers.inserter.zip(writers.deleter) else { continue };
         let may_see_delete = Some(table.operation(deleter).start) <= latest_snapshot
             && !missed.contains(&inserter)
             && !missed.contains(&deleter);
         let is_older = precedes(table.operation(inserter), table.operation(txn));
-        if seen.contains(&deleter) || may_see_delete && (is_older || seen.contains(&inserter)) {
-            one.access = Access::AlreadyDeleted;
+        let sees_insert = is_older || seen.contains(&inserter);
+        if seen.contains(&deleter) || (may_see_delete && sees_insert) {
+            row_access.access = Access::AlreadyDeleted;
         }
     }
 }

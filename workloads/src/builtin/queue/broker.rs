@@ -69,12 +69,14 @@ impl Broker {
             let earlier_doubts = doubts(&counts);
             let [lost, repeated, unexpected] = counts.add(&queue);
             // A counterexample omits most enqueues, so unexpected messages come last.
-            let found = (lost.filter(|_| !may_lose))
-                .or(repeated.filter(|_| self.guarantee != Guarantee::AtLeast))
-                .or_else(|| {
-                    (self.queues == Queues::Ordered).then(|| overtaking(&queue, may_lose))?
-                })
-                .or(unexpected);
+            let mut found = if may_lose { None } else { lost };
+            if found.is_none() && self.guarantee != Guarantee::AtLeast {
+                found = repeated;
+            }
+            if found.is_none() && self.queues == Queues::Ordered {
+                found = overtaking(&queue, may_lose);
+            }
+            let found = found.or(unexpected);
             Ok(impossible.and(match found {
                 Some(found) => WorkloadVerdict::Invalid(vec![found]),
                 None if doubts(&counts) > earlier_doubts => {

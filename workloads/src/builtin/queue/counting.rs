@@ -41,7 +41,8 @@ impl MessageCounts {
 
     fn add_lost(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
         let certain = queue.messages.iter().filter(|message| message.is_certain());
-        let missing = Vec::from_iter(certain.filter(|one| one.acknowledgements().next().is_none()));
+        let missing =
+            Vec::from_iter(certain.filter(|message| message.acknowledgements().next().is_none()));
         let unanswered = |f: &str| queue.unanswered.iter().filter(|by| by.f == f).count();
         let Some(drain) = queue.final_drain() else {
             self.undrained += missing.len();
@@ -56,7 +57,8 @@ impl MessageCounts {
         self.lost += missing.len() - excused;
         let mut found = loss(missing.get(excused)?, drain);
         found.sentences.extend((excused > 0).then(|| {
-            let (missing, dequeues) = (missing.len(), pluralized(excused, "dequeue"));
+            let missing = missing.len();
+            let dequeues = pluralized(excused, "dequeue");
             format!(
                 "This queue lacks {missing} messages, and only {dequeues} of unknown outcome can have taken one."
             )
@@ -65,7 +67,8 @@ impl MessageCounts {
     }
 
     fn add_repeated(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
-        let mut repeated = queue.messages.iter().filter_map(|one| Some((one, repetition(one)?)));
+        let mut repeated =
+            queue.messages.iter().filter_map(|message| Some((message, repetition(message)?)));
         let (message, deliveries) = repeated.next()?;
         self.repeated += 1 + repeated.count();
         let [first, last] = [0, deliveries.len() - 1].map(|at| process_and_node(deliveries[at]));
@@ -78,19 +81,25 @@ impl MessageCounts {
 
     fn add_unexpected(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
         let (item, by) = queue.unexpected.first()?;
-        self.unexpected += queue.unexpected.iter().map(|one| &one.0).collect::<HashSet<_>>().len();
-        let mut enqueues = queue.operations.iter().copied().filter(|one| one.f == "enqueue");
-        let enqueue = enqueues.find(|one| Datum::from_json(&one.input).as_ref() == Some(item));
+        self.unexpected +=
+            queue.unexpected.iter().map(|delivery| &delivery.0).collect::<HashSet<_>>().len();
+        let mut enqueues =
+            queue.operations.iter().copied().filter(|operation| operation.f == "enqueue");
+        let enqueue =
+            enqueues.find(|enqueue| Datum::from_json(&enqueue.input).as_ref() == Some(item));
         let why = match enqueue.map(failed) {
             None => "which no client enqueued",
             Some(true) => "although its enqueue had failed",
             Some(false) => "which was enqueued only later",
         };
         // Without their enqueues, the other messages of a drain would be unexpected too.
-        let is_shown = |one: &&Message<'_>| one.deliveries.iter().any(|to| to.by.index == by.index);
-        let others = queue.messages.iter().filter(is_shown).flat_map(|one| one.enqueues.first());
+        let is_shown =
+            |message: &&Message<'_>| message.deliveries.iter().any(|to| to.by.index == by.index);
+        let others =
+            queue.messages.iter().filter(is_shown).flat_map(|message| message.enqueues.first());
         let proof = Vec::from_iter(others.copied().chain(enqueue).chain([*by]));
-        let (consumer, item) = (process_and_node(by), truncated(item.to_string()));
+        let consumer = process_and_node(by);
+        let item = truncated(item.to_string());
         let sentence = format!("{consumer} received message {item}, {why}.");
         let mut found = PromiseViolation::new(Rule::MessageUnexpected, &proof, sentence);
         found.sentences.extend(enqueue.and_then(explain_failure));
@@ -133,7 +142,8 @@ fn loss(message: &Message<'_>, drain: &Operation) -> PromiseViolation {
     let before = abandon.map_or_else(
         || format!("{}, but it never came out", message.origin()),
         |by| {
-            let (consumer, name) = (process_and_node(by), message.name());
+            let consumer = process_and_node(by);
+            let name = message.name();
             format!("{consumer} did not acknowledge message {name}, but it never came again")
         },
     );

@@ -112,7 +112,8 @@ impl<'a> QueueHistory<'a> {
         let position = *self.positions.entry(item.clone()).or_insert(self.messages.len());
         if position == self.messages.len() {
             // Most messages go in and come out once.
-            let (enqueues, deliveries) = (Vec::with_capacity(1), Vec::with_capacity(1));
+            let enqueues = Vec::with_capacity(1);
+            let deliveries = Vec::with_capacity(1);
             self.messages.push(Message { item, enqueues, initial_copies: 0, deliveries });
         }
         &mut self.messages[position]

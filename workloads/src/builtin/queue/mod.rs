@@ -124,7 +124,9 @@ impl Workload for Queues {
     }
 
     fn describe(&self, operation: &Operation) -> String {
-        if let Some(item) = decode::answer(operation).filter(|_| operation.f == "abandon") {
+        if operation.f == "abandon"
+            && let Some(item) = decode::answer(operation)
+        {
             return format!("abandon → {}", shortened(item));
         }
         match self {

@@ -65,15 +65,19 @@ fn violation(
     (by, newer): Arrival<'_>,
     excused: usize,
 ) -> PromiseViolation {
-    let (older, newer) = (&queue.messages[older], &queue.messages[newer]);
+    let older = &queue.messages[older];
+    let newer = &queue.messages[newer];
     let mut proof = [&older.enqueues[..], &newer.enqueues, &[by]].concat();
     proof.extend(older.deliveries.first().map(|delivery| delivery.by));
-    let (origin, consumer, newer) = (older.origin(), process_and_node(by), newer.name());
+    let origin = older.origin();
+    let consumer = process_and_node(by);
+    let newer = newer.name();
     let sentence =
         format!("{origin}, but {consumer} received the newer message {newer} before it.");
     let mut found = PromiseViolation::new(Rule::MessageOvertaken, &proof, sentence);
     found.sentences.extend((excused > 0).then(|| {
-        let (overtaken, requests) = (excused + 1, pluralized(excused, "request"));
+        let overtaken = excused + 1;
+        let requests = pluralized(excused, "request");
         format!(
             "By then {overtaken} messages were overtaken, and only {requests} of unknown outcome can have received one."
         )

@@ -31,14 +31,15 @@ fn each_violation_is_counted_and_explained() {
 #[test]
 fn equal_messages_and_a_spent_budget_are_no_pass() {
     let broker = under_model(by_name("queue").unwrap(), Some("exactly-once"));
-    let ruling = |rest: &[Line], options| {
+    let verdict = |rest: &[Line], options| {
         broker.judge(&history("queue", &[&TWO, rest].concat()), &options).unwrap().ruling
     };
-    assert_eq!(ruling(&[TWO[0], Ok("drain", "null", "[1,2,1]")], options()), Verdict::Unknown);
-    let (all, limits) = ([Ok("drain", "null", "[1,2]")], Limits { bytes: 1, ..Limits::default() });
-    assert_eq!(ruling(&all, options()), Verdict::Valid);
-    assert_eq!(ruling(&all, JudgeOptions { stop: &|| true, ..options() }), Verdict::Unknown);
-    assert_eq!(ruling(&all, JudgeOptions { limits, ..options() }), Verdict::Unknown);
+    assert_eq!(verdict(&[TWO[0], Ok("drain", "null", "[1,2,1]")], options()), Verdict::Unknown);
+    let all = [Ok("drain", "null", "[1,2]")];
+    let limits = Limits { bytes: 1, ..Limits::default() };
+    assert_eq!(verdict(&all, options()), Verdict::Valid);
+    assert_eq!(verdict(&all, JudgeOptions { stop: &|| true, ..options() }), Verdict::Unknown);
+    assert_eq!(verdict(&all, JudgeOptions { limits, ..options() }), Verdict::Unknown);
 }
 
 #[test]

@@ -58,7 +58,7 @@ pub(super) fn collect_with(
     rewrites: &Rewrites,
     attribution: Attribution,
 ) -> Result<Collected, DecodeError> {
-    Collector::new(data_type, history, rewrites, attribution).run()
+    HistoryConverter::new(data_type, history, rewrites, attribution).run()
 }
 
 /// Converts the operations again, as the primary must have ordered them. Keys and values keep their numbers.
@@ -70,8 +70,8 @@ pub(super) fn collect_primary(
     history: &History,
 ) -> Result<Collected, DecodeError> {
     let rewrites = Rewrites::new();
-    let collector = Collector::new(data_type, history, &rewrites, Attribution::Initial);
-    Collector { is_primary: true, ..collector }.run()
+    let converter = HistoryConverter::new(data_type, history, &rewrites, Attribution::Initial);
+    HistoryConverter { is_primary: true, ..collector }.run()
 }
 
 /// The invocation or completion of the operation at this position in the history.
@@ -90,7 +90,8 @@ fn events(operations: &[Operation]) -> impl Iterator<Item = Event> {
     };
     let mut ended: Vec<usize> = (0..operations.len()).collect();
     ended.sort_by_key(|place| (end(place), completion(place)));
-    let (mut started, mut ended) = (0, ended.into_iter().peekable());
+    let mut started = 0;
+    let mut ended = ended.into_iter().peekable();
     std::iter::from_fn(move || {
         let next_end = ended.peek().map(end);
         if started < operations.len()
@@ -103,7 +104,8 @@ fn events(operations: &[Operation]) -> impl Iterator<Item = Event> {
     })
 }
 
-struct Collector<'a> {
+/// Converts recorded operations into the checker's transactions.
+struct HistoryConverter<'a> {
     data_type: DataType,
     history: &'a History,
     collected: Collected,
@@ -120,7 +122,7 @@ struct Collector<'a> {
     initial_reads: HashSet<(KeyId, ValueId)>,
 }
 
-impl<'a> Collector<'a> {
+impl<'a> HistoryConverter<'a> {
     fn new(
         data_type: DataType,
         history: &'a History,

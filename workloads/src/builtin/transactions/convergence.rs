@@ -43,22 +43,29 @@ impl Convergence {
         let mut result = Self::Untested;
         for (key, mut reads) in reads {
             reads.sort_by_key(|(reader, _)| *reader);
-            let start = reads[0].0;
+            let (first_reader, _) = reads[0];
             let writers = |value| writers.get(&(key, value)).into_iter().flatten().copied();
-            let is_settled = |txn| history.first_after(txn).is_some_and(|first| first <= start);
+            let is_settled =
+                |txn| history.first_after(txn).is_some_and(|first| first <= first_reader);
+            // A write that had not ended before the final reads may show in only some of them.
+            // Ignore such an element of a list, and the whole read of a register.
             reads.retain_mut(|(_, values)| {
                 let length = values.len();
                 values.retain(|value| writers(*value).all(is_settled));
                 history.data_type() == DataType::List || values.len() == length
             });
-            for (one, other) in reads.iter().zip(reads.iter().skip(1)) {
-                if one.1 != other.1 {
-                    let same = one.1.iter().zip(&other.1).take_while(|(a, b)| a == b).count();
-                    let reads =
-                        [one, other].map(|(reader, values)| (*reader, values.get(same).copied()));
-                    let writers = reads.iter().filter_map(|read| read.1).flat_map(writers);
-                    let transactions =
-                        Vec::from_iter(BTreeSet::from_iter(writers.chain([one.0, other.0])));
+            for ((reader_a, values_a), (reader_b, values_b)) in
+                reads.iter().zip(reads.iter().skip(1))
+            {
+                if values_a != values_b {
+                    let same = values_a.iter().zip(values_b).take_while(|(a, b)| a == b).count();
+                    let reads = [
+                        (*reader_a, values_a.get(same).copied()),
+                        (*reader_b, values_b.get(same).copied()),
+                    ];
+                    let mut involved = BTreeSet::from([*reader_a, *reader_b]);
+                    involved.extend(reads.iter().filter_map(|(_, value)| *value).flat_map(writers));
+                    let transactions = Vec::from_iter(involved);
                     return Self::Missed(Divergence { key, reads, transactions });
                 }
                 result = Self::Reached;
@@ -96,7 +103,7 @@ impl Divergence {
             DataType::List => "the end of the list",
             DataType::Register => "the initial value",
         };
-        let [one, other] = self.reads.map(|(reader, value)| {
+        let [first, second] = self.reads.map(|(reader, value)| {
             let value = value.map(|value| findings.names.value_text(value));
             focus.values.extend(value.clone().map(|value| (key.to_owned(), value)));
             focus.wrong.push(WrongRead {
@@ -108,7 +115,7 @@ impl Divergence {
             format!("T{number} found {}", value.as_deref().unwrap_or(nothing))
         });
         let fact = format!("final reads of {} disagree", key_words(key));
-        let objection = format!("{one} where {other}");
+        let objection = format!("{first} where {second}");
         let sentences = vec![
             format!("Two {fact}: {objection}."),
             "Final reads follow the last fault and the last write, so the nodes should have converged.".to_owned(),

@@ -33,7 +33,9 @@ pub(super) fn with_writers(
 
 /// Returns a transaction for each value that was read, but is neither written nor the initial value.
 fn missing_writers(data_type: DataType, history: &History) -> Option<Vec<Operation>> {
-    let (mut known, mut reads, mut last_process) = (HashSet::new(), Vec::new(), 0);
+    let mut known = HashSet::new();
+    let mut reads = Vec::new();
+    let mut last_process = 0;
     for operation in &history.operations {
         if let Process::Client(number) = operation.process {
             last_process = last_process.max(number);

@@ -55,7 +55,7 @@ pub(super) fn transaction(
         let found = shortened(&operation.input);
         return Err(format!("the value of a txn must be a list of micro-operations, not {found}"));
     };
-    let asked: Result<Vec<_>, String> = micros.iter().map(|one| micro(data_type, one)).collect();
+    let asked: Result<Vec<_>, String> = micros.iter().map(|step| micro(data_type, step)).collect();
     let asked = asked?;
     let (answers, impossible) = match answer(operation) {
         None | Some(Value::Null) => (None, None),
@@ -144,10 +144,9 @@ fn check_spelling(answer: &Value, asked: &[Micro<'_>]) -> Result<(), String> {
 /// Refuses an answer that repeats a short read such as `["r", key]`. The recorder has left out its result.
 fn check_results(answer: &Value, asked: &[Value]) -> Result<(), String> {
     let is_short = |micro: &&Value| micro.get(2).is_none() && asked.contains(micro);
-    answer.as_array().into_iter().flatten().find(is_short).map_or(Ok(()), |read| {
-        let read = shortened(read);
-        Err(format!("the completion has {read} without a result; record what the read returned"))
-    })
+    let Some(read) = answer.as_array().into_iter().flatten().find(is_short) else { return Ok(()) };
+    let read = shortened(read);
+    Err(format!("the completion has {read} without a result; record what the read returned"))
 }
 
 /// Returns whether a string cannot be confused with the text of another value.
@@ -279,7 +278,8 @@ fn listed(items: &[Datum]) -> String {
     match items.len().saturating_sub(2 * SHOWN) {
         0 | 1 => texts(items),
         hidden => {
-            let (first, last) = (&items[..SHOWN], &items[items.len() - SHOWN..]);
+            let first = &items[..SHOWN];
+            let last = &items[items.len() - SHOWN..];
             format!("{}, … {hidden} more …, {}", texts(first), texts(last))
         }
     }

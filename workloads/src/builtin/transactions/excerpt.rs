@@ -26,10 +26,10 @@ pub(super) fn excerpt(
     for operation in &history.operations {
         if !operations.contains(&operation.index) {
             let written = values(data_type, std::slice::from_ref(operation), true);
-            removed.extend(written.into_iter().filter(|one| shown.contains(one)));
+            removed.extend(written.into_iter().filter(|value| shown.contains(value)));
         }
     }
-    removed.retain(|one| !own.contains(one));
+    removed.retain(|value| !own.contains(value));
     part.operations.retain_mut(|operation| keep(data_type, operation, &removed));
     Some(part)
 }

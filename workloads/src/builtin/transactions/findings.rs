@@ -93,15 +93,16 @@ pub(super) struct Findings<'a> {
 }
 
 impl<'a> Findings<'a> {
-    /// Returns the ruling on a level that was checked, with the reason if it is not valid.
-    fn ruling(&self, level: Level) -> (Verdict, Option<String>) {
+    /// Returns the verdict on a level that was checked, with the reason if it is not valid.
+    fn level_verdict(&self, level: Level) -> (Verdict, Option<String>) {
         let Some(found) = self.report.levels.iter().find(|found| found.level == level) else {
             return (Verdict::Unknown, None);
         };
         if let (Verdict::Unknown, None, Some((key, value))) =
             (found.ruling, found.undecided, self.rewritten_initial)
         {
-            let (key, value) = (self.names.key_text(key), self.names.value_text(value));
+            let key = self.names.key_text(key);
+            let value = self.names.value_text(value);
             let reason = format!("{value}, the initial value of {key}, was also written to {key}");
             return (Verdict::Unknown, Some(reason));
         }
@@ -113,13 +114,14 @@ impl<'a> Findings<'a> {
     fn reason(&self, undecided: Undecided) -> String {
         match undecided {
             Undecided::WrittenTwice { key, value, writers } => {
-                let (key, value) = (self.names.key_text(key), self.names.value_text(value));
-                let [one, other] = writers.map(|txn| match (self.operation)(txn) {
+                let key = self.names.key_text(key);
+                let value = self.names.value_text(value);
+                let [first, second] = writers.map(|txn| match (self.operation)(txn) {
                     Some(operation) => operation.index.to_string(),
                     None => "?".to_owned(),
                 });
                 format!(
-                    "{value} was written to {key} more than once (operations {one} and {other}), so reads cannot be matched \
+                    "{value} was written to {key} more than once (operations {first} and {second}), so reads cannot be matched \
                      to writes"
                 )
             }
@@ -137,8 +139,8 @@ impl<'a> Findings<'a> {
 
     fn levels(&self) -> Vec<LevelVerdict> {
         let finding = |level: Level| {
-            let (ruling, reason) = self.ruling(level);
-            LevelVerdict { level: level.name(), ruling, reason }
+            let (verdict, reason) = self.level_verdict(level);
+            LevelVerdict { level: level.name(), ruling: verdict, reason }
         };
         STRONGEST_FIRST.into_iter().map(finding).collect()
     }
@@ -147,18 +149,19 @@ impl<'a> Findings<'a> {
     pub(super) fn judgement(&self, to_check: LevelsToCheck) -> TransactionVerdict {
         let LevelsToCheck { promise, is_stated } = to_check;
         let levels = if is_stated { Vec::new() } else { self.levels() };
-        let (ruling, message) = self.verdict(&promise);
+        let (verdict, message) = self.verdict(&promise);
         // The worst violation comes first.
         let anomalies = self.report.anomalies.iter();
-        let forbidden = anomalies.filter(|one| ruling == Verdict::Invalid && promise.forbids(one));
+        let forbidden =
+            anomalies.filter(|anomaly| verdict == Verdict::Invalid && promise.forbids(anomaly));
         let (violations, proofs, summaries): (Vec<_>, Vec<_>, Vec<_>) =
             forbidden.map(|anomaly| self.explainer().explain(anomaly, &promise)).collect();
-        let unknown = (ruling == Verdict::Unknown).then(|| self.unknown(&promise));
+        let unknown = (verdict == Verdict::Unknown).then(|| self.unknown(&promise));
         let judgement = CheckResult {
-            ruling,
+            ruling: verdict,
             message,
             partitions: 1,
-            valid: usize::from(ruling == Verdict::Valid),
+            valid: usize::from(verdict == Verdict::Valid),
             violations,
             unknown: unknown.flatten().into_iter().collect(),
             ..CheckResult::default()
@@ -169,9 +172,9 @@ impl<'a> Findings<'a> {
 
     fn verdict(&self, promise: &Promise) -> (Verdict, String) {
         let name = &promise.name;
-        let (ruling, reason) = self.ruling(promise.level);
-        let anomaly = self.report.anomalies.iter().find(|one| promise.forbids(one));
-        match (ruling, anomaly) {
+        let (verdict, reason) = self.level_verdict(promise.level);
+        let anomaly = self.report.anomalies.iter().find(|anomaly| promise.forbids(anomaly));
+        match (verdict, anomaly) {
             (Verdict::Valid, _) => (Verdict::Valid, format!("the transactions are {name}")),
             (_, Some(anomaly)) => {
                 (Verdict::Invalid, format!("not {name}: {}", anomaly_in_words(&anomaly.name())))

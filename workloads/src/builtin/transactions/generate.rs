@@ -93,8 +93,9 @@ fn skewed(random: &mut Random, count: usize) -> usize {
 impl Generator for MixedTransactions {
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
-        if let Some(keys) =
-            self.last_written.as_ref().filter(|keys| caller.reads_only && !keys.is_empty())
+        if caller.reads_only
+            && let Some(keys) = &self.last_written
+            && !keys.is_empty()
             && random.below(ORDINARY_READ_ODDS) > 0
         {
             return transaction(vec![read(keys[random.below(keys.len() as u64) as usize])]);
@@ -102,8 +103,10 @@ impl Generator for MixedTransactions {
         let factors = self.factors;
         let may_write = !caller.reads_only && factors.write > 0;
         if self.emphasis == Emphasis::Growth && may_write && random.below(BULK_STEPS) == 0 {
-            let (key, first) = (self.next_key, self.last_value + 1);
-            (self.next_key, self.last_value) = (key + 1, self.last_value + BULK_STEPS);
+            let key = self.next_key;
+            let first = self.last_value + 1;
+            self.next_key += 1;
+            self.last_value += BULK_STEPS;
             let writes = (first..=self.last_value).map(|value| json!([self.write, key, value]));
             return transaction(std::iter::once(read(key)).chain(writes).collect());
         }
@@ -124,7 +127,8 @@ impl Generator for MixedTransactions {
             steps.push(json!([self.write, key, self.last_value]));
             self.active[place].1 -= 1;
             if writes_left == 1 {
-                self.active[place] = (self.next_key, 1 << random.below(MOST_WRITES_LOG2 + 1));
+                let allowed_writes = 1 << random.below(MOST_WRITES_LOG2 + 1);
+                self.active[place] = (self.next_key, allowed_writes);
                 self.next_key += 1;
             }
         }

@@ -37,7 +37,8 @@ pub(super) fn judge(
     let mut verdict = judge(&as_asked)?;
     if let Some(as_answered) = &as_answered {
         let asked = std::mem::replace(&mut verdict, judge(as_answered)?);
-        let (answered, asked) = (&verdict.isolation.judgement, &asked.isolation.judgement);
+        let answered = &verdict.isolation.judgement;
+        let asked = &asked.isolation.judgement;
         if answered.ruling != asked.ruling {
             let message = format!(
                 "in the order of the completions, {}; in the order of the invocations, {}; record both in the order \

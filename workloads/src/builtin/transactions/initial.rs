@@ -32,7 +32,8 @@ pub(super) fn start(data_type: DataType, history: &History) -> Option<Start> {
 
 /// Returns whether [`start`] may find something that explains an anomaly. This needs only the checker's arrays.
 pub(super) fn may_start_otherwise(history: &transactions::History, report: &Report) -> bool {
-    let is_unwritten = report.anomalies.iter().any(|one| one.kind == AnomalyKind::UnwrittenValue);
+    let is_unwritten =
+        report.anomalies.iter().any(|anomaly| anomaly.kind == AnomalyKind::UnwrittenValue);
     match history.data_type() {
         _ if report.anomalies.is_empty() => false,
         DataType::Register => is_unwritten || reads_zero_early(history),
@@ -77,7 +78,9 @@ struct Unwritten {
 /// Finds the values that were read but never written. A value that was read before it was written also counts if it is
 /// 0, the most common initial value, or if other reads show that the keys did not start empty.
 fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
-    let (mut first_writes, mut reads, mut empty) = (HashMap::new(), Vec::new(), HashSet::new());
+    let mut first_writes = HashMap::new();
+    let mut reads = Vec::new();
+    let mut empty = HashSet::new();
     let mut first_commits: HashMap<_, &Operation> = HashMap::new();
     for operation in operations {
         let transaction = decode::transaction(DataType::Register, operation).ok()?;
@@ -103,7 +106,8 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
             }
         }
     }
-    let (mut values, mut seen) = (BTreeMap::<String, Vec<Datum>>::new(), HashSet::new());
+    let mut values = BTreeMap::<String, Vec<Datum>>::new();
+    let mut seen = HashSet::new();
     let mut early = HashSet::new();
     let starts_filled =
         empty.is_empty() && reads.iter().any(|(read, ..)| !first_writes.contains_key(read));
@@ -141,7 +145,8 @@ fn of_registers(history: &History) -> Option<Start> {
     values.values().flatten().for_each(|value| *keys_with.entry(value).or_default() += 1);
     let mut chosen = BTreeMap::new();
     for (key, values) in &values {
-        let value = values.iter().min_by_key(|one| (Reverse(keys_with[one]), **one != ZERO))?;
+        let value =
+            values.iter().min_by_key(|value| (Reverse(keys_with[value]), **value != ZERO))?;
         // A value that only one key shows is more likely an invention of the system, if other keys start empty or if it
         // appears only after a write.
         let is_first = empty.is_empty() && early.contains(&(key.clone(), value.clone()));
@@ -171,19 +176,23 @@ fn of_registers(history: &History) -> Option<Start> {
 /// Removes the elements with which every read of the history begins, if nobody appended them. A single list with such
 /// elements is more likely an invention of the system, unless the element is 0.
 fn of_lists(history: &History) -> Option<Start> {
-    let (mut prefix, mut keys) = (None::<&[Value]>, BTreeSet::new());
+    let mut prefix = None::<&[Value]>;
+    let mut keys = BTreeSet::new();
     let answers = history.operations.iter().filter_map(answer).flat_map(micros);
     for read in answers.filter(|micro| is_read(micro)) {
         let list = micros(&read[2]);
-        let same = prefix.unwrap_or(list).iter().zip(list).take_while(|(one, other)| one == other);
+        let same = prefix.unwrap_or(list).iter().zip(list).take_while(|(a, b)| a == b);
         prefix = Some(&list[..same.count()]);
         keys.insert(read[1].to_string());
     }
     let requests = history.operations.iter().flat_map(|operation| micros(&operation.input));
-    let appended: HashSet<Datum> =
-        requests.filter(|one| !is_read(one)).filter_map(|one| Datum::from_json(&one[2])).collect();
-    let is_unwritten =
-        |one: &&Value| Datum::from_json(one).is_some_and(|one| !appended.contains(&one));
+    let appended: HashSet<Datum> = requests
+        .filter(|step| !is_read(step))
+        .filter_map(|append| Datum::from_json(&append[2]))
+        .collect();
+    let is_unwritten = |element: &&Value| {
+        Datum::from_json(element).is_some_and(|datum| !appended.contains(&datum))
+    };
     let prefix: Vec<&Value> = prefix?.iter().take_while(is_unwritten).collect();
     if prefix.is_empty() || keys.len() == 1 && prefix != [&json!(0)] {
         return None;

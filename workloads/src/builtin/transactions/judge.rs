@@ -37,7 +37,8 @@ pub(super) fn judge_collected(
     let promised = to_check.promise.level;
     let spares_replicas = collected.has_replica_reads && is_beyond_replicas(&to_check);
     let Collected { transactions, clock, rewrites, finals, .. } = collected;
-    let (promise, operations) = (&to_check.promise.clone(), &history.operations);
+    let promise = &to_check.promise.clone();
+    let operations = &history.operations;
     let rewritten = &Vec::from_iter(rewrites.keys().map(|(key, _)| *key));
     let lost = Search { transactions, clock, finals, promise, operations, rewritten };
     let mut convergence = Convergence::Untested;
@@ -51,10 +52,9 @@ pub(super) fn judge_collected(
         true => check_with_losses(&lost, &to_check, options),
         false => (check_rewritten(history, rewrites, &to_check, options)?, lost.run()),
     };
-    let on_primary =
-        on_primary.filter(|_| rewrites.is_empty() && holds(&report, Level::ReadAtomic));
-    let is_primary_judged = on_primary.is_some();
-    if let Some(on_primary) = on_primary {
+    let is_primary_judged =
+        on_primary.is_some() && rewrites.is_empty() && holds(&report, Level::ReadAtomic);
+    if is_primary_judged && let Some(on_primary) = on_primary {
         let primary = collect_primary(data_type, history)?.transactions;
         (report, cases) = on_primary.promise.check(&primary, &on_primary.levels(), options);
         to_check = on_primary;
@@ -175,7 +175,10 @@ fn check_rewritten(
     {
         if !open.is_empty() {
             let found = check_with(guess, &open)?.0.levels.into_iter();
-            open = found.filter(|one| one.ruling != Verdict::Valid).map(|one| one.level).collect();
+            open = found
+                .filter(|result| result.ruling != Verdict::Valid)
+                .map(|result| result.level)
+                .collect();
         }
     }
     for found in report.levels.iter_mut().filter(|found| open.contains(&found.level)) {

@@ -29,7 +29,7 @@ impl Marks {
     pub(crate) fn of(operation: &Operation) -> Self {
         let first = micros(&operation.input).iter().find(|micro| is_read(micro));
         let Some(mark) = first.and_then(|read| read[2].as_str()) else { return Self::default() };
-        let has = |word| answer(operation).is_some() && mark.split(' ').any(|one| one == word);
+        let has = |word| answer(operation).is_some() && mark.split(' ').any(|part| part == word);
         Self { is_final: has(FINAL), is_on_replica: has(REPLICA) && only_reads(operation) }
     }
 
@@ -54,12 +54,15 @@ pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
 pub(crate) fn mark_reads_of_all_nodes(history: &mut History, from: Nanos, nodes: u16) {
     let start = history.operations.partition_point(|operation| operation.invoked < from);
     let mut reads: HashMap<String, Vec<&mut Operation>> = HashMap::new();
-    for read in history.operations[start..].iter_mut().filter(|one| is_answered_read(one)) {
+    for read in
+        history.operations[start..].iter_mut().filter(|operation| is_answered_read(operation))
+    {
         reads.entry(read.input.to_string()).or_default().push(read);
     }
     for same in reads.into_values() {
-        let asked =
-            |read: &&mut Operation| read.unusual.as_ref().map_or(read.node, |one| one.asked);
+        let asked = |read: &&mut Operation| {
+            read.unusual.as_ref().map_or(read.node, |unusual| unusual.asked)
+        };
         let answered: BTreeSet<NodeId> = same.iter().filter_map(asked).collect();
         if answered.len() >= usize::from(nodes) {
             same.into_iter().for_each(|read| add(read, FINAL));
@@ -69,7 +72,7 @@ pub(crate) fn mark_reads_of_all_nodes(history: &mut History, from: Nanos, nodes:
 
 /// Marks the read-only transactions that did not run on `primary` as reads on replicas.
 pub(super) fn mark_replica_reads(history: &mut History, primary: Option<NodeId>) {
-    for read in history.operations.iter_mut().filter(|one| is_answered_read(one)) {
+    for read in history.operations.iter_mut().filter(|operation| is_answered_read(operation)) {
         if primary.is_none() || read.node != primary {
             add(read, REPLICA);
         }

@@ -201,7 +201,8 @@ impl Workload for Transactions {
     }
 
     fn excerpt(&self, history: &History, operations: &BTreeSet<u64>) -> Option<History> {
-        let (limits, stop) = (Limits::default(), &|| false);
+        let limits = Limits::default();
+        let stop = &|| false;
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
         let readings = guesses::readings(self.data_type(), history);
         readings.iter().chain([history]).find_map(|history| {

@@ -20,7 +20,8 @@ impl Texts {
         if let Some(number) = self.numbers.get(text) {
             return *number;
         }
-        let (number, text) = (self.texts.len() as u32, Arc::<str>::from(text));
+        let number = self.texts.len() as u32;
+        let text = Arc::<str>::from(text);
         self.numbers.insert(Arc::clone(&text), number);
         self.texts.push(text);
         number

@@ -50,14 +50,18 @@ impl Habit {
                 }
             }
             // One answer that is too short is no habit.
-            (count > usize::from(habit == Self::OnlyReads)).then_some((count, habit))
+            let needed: usize = if habit == Self::OnlyReads { 2 } else { 1 };
+            (count >= needed).then_some((count, habit))
         };
         let habits = [Self::Reversed, Self::WritesFirst, Self::ReadsFirst, Self::OnlyReads];
         let best = habits.into_iter().filter_map(support).max_by_key(|(count, _)| *count);
+        if let Some((_, habit)) = best {
+            return Some(habit);
+        }
         let mut exchanges = history.operations.iter().filter_map(exchange);
         let is_shuffled =
             !exchanges.any(|(asked, answered)| asked.len() > 1 && repeats(asked, answered));
-        best.map(|(_, habit)| habit).or(is_shuffled.then_some(Self::Shuffled))
+        is_shuffled.then_some(Self::Shuffled)
     }
 
     fn places(self, asked: &[Value], answered: &[Value]) -> Option<Places> {
@@ -83,26 +87,33 @@ pub(super) fn reordered(history: &History) -> Option<Reordered> {
     let habit = Habit::of(history);
     let promise = history.header.consistency.as_deref().and_then(Header::consistency_model);
     let orders_keys = promise.and_then(Model::from_name).is_some();
-    let (mut changes, mut is_ambiguous) = (Vec::new(), false);
+    let mut changes = Vec::new();
+    let mut is_ambiguous = false;
     for (position, operation) in history.operations.iter().enumerate() {
         let Some((asked, answered)) = exchange(operation) else { continue };
         let by_key = places_by(asked, answered, |micro| micro[1].to_string());
-        let Some(places) = habit.and_then(|habit| habit.places(asked, answered)).or(by_key.clone())
-        else {
+        let by_habit = habit.and_then(|habit| habit.places(asked, answered));
+        let Some(places) = by_habit.or(by_key.clone()) else {
             continue;
         };
-        if !places.iter().copied().eq(0..asked.len()) {
+        let is_in_order = places.iter().copied().eq(0..asked.len());
+        if !is_in_order {
             is_ambiguous |=
                 places.len() == asked.len() && (orders_keys || by_key.as_ref() != Some(&places));
             changes.push((position, places));
         }
     }
+    if changes.is_empty() {
+        return None;
+    }
     let changed = |change: fn(&mut Operation, &[usize])| {
         let mut history = history.clone();
-        changes.iter().for_each(|(at, places)| change(&mut history.operations[*at], places));
+        for (position, places) in &changes {
+            change(&mut history.operations[*position], places);
+        }
         history
     };
-    (!changes.is_empty()).then(|| Reordered {
+    Some(Reordered {
         as_answered: is_ambiguous.then(|| changed(reorder_request)),
         as_asked: changed(reorder_answer),
     })
@@ -123,7 +134,8 @@ fn reorder_answer(operation: &mut Operation, places: &[usize]) {
 
 /// Returns the micro-operations of a transaction's request and of its answer.
 fn exchange(operation: &Operation) -> Option<(&[Value], &[Value])> {
-    let (asked, answered) = (operation.input.as_array()?, answer(operation)?.as_array()?);
+    let asked = operation.input.as_array()?;
+    let answered = answer(operation)?.as_array()?;
     asked.iter().all(Value::is_array).then_some((asked, answered))
 }
 
@@ -139,8 +151,7 @@ fn places_by(asked: &[Value], answered: &[Value], group: fn(&Value) -> String) -
 }
 
 fn repeats(asked: &[Value], answered: &[Value]) -> bool {
-    asked.len() == answered.len()
-        && asked.iter().zip(answered).all(|(one, other)| is_same(one, other))
+    asked.len() == answered.len() && asked.iter().zip(answered).all(|(a, b)| is_same(a, b))
 }
 
 fn fits(asked: &[Value], answered: &[Value], places: &[usize]) -> bool {

@@ -53,9 +53,13 @@ fn store_step((f, key, value): &RecordedStep) -> StoreStep {
 fn is_direct(steps: &[RecordedStep], has_append: bool) -> bool {
     let writes = || steps.iter().filter(|(f, ..)| f != "r");
     let mut written = BTreeSet::new();
-    let is_possible = has_append || writes().all(|(f, key, _)| f == "w" && written.insert(key));
-    let first = writes().next().and_then(|(.., value)| value.as_u64());
-    is_possible && first.is_none_or(|value| value % 2 == 1)
+    let mut writes_distinct_registers =
+        || writes().all(|(f, key, _)| f == "w" && written.insert(key));
+    if !has_append && !writes_distinct_registers() {
+        return false;
+    }
+    let first_value = writes().next().and_then(|(.., value)| value.as_u64());
+    first_value.is_none_or(|value| value % 2 == 1)
 }
 
 /// Runs a transaction optimistically, and returns the text that each read saw.

@@ -13,7 +13,7 @@ use history::Header;
 pub(crate) struct Promise {
     /// The name under which the model was promised.
     pub(crate) name: String,
-    /// The promised level, or a level that implies the promise. [`Self::check`] files its ruling under this level.
+    /// The promised level, or a level that implies the promise. [`Self::check`] files its verdict under this level.
     pub(crate) level: Level,
     pub(crate) criterion: Criterion,
 }
@@ -60,29 +60,34 @@ impl Promise {
         options: &JudgeOptions<'_>,
     ) -> (Report, Cases) {
         let JudgeOptions { limits, stop, .. } = *options;
-        let (ruling, undecided, anomalies, cases) = match self.criterion {
+        let (verdict, undecided, anomalies, cases) = match self.criterion {
             Criterion::Model(model) => {
-                let ModelReport { ruling, undecided, anomalies, cases, .. } =
+                let ModelReport { ruling: verdict, undecided, anomalies, cases, .. } =
                     check_model(history, model, limits, stop);
-                (ruling, undecided, anomalies, cases)
+                (verdict, undecided, anomalies, cases)
             }
             Criterion::Convergence { has_final_reads: true } => {
                 let (Report { levels, mut anomalies }, cases) =
                     check_with_cases(history, &[Level::ReadUncommitted], limits, stop);
                 anomalies.retain(|anomaly| self.forbids(anomaly));
-                let ruling = match levels[0].ruling {
+                let verdict = match levels[0].ruling {
                     _ if !anomalies.is_empty() => Verdict::Invalid,
                     Verdict::Unknown => Verdict::Unknown,
                     Verdict::Valid | Verdict::Invalid => Verdict::Valid,
                 };
-                (ruling, levels[0].undecided, anomalies, cases)
+                (verdict, levels[0].undecided, anomalies, cases)
             }
             _ => return check_with_cases(history, levels, limits, stop),
         };
         let anomaly = anomalies.first().map(|_| 0);
         (
             Report {
-                levels: vec![LevelRuling { level: self.level, ruling, anomaly, undecided }],
+                levels: vec![LevelRuling {
+                    level: self.level,
+                    ruling: verdict,
+                    anomaly,
+                    undecided,
+                }],
                 anomalies,
             },
             cases,

@@ -66,16 +66,17 @@ impl<'a> Delivery<'a> {
         let changes = answer["changes"].as_array()?.iter().map(change).collect::<Option<_>>()?;
         let until = watch.input["until"].as_u64();
         let through = answer["through"].as_u64().filter(|through| Some(*through) >= until)?;
-        let from = match answer.get("from").filter(|_| until.is_some()) {
-            Some(oldest) => oldest.as_u64()?.max(asked),
-            None => asked,
+        let from = match answer.get("from") {
+            Some(oldest) if until.is_some() => oldest.as_u64()?.max(asked),
+            _ => asked,
         };
         Some(Self { watch, from, through, changes, is_shortened: from > asked })
     }
 
     /// Checks rule 1.
     fn check_order(&self) -> Result<(), PromiseViolation> {
-        let (from, through) = (self.from, self.through);
+        let from = self.from;
+        let through = self.through;
         let outside =
             self.changes.iter().find(|change| !(from..=through).contains(&change.revision));
         let swapped = self.changes.windows(2).find(|pair| pair[0].revision >= pair[1].revision);
@@ -99,7 +100,9 @@ impl<'a> Delivery<'a> {
         else {
             return Ok(());
         };
-        let (watcher, from, through) = (process_and_node(self.watch), self.from, self.through);
+        let watcher = process_and_node(self.watch);
+        let from = self.from;
+        let through = self.through;
         let sentence = format!(
             "{}, but {watcher} was sent revisions {from} to {through} without it.",
             missed.text()
@@ -195,7 +198,8 @@ impl<'a> WatchHistory<'a> {
 
     /// Checks rule 2, and returns the change of each revision.
     fn agreed_log(&self) -> Result<BTreeMap<u64, &Sighting<'a>>, PromiseViolation> {
-        let (mut log, mut by_write) = (BTreeMap::new(), HashMap::new());
+        let mut log = BTreeMap::new();
+        let mut by_write = HashMap::new();
         for sighting in self.sightings() {
             let known = [
                 *log.entry(sighting.revision).or_insert(sighting),

@@ -101,7 +101,8 @@ impl Workload for Watches {
         let changes = answer.map(|answer| {
             let count = pluralized(answer["changes"].as_array().map_or(0, Vec::len), "change");
             let oldest = answer.get("from").map(|from| format!(" from {}", shortened(from)));
-            let (oldest, through) = (oldest.unwrap_or_default(), shortened(&answer["through"]));
+            let oldest = oldest.unwrap_or_default();
+            let through = shortened(&answer["through"]);
             format!(" → {count}{oldest} through {through}")
         });
         format!("watch from {}{}", shortened(&operation.input["from"]), changes.unwrap_or_default())

@@ -87,8 +87,9 @@ impl<S: Spec> DecodingJudge<S> {
 
     fn end(&mut self, process: u64, event: &Event) -> Result<(), OnlineError> {
         let mut operation = self.open.remove(&process).ok_or(Refusal::Idle { process })?;
-        let (index, time, error) =
-            (event.index, event.time, event.error.as_deref().map(Name::from));
+        let index = event.index;
+        let time = event.time;
+        let error = event.error.as_deref().map(Name::from);
         (operation.end, operation.outcome) = match event.kind {
             Kind::Ok => (Some(time.0), Outcome::Ok { index, time, value: event.value.clone() }),
             Kind::Fail => (Some(time.0), Outcome::Fail { index, time, error }),

@@ -99,7 +99,7 @@ impl<S: Spec + 'static> KeyOperation for TypedOperation<S> {
     }
 
     fn describe(&self, is_answered: bool) -> String {
-        let ret = self.ret.as_ref().filter(|_| is_answered);
+        let ret = if is_answered { self.ret.as_ref() } else { None };
         format!("{}: {}", self.key.name, S::describe(&self.op, ret))
     }
 }

@@ -62,13 +62,19 @@ fn span(operation: &Operation) -> Span {
 fn keys_used_together(parts: &[KeyPositions], successors: &[u32]) -> HashSet<u32> {
     let mut keys = vec![0; successors.len()];
     for (key, part) in (0_u32..).zip(parts) {
-        part.calls.iter().for_each(|place| keys[*place as usize] = key);
+        for place in &part.calls {
+            keys[*place as usize] = key;
+        }
     }
-    let pairs = keys.iter().zip(successors).filter_map(|(key, successor)| {
-        let next = keys.get(*successor as usize)?;
-        (key != next).then_some([*key, *next])
-    });
-    pairs.flatten().collect()
+    let mut together = HashSet::new();
+    for (key, successor) in keys.iter().zip(successors) {
+        if let Some(next_key) = keys.get(*successor as usize)
+            && next_key != key
+        {
+            together.extend([*key, *next_key]);
+        }
+    }
+    together
 }
 
 /// Judges a history in which a process used several keys at the same timestamp. `spans` are the
@@ -120,7 +126,8 @@ fn fewest_keys<D: Decode>(
             fewer.drain(at..parts.len().min(at + removed));
             let without = judge_together(keys, &fewer, options)?;
             if without.ruling == Verdict::Invalid {
-                (parts, judgement) = (fewer, without);
+                parts = fewer;
+                judgement = without;
             } else {
                 at += removed;
             }

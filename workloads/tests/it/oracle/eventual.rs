@@ -64,9 +64,13 @@ fn adds<'a>(recorded: &'a RecordedHistory, read: &'a Call) -> impl Iterator<Item
 /// was never added, or an element twice.
 pub(crate) fn is_complete(recorded: &RecordedHistory) -> Option<bool> {
     let is_wrong = |(read, shown): (&Call, &str)| {
-        let shown: Vec<&str> =
-            shown.trim_matches(['[', ']']).split(',').filter(|one| !one.is_empty()).collect();
-        let is_known = |one: &&str| adds(recorded, read).any(|add| add.operation.input == **one);
+        let shown: Vec<&str> = shown
+            .trim_matches(['[', ']'])
+            .split(',')
+            .filter(|element| !element.is_empty())
+            .collect();
+        let is_known =
+            |element: &&str| adds(recorded, read).any(|add| add.operation.input == **element);
         let is_lost =
             |add: &Call| add.precedes(read) && !shown.contains(&add.operation.input.as_str());
         !shown.iter().all(is_known)

@@ -23,7 +23,8 @@ impl Call {
     /// Draws the times and the outcome of the operation at this position.
     fn draw(random: &mut Random, at: usize, f: &'static str, input: Value) -> Self {
         let kind = *random.one(&["ok", "ok", "ok", "ok", "ok", "ok", "info", "info", "fail"]);
-        let (start, end) = (3 * at + 4 - random.below(4), 3 * at + 4 + random.below(3));
+        let start = 3 * at + 4 - random.below(4);
+        let end = 3 * at + 4 + random.below(3);
         Self { f, output: input.clone(), input, kind, start, end }
     }
 
@@ -120,7 +121,8 @@ fn disturb(random: &mut Random, items: &mut Vec<Value>) {
 
 /// Records a faulty queue that holds the message 9 at first.
 fn record_queue(random: &mut Random) -> Vec<Call> {
-    let (mut queue, mut calls) = (vec![json!(9)], Vec::new());
+    let mut queue = vec![json!(9)];
+    let mut calls = Vec::new();
     for at in 0..2 + random.below(6) {
         let takes = *random.one(&["dequeue", "dequeue", "dequeue", "abandon", "abandon", "drain"]);
         let mut call = match random.percent(45) {
@@ -167,7 +169,7 @@ enum Promise {
 
 impl Broker {
     fn deliver(mut self, item: &Value, call: &Call, promise: Promise) -> Option<Self> {
-        match (self.waiting.iter().position(|one| one == item), promise) {
+        match (self.waiting.iter().position(|waiting| waiting == item), promise) {
             (Some(1..), Promise::Order(false)) => return None,
             (Some(at), Promise::Order(true)) => drop(self.waiting.drain(..=at)),
             (Some(at), _) => drop(self.waiting.remove(at)),
@@ -196,7 +198,8 @@ impl Broker {
             open.iter().filter(|at| !open.iter().any(|o| calls[*o].precedes(&calls[**at])));
         tried.insert(self.clone())
             && ready.any(|at| {
-                let (call, mut next) = (&calls[*at], self.clone());
+                let call = &calls[*at];
+                let mut next = self.clone();
                 next.steps[*at] += 1;
                 let items = match (call.f, call.kind) {
                     ("enqueue", _) => {
@@ -266,7 +269,8 @@ fn some_sequence<'a>(
 }
 
 fn record_topic(random: &mut Random) -> Vec<Call> {
-    let (mut topic, mut calls) = (Vec::new(), Vec::new());
+    let mut topic = Vec::new();
+    let mut calls = Vec::new();
     for at in 0..2 + random.below(5) {
         let mut call = Call::draw(random, at, "broadcast", json!(at));
         if random.percent(40) {
@@ -307,22 +311,27 @@ fn total_order() {
 /// Records concurrent transactions. Number `n` sends `n` to the logs 0 and 1 at offset `n`, and to a log of its own, and
 /// may poll the own log of any transaction. At the end, one poll reads all logs up to a last message.
 fn record_transactions(random: &mut Random) -> Vec<Call> {
-    let (count, mut calls, mut logs) = (2 + random.below(3), Vec::new(), json!({"0": [], "1": []}));
+    let count = 2 + random.below(3);
+    let mut calls = Vec::new();
+    let mut logs = json!({"0": [], "1": []});
     for n in 0..=count {
         let steps = |sent: Value, poll: Value| {
             json!([["send", 0, sent], ["send", 1, sent], ["send", n + 2, sent], poll])
         };
         let mut call = Call::draw(random, 0, "txn", steps(json!(n), json!(["poll"])));
         call.kind = if n == count { "ok" } else { call.kind };
-        let (other, mut polled) = (random.below(count + 1), json!({}));
+        let other = random.below(count + 1);
+        let mut polled = json!({});
         if call.kind == "ok" && random.percent(if other == n { 5 } else { 60 }) {
             polled[(other + 2).to_string()] = json!([[other, other]]);
         }
         call.output = steps(json!([n, n]), json!(["poll", polled]));
         if call.happens(random) {
             logs[(n + 2).to_string()] = json!([[n, n]]);
-            for log in ["0", "1"].into_iter().filter(|_| n == count || random.percent(95)) {
-                logs[log].as_array_mut().unwrap().push(json!([n, n]));
+            for log in ["0", "1"] {
+                if n == count || random.percent(95) {
+                    logs[log].as_array_mut().unwrap().push(json!([n, n]));
+                }
             }
         }
         calls.push(call);
@@ -350,7 +359,8 @@ fn kafka_transactions() {
         let fits = |order: &[&Call]| {
             let position = |n: &Value| order.iter().position(|call| call.input[0][2] == *n);
             all.iter().all(|call| {
-                let (own, steps) = (position(&call.input[0][2]), &call.output);
+                let own = position(&call.input[0][2]);
+                let steps = &call.output;
                 let is_shown = |at: usize| {
                     logs[steps[at][1].to_string()]
                         .as_array()

@@ -33,7 +33,8 @@ fn seeds(workload: &str) -> Option<std::ops::Range<u64>> {
     let number = |name, default| {
         setting(name).map_or(default, |text| text.parse::<u64>().expect("a whole number"))
     };
-    let (first, count) = (number("ORACLE_SEED", 1), number("ORACLE_HISTORIES", HISTORIES));
+    let first = number("ORACLE_SEED", 1);
+    let count = number("ORACLE_HISTORIES", HISTORIES);
     setting("ORACLE_WORKLOAD").is_none_or(|only| only == workload).then_some(first..first + count)
 }
 
@@ -42,11 +43,12 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
     let Some(seeds) = seeds(workload) else {
         return format!("{workload}: skipped, ORACLE_WORKLOAD names another");
     };
-    let (count, mut seen) = (seeds.end - seeds.start, [0_u64; 3]);
+    let count = seeds.end - seeds.start;
+    let mut seen = [0_u64; 3];
     for seed in seeds {
         let recorded = record(&mut Random::new(seed));
         let text = recorded.text(workload);
-        let ruling = ruling(workload, &text).unwrap_or_else(|error| {
+        let verdict = verdict(workload, &text).unwrap_or_else(|error| {
             panic!("{workload}, seed {seed}: refused, {error}\n{text}");
         });
         let expected = truth(&recorded).map(|legal| match legal {
@@ -55,9 +57,9 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
         });
         match expected {
             Some(expected) => {
-                assert_eq!(ruling, expected, "{workload}, seed {seed}\n{text}");
+                assert_eq!(verdict, expected, "{workload}, seed {seed}\n{text}");
             }
-            None => assert_ne!(ruling, Verdict::Invalid, "{workload}, seed {seed}\n{text}"),
+            None => assert_ne!(verdict, Verdict::Invalid, "{workload}, seed {seed}\n{text}"),
         }
         seen[match expected {
             Some(Verdict::Valid) => 0,
@@ -71,9 +73,10 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
     format!("{workload}: {legal} legal, {illegal} illegal, {open} left open, no difference")
 }
 
-fn ruling(workload: &str, text: &str) -> Result<Verdict, String> {
+fn verdict(workload: &str, text: &str) -> Result<Verdict, String> {
     let history = history::read_jsonl(text.as_bytes()).map_err(|error| error.to_string())?;
-    let (limits, stop) = (Limits::default(), &|| false);
+    let limits = Limits::default();
+    let stop = &|| false;
     let options = JudgeOptions { limits, stop, threads: 1, certify: false };
     let workload = by_name(workload).expect("a workload");
     let judgement = workload.judge(&history, &options).map_err(|error| error.to_string())?;

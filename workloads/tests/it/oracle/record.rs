@@ -120,7 +120,9 @@ pub(crate) fn record<O: Object>(draw: &mut Random) -> RecordedHistory {
         .collect();
     let mut object = O::default();
     let mut calls: Vec<Call> = Vec::new();
-    let (mut time, mut line, mut fresh) = (0, 0, clients.len());
+    let mut time = 0;
+    let mut line = 0;
+    let mut fresh = clients.len();
     // Limit the number of steps, because a lock that is never released may block every client. The
     // blocked operations then stay open.
     for _ in 0..200 {
@@ -163,7 +165,8 @@ pub(crate) fn record<O: Object>(draw: &mut Random) -> RecordedHistory {
             continue;
         }
         line += 1;
-        (client.open, client.refused) = (None, false);
+        client.open = None;
+        client.refused = false;
     }
     if draw.percent(60) {
         let place = draw.below(calls.len());

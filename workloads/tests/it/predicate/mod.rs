@@ -23,7 +23,9 @@ fn history(transactions: impl Iterator<Item = (u64, u64, u64, Kind, Value)>) -> 
             |step: &Value| if step[0] == "r" { json!(["r", step[1], null]) } else { step.clone() };
         let asked = answer.as_array().expect("steps").iter().map(blank).collect();
         for (time, kind, value) in [(start, Kind::Invoke, asked), (end, outcome, answer)] {
-            let (process, f, node) = (Process::Client(process), "txn".to_owned(), Some(NodeId(1)));
+            let process = Process::Client(process);
+            let f = "txn".to_owned();
+            let node = Some(NodeId(1));
             events.push(Event {
                 index: 0,
                 time: Nanos(time),
@@ -49,7 +51,7 @@ fn sequence(lines: &str) -> History {
 }
 
 fn text(history: &History) -> String {
-    let all = history.operations.iter().map(|one| one.index).collect();
+    let all = history.operations.iter().map(|operation| operation.index).collect();
     String::from_utf8(history::write_counterexample(Vec::new(), history, &all).expect("memory"))
         .expect("text")
 }
@@ -77,8 +79,9 @@ fn judge(history: &History, level: Option<&str>) -> TransactionVerdict {
 fn assert_told(history: &History, level: &str, expected: &str) {
     let TransactionVerdict { isolation, warnings, .. } = judge(history, Some(level));
     let found = isolation.judgement;
-    let details =
-        Vec::from_iter(found.violations.into_iter().flat_map(|one| one.sentences).chain(warnings));
+    let details = Vec::from_iter(
+        found.violations.into_iter().flat_map(|violation| violation.sentences).chain(warnings),
+    );
     let told = format!("{:?}: {}. {}", found.ruling, found.message, details.join(" "));
     assert!(told.contains(expected), "{told}");
 }
@@ -195,7 +198,7 @@ fn only_an_insert_during_a_read_tests_for_phantoms() {
 #[test]
 fn a_read_is_not_accused_by_the_order_of_its_rows() {
     let half = sequence("[\"insert\",1],[\"insert\",2]\n[\"r\",[0,9],[1]]");
-    let ruling = |level| judge(&half, Some(level)).isolation.judgement.ruling;
-    assert_eq!(ruling("monotonic-atomic-view"), Verdict::Unknown);
-    assert_eq!(ruling("prefix"), Verdict::Invalid);
+    let verdict = |level| judge(&half, Some(level)).isolation.judgement.ruling;
+    assert_eq!(verdict("monotonic-atomic-view"), Verdict::Unknown);
+    assert_eq!(verdict("prefix"), Verdict::Invalid);
 }

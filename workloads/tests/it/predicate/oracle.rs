@@ -72,24 +72,25 @@ fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
         let visible = order.iter().filter(|(txn, _)| seen >> txn & 1 == 1);
         visible.flat_map(|(txn, _)| &all[*txn].steps).fold(0, apply)
     };
-    let (done, prefixes) =
-        (set(order), Vec::from_iter((0..=order.len()).map(|end| set(&order[..end]))));
+    let done = set(order);
+    let prefixes = Vec::from_iter((0..=order.len()).map(|end| set(&order[..end])));
     let left =
         || (0..all.len()).filter(|txn| done >> txn & 1 == 0 && all[*txn].outcome != Kind::Fail);
     left().all(|txn| all[txn].outcome == Kind::Info)
         || left().any(|next| {
             let txn = &all[next];
-            let is_ordered = |one: &Txn| match level.contains("session") || level == "causal" {
-                true => one.process == txn.process,
+            let is_ordered = |earlier: &Txn| match level.contains("session") || level == "causal" {
+                true => earlier.process == txn.process,
                 false => level.starts_with("str"),
             };
-            let must_see =
-                |one: &Txn| one.outcome == Kind::Ok && one.end < txn.start && is_ordered(one);
+            let must_see = |earlier: &Txn| {
+                earlier.outcome == Kind::Ok && earlier.end < txn.start && is_ordered(earlier)
+            };
             let needed = (0..all.len())
-                .filter(|one| must_see(&all[*one]))
-                .fold(0, |set, one| set | 1 << one);
+                .filter(|place| must_see(&all[*place]))
+                .fold(0, |set, place| set | 1 << place);
             let is_closed = |seen: &u64| {
-                order.iter().all(|(one, past)| seen >> one & 1 == 0 || past & !seen == 0)
+                order.iter().all(|(place, past)| seen >> place & 1 == 0 || past & !seen == 0)
             };
             let subsets = (0..=done).filter(|seen| seen & !done == 0);
             let allowed = match level {
@@ -100,9 +101,10 @@ fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
                 _ => vec![done],
             };
             let is_legal = |seen: &u64| match level.ends_with("read-committed") {
-                true => {
-                    reads_committed(txn, prefixes.iter().fold(0, |ever, one| ever | rows(*one)))
-                }
+                true => reads_committed(
+                    txn,
+                    prefixes.iter().fold(0, |ever, prefix| ever | rows(*prefix)),
+                ),
                 false => runs_on(txn, rows(*seen), level == "repeatable-read"),
             };
             let sets = allowed.into_iter().filter(|seen| needed & !seen == 0).filter(is_legal);
@@ -116,15 +118,19 @@ fn can_finish(all: &[Txn], level: &str, order: &[(usize, u64)]) -> bool {
 fn draw(seed: u64) -> Vec<Txn> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut below = |bound: u64| rng.next_u64() % bound;
-    let (mut all, mut inserted, mut deleted) = (Vec::<Txn>::new(), 0, 0);
+    let mut all = Vec::<Txn>::new();
+    let mut inserted = 0;
+    let mut deleted = 0;
     for number in 0..3 + below(3) {
-        let seen = all.iter().filter(|one| one.outcome != Kind::Fail && below(4) > 0);
-        let mut rows = seen.flat_map(|one| &one.steps).fold(0, apply);
+        let seen = all.iter().filter(|txn| txn.outcome != Kind::Fail && below(4) > 0);
+        let mut rows = seen.flat_map(|txn| &txn.steps).fold(0, apply);
         let outcome =
             *[Kind::Fail, Kind::Info, Kind::Info].get(below(10) as usize).unwrap_or(&Kind::Ok);
-        let (mut steps, before) = (Vec::new(), (inserted, deleted));
+        let mut steps = Vec::new();
+        let before = (inserted, deleted);
         for _ in 0..1 + below(4) {
-            let (row, kind) = (1 << below(ROWS), below(3));
+            let row = 1 << below(ROWS);
+            let kind = below(3);
             rows ^= if below(25) == 0 { row } else { 0 };
             steps.push(if kind > 0 && rows & !deleted & row != 0 {
                 deleted |= row;
@@ -141,10 +147,11 @@ fn draw(seed: u64) -> Vec<Txn> {
         if outcome == Kind::Fail {
             (inserted, deleted) = before;
         }
-        let (start, wanted) = (2 * number + below(4), below(2));
+        let start = 2 * number + below(4);
+        let wanted = below(2);
         let is_free = all
             .iter()
-            .all(|one| one.process != wanted || one.end < start && one.outcome != Kind::Info);
+            .all(|txn| txn.process != wanted || txn.end < start && txn.outcome != Kind::Info);
         let process = if is_free { wanted } else { 2 + number };
         all.push(Txn { steps, outcome, process, start, end: start + below(4) });
     }
@@ -159,8 +166,8 @@ fn record(all: &[Txn]) -> History {
             json!(["r", [range.trailing_zeros(), range.ilog2()], Vec::from_iter(members(found))])
         }
     };
-    history(all.iter().map(|one| {
-        (one.process, one.start, one.end, one.outcome, one.steps.iter().map(step).collect())
+    history(all.iter().map(|txn| {
+        (txn.process, txn.start, txn.end, txn.outcome, txn.steps.iter().map(step).collect())
     }))
 }
 
@@ -174,13 +181,15 @@ fn every_level_agrees_with_the_oracle() {
         let history = record(&all);
         let found = judge(&history, None).isolation;
         *strongest.entry(found.strongest()).or_insert(0) += 1;
-        for (at, one) in found.levels.iter().filter(|one| LEVELS.contains(&one.level)).enumerate() {
+        for (at, result) in
+            found.levels.iter().filter(|result| LEVELS.contains(&result.level)).enumerate()
+        {
             let expected =
-                if can_finish(&all, one.level, &[]) { Verdict::Valid } else { Verdict::Invalid };
-            assert_eq!(one.ruling, expected, "seed {seed}: {one:?}\n{}", text(&history));
+                if can_finish(&all, result.level, &[]) { Verdict::Valid } else { Verdict::Invalid };
+            assert_eq!(result.ruling, expected, "seed {seed}: {result:?}\n{}", text(&history));
             if at == seed as usize % LEVELS.len() {
                 assert_eq!(
-                    judge(&history, Some(one.level)).isolation.judgement.ruling,
+                    judge(&history, Some(result.level)).isolation.judgement.ruling,
                     expected,
                     "seed {seed}"
                 );

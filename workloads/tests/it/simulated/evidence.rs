@@ -6,7 +6,7 @@ use super::*;
 pub(super) fn unseen(history: &History) -> Vec<&'static str> {
     let workload = workloads::by_name(&history.header.workload).expect("listed");
     let needed = workload.properties().needed_answers.iter();
-    needed.filter(|one| !(one.is_in)(history)).map(|one| one.code).collect()
+    needed.filter(|answer| !(answer.is_in)(history)).map(|answer| answer.code).collect()
 }
 
 /// Lets twenty clients invoke `count` operations in turn, as in a slow run.
@@ -44,7 +44,7 @@ fn a_store_that_ignores_the_condition_is_caught_in_twenty_operations() {
             }
             _ => store.apply(asked),
         });
-        assert_eq!(ruling(runnable()[0], events), Verdict::Invalid, "seed {seed}");
+        assert_eq!(verdict(runnable()[0], events), Verdict::Invalid, "seed {seed}");
     }
 }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use workloads::{JudgeOptions, by_name};
 
 /// Judges one successful operation on a key `a` with the given initial value.
-fn ruling(workload: &str, initial: &Value, f: &str, answer: &Value) -> Result<Verdict, String> {
+fn verdict(workload: &str, initial: &Value, f: &str, answer: &Value) -> Result<Verdict, String> {
     let input = if f == "txn" { json!([["r", "a", null]]) } else { Value::Null };
     let event = |index: u64, kind: &str, value: &Value| json!({"index": index, "time": index, "process": 0, "type": kind, "f": f, "key": "a", "value": value});
     let header = json!({"history": 2, "workload": workload, "initial_values": {"a": initial}});
@@ -26,15 +26,15 @@ fn queues_and_accounts_start_with_their_own_values() {
         ("bank", json!(10), "read", json!({"a": 9, "b": 5}), json!({"a": 9})),
         ("bank", json!(10), "read", json!({"a": 10}), json!({"a": 5})),
     ] {
-        assert_eq!(ruling(workload, &initial, f, &right), Ok(Verdict::Valid), "{workload}");
-        assert_eq!(ruling(workload, &initial, f, &wrong), Ok(Verdict::Invalid), "{workload}");
+        assert_eq!(verdict(workload, &initial, f, &right), Ok(Verdict::Valid), "{workload}");
+        assert_eq!(verdict(workload, &initial, f, &wrong), Ok(Verdict::Invalid), "{workload}");
     }
 }
 
 #[test]
 fn lists_of_transactions_must_start_empty() {
     let read = json!([["r", "a", []]]);
-    assert_eq!(ruling("append", &json!([]), "txn", &read), Ok(Verdict::Valid));
-    let error = ruling("append", &json!([1]), "txn", &read).expect_err("it is refused");
+    assert_eq!(verdict("append", &json!([]), "txn", &read), Ok(Verdict::Valid));
+    let error = verdict("append", &json!([1]), "txn", &read).expect_err("it is refused");
     assert!(error.contains("must start empty"), "{error}");
 }

@@ -145,7 +145,7 @@ fn simulate(workload: &dyn Workload, seed: u64, operations: usize) -> Vec<Event>
     events
 }
 
-fn ruling(workload: &dyn Workload, events: Vec<Event>) -> Verdict {
+fn verdict(workload: &dyn Workload, events: Vec<Event>) -> Verdict {
     let header = Header::new(workload.name());
     let history = History::from_events(header, events, Order::Time).expect("well formed");
     let options =
@@ -158,7 +158,12 @@ fn a_correct_store_is_valid() {
     for workload in runnable() {
         for seed in 0..60 {
             let events = simulate(workload, seed, 250);
-            assert_eq!(ruling(workload, events), Verdict::Valid, "{} seed {seed}", workload.name());
+            assert_eq!(
+                verdict(workload, events),
+                Verdict::Valid,
+                "{} seed {seed}",
+                workload.name()
+            );
         }
     }
 }
@@ -176,7 +181,7 @@ fn a_value_nobody_wrote_is_invalid() {
             let reads = reads(&events);
             let at = reads[usize::try_from(seed).expect("small") % reads.len()];
             events[at].value = json!(-1);
-            assert_eq!(ruling(workload, events), Verdict::Invalid, "{} {seed}", workload.name());
+            assert_eq!(verdict(workload, events), Verdict::Invalid, "{} {seed}", workload.name());
         }
     }
 }
@@ -185,7 +190,8 @@ fn a_value_nobody_wrote_is_invalid() {
 #[test]
 fn stale_answers_are_mostly_invalid() {
     for workload in runnable() {
-        let (mut tried, mut found) = (0, 0);
+        let mut tried = 0;
+        let mut found = 0;
         for seed in 0..60 {
             let mut events = simulate(workload, seed, 200);
             let reads = reads(&events);
@@ -199,7 +205,7 @@ fn stale_answers_are_mostly_invalid() {
             let Some(stale) = stale else { continue };
             events[stale].value = old.value;
             tried += 1;
-            found += u32::from(ruling(workload, events) == Verdict::Invalid);
+            found += u32::from(verdict(workload, events) == Verdict::Invalid);
         }
         assert!(tried >= 30, "{}: only {tried} tried", workload.name());
         assert!(found * 10 >= tried * 6, "{}: {found} of {tried}", workload.name());

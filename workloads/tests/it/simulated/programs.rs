@@ -61,7 +61,8 @@ impl SimulatedRun {
 
     async fn work(&self, worker: usize, operations: usize) {
         let caller = Caller { worker, reads_only: worker == WORKERS - 1 };
-        let (mut client, mut process) = (self.client(worker), worker + 1);
+        let mut client = self.client(worker);
+        let mut process = worker + 1;
         for _ in 0..operations {
             let invocation = self.generator.borrow_mut().next(&caller);
             let completion = self.perform(&mut client, process, &invocation).await;
@@ -89,8 +90,10 @@ impl SimulatedRun {
             let mut events = self.events.borrow_mut();
             let index = events.len() as u64;
             let time = Nanos(self.state.lock().expect("no panic").now_ms * 1_000_000 + index);
-            let (process, node) = (Process::Client(process as u64), Some(NodeId(1)));
-            let (f, key) = (invocation.f.to_owned(), invocation.key.clone());
+            let process = Process::Client(process as u64);
+            let node = Some(NodeId(1));
+            let f = invocation.f.to_owned();
+            let key = invocation.key.clone();
             events.push(Event { index, time, process, kind, f, key, value, node, error });
         };
         record(Kind::Invoke, invocation.value.clone(), None);
@@ -133,7 +136,8 @@ fn every_workload_is_valid_on_a_correct_store() {
     for workload in workloads::all().iter().filter(|workload| workload.on_store().is_some()) {
         for seed in 0..6 {
             let run = SimulatedRun::play(*workload, seed, None);
-            let (name, judgement) = (workload.name(), run.judge());
+            let name = workload.name();
+            let judgement = run.judge();
             assert_eq!(
                 judgement.ruling,
                 Verdict::Valid,
@@ -161,7 +165,7 @@ fn one_client_provokes_the_needed_answers_in_a_dozen_operations() {
         assert_eq!(run.judge().ruling, Verdict::Valid);
         assert_eq!(super::evidence::unseen(&history), [""; 0], "{name}, seed {seed}");
         // The last step of the opening that is kept here is the first `contains`, or the accepted write.
-        history.operations.retain(|one| one.key.as_deref() == Some("k900001"));
+        history.operations.retain(|operation| operation.key.as_deref() == Some("k900001"));
         history.operations.truncate(if name == "set" { 2 } else { 3 });
         let unseen = super::evidence::unseen(&history).join(" ");
         assert_eq!(

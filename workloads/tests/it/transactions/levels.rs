@@ -1,6 +1,6 @@
 //! Which levels hold, and which one decides the verdict.
 
-use super::{Txn, history, judge, ruling};
+use super::{Txn, history, judge, level_verdict};
 use checker::Verdict;
 
 /// Write skew: each of two transactions reads the key that the other then writes.
@@ -16,8 +16,8 @@ fn without_a_promise_all_levels_are_judged() {
     assert_eq!(judged.judgement.ruling, Verdict::Invalid);
     assert_eq!(judged.promise, "strict-serializable");
     assert_eq!(judged.strongest(), Some("strong-snapshot-isolation"));
-    assert_eq!(ruling(&judged, "serializable"), Verdict::Invalid);
-    assert_eq!(ruling(&judged, "snapshot-isolation"), Verdict::Valid);
+    assert_eq!(level_verdict(&judged, "serializable"), Verdict::Invalid);
+    assert_eq!(level_verdict(&judged, "snapshot-isolation"), Verdict::Valid);
     let reason = |level| judged.levels.iter().find(|found| found.level == level)?.reason.clone();
     assert_eq!(reason("serializable").as_deref(), Some("G2-item"));
 }
@@ -89,7 +89,7 @@ fn the_order_of_a_process_belongs_to_causal_consistency() {
     ];
     let judged = judge(&history("causal", "", &transactions));
     assert_eq!((judged.judgement.ruling, judged.promise.as_str()), (Verdict::Invalid, "causal"));
-    assert_eq!(ruling(&judged, "serializable"), Verdict::Valid);
+    assert_eq!(level_verdict(&judged, "serializable"), Verdict::Valid);
     let judged = judge(&history("long-fork", "", &transactions));
     assert_eq!(judged.judgement.ruling, Verdict::Valid, "{}", judged.judgement.message);
 }
@@ -102,8 +102,8 @@ fn equal_times_keep_the_order_of_a_process() {
         (0, 1, 2, r#"[["r","x",null]]"#, r#"[["r","x",[]]]"#),
     ];
     let judged = judge(&history("append", "", &transactions));
-    assert_eq!(ruling(&judged, "strong-session-serializable"), Verdict::Invalid);
-    assert_eq!(ruling(&judged, "serializable"), Verdict::Valid);
+    assert_eq!(level_verdict(&judged, "strong-session-serializable"), Verdict::Invalid);
+    assert_eq!(level_verdict(&judged, "serializable"), Verdict::Valid);
 }
 
 #[test]
@@ -157,9 +157,10 @@ fn an_initial_value_may_be_written_again() {
             (3, 6, 7, r#"[["r","x",null]]"#, last),
         ];
         let judged = judge(&history("rw-register", ",\"initial\":0", &transactions));
-        (judged.judgement.ruling, ruling(&judged, "serializable"))
+        (judged.judgement.ruling, level_verdict(&judged, "serializable"))
     };
-    let (zero, one) = (r#"[["r","x",0]]"#, r#"[["r","x",1]]"#);
+    let zero = r#"[["r","x",0]]"#;
+    let one = r#"[["r","x",1]]"#;
     assert_eq!(judged(one, zero), (Verdict::Valid, Verdict::Valid));
     assert_eq!(judged(one, one), (Verdict::Invalid, Verdict::Valid));
     assert_eq!(judged(zero, zero), (Verdict::Unknown, Verdict::Valid));

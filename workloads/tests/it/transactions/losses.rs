@@ -38,9 +38,9 @@ fn an_append_that_the_list_went_on_without_seems_lost_at_every_level() {
     for level in Level::ALL {
         let history =
             list(level.name(), &[(110, APPEND[2], ""), (120, READ, r#"[["r","x",[1,3]]]"#)]);
-        let (ruling, text) = told(&history);
+        let (outcome, text) = told(&history);
         assert_eq!(
-            ruling == Verdict::Valid,
+            outcome == Verdict::Valid,
             !level.implies(Level::StrongReadUncommitted),
             "{level}"
         );
@@ -50,7 +50,8 @@ fn an_append_that_the_list_went_on_without_seems_lost_at_every_level() {
 
 #[test]
 fn a_short_lag_is_no_loss_and_a_long_absence_seems_one() {
-    let (old, new) = (r#"[["r","x",[1]]]"#, r#"[["r","x",[1,2]]]"#);
+    let old = r#"[["r","x",[1]]]"#;
+    let new = r#"[["r","x",[1,2]]]"#;
     for (reads, seems_lost) in [
         (vec![(110, READ, old), (200, READ, old), (300, READ, old)], false),
         (vec![(110, READ, old), (30_000, READ, old)], true),
@@ -58,9 +59,9 @@ fn a_short_lag_is_no_loss_and_a_long_absence_seems_one() {
         (vec![(30_000, READ, new), (30_100, READ, old)], false),
         (vec![(110, READ, new), (30_000, READ, old)], true),
     ] {
-        let (ruling, text) = told(&list("serializable", &reads));
+        let (outcome, text) = told(&list("serializable", &reads));
         assert_eq!(
-            (ruling, text.contains("lost")),
+            (outcome, text.contains("lost")),
             (Verdict::Valid, seems_lost),
             "{reads:?}: {text}"
         );
@@ -102,18 +103,19 @@ fn what_no_final_read_shows_is_lost_at_every_level_and_in_the_counterexample() {
 
 #[test]
 fn final_reads_accuse_neither_a_lagging_node_nor_an_eventual_system() {
-    let (old, new) = (r#"[["r","x",[1]]]"#, r#"[["r","x",[1,2]]]"#);
+    let old = r#"[["r","x",[1]]]"#;
+    let new = r#"[["r","x",[1,2]]]"#;
     for history in [
         list("serializable", &[(9_000, FINAL, new), (19_000, FINAL, old)]),
         list("serializable", &[(9_000, FINAL, old), (19_000, FINAL, new)]),
         list("serializable", &[(100, FINAL, old)]),
     ] {
-        let (ruling, text) = told(&history);
-        assert!(ruling == Verdict::Valid && !text.contains("lost"), "{text}");
+        let (outcome, text) = told(&history);
+        assert!(outcome == Verdict::Valid && !text.contains("lost"), "{text}");
     }
     for model in ["eventual", "pram", "read-your-writes"] {
-        let (ruling, text) = told(&list(model, &[(110, FINAL, old)]));
-        assert!(ruling == Verdict::Valid && text.contains("seems lost: no final read"), "{text}");
+        let (outcome, text) = told(&list(model, &[(110, FINAL, old)]));
+        assert!(outcome == Verdict::Valid && text.contains("seems lost: no final read"), "{text}");
     }
 }
 
@@ -128,8 +130,10 @@ const UPDATE: [(&str, &str); 3] = [
 fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
     let update = |at, which: usize| (at, UPDATE[which].0, UPDATE[which].1);
     let last = |answer| (9_000, FINAL, answer);
-    let (one, two, three) = (r#"[["r","x",1]]"#, r#"[["r","x",2]]"#, r#"[["r","x",3]]"#);
-    for (level, rest, ruling, words) in [
+    let one = r#"[["r","x",1]]"#;
+    let two = r#"[["r","x",2]]"#;
+    let three = r#"[["r","x",3]]"#;
+    for (level, rest, outcome, words) in [
         (
             "read-committed",
             vec![update(10, 0), update(20, 1), last(one)],
@@ -152,7 +156,7 @@ fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
     ] {
         let (found, text) =
             told(&timed("rw-register", level, &[&[(0, WRITE[0], "")], &rest[..]].concat()));
-        assert_eq!(found, ruling, "{rest:?}: {text}");
+        assert_eq!(found, outcome, "{rest:?}: {text}");
         assert!(
             text.contains(words) && text.contains("lost") != words.is_empty(),
             "{rest:?}: {text}"
@@ -170,14 +174,15 @@ fn a_write_is_newer_than_what_it_depends_on_through_another_key() {
     ];
     let found = verdict(&timed("rw-register", "read-committed", &steps));
     assert_eq!(found.isolation.judgement.violations[0].operations, [0, 2, 4, 6]);
-    let (ruling, text) = told(&timed("rw-register", "read-uncommitted", &steps));
-    assert!(ruling == Verdict::Valid && text.contains("seems lost"), "{text}");
+    let (outcome, text) = told(&timed("rw-register", "read-uncommitted", &steps));
+    assert!(outcome == Verdict::Valid && text.contains("seems lost"), "{text}");
 }
 
 #[test]
 fn reads_are_final_only_if_every_node_answered_and_one_is_up_to_date() {
-    let (asked, stale) = (r#"[["r",10,null]]"#, r#"[["r",10,[]]]"#);
-    for (recovered, nodes, ruling) in [
+    let asked = r#"[["r",10,null]]"#;
+    let stale = r#"[["r",10,[]]]"#;
+    for (recovered, nodes, outcome) in [
         (r#"[["r",1,[1]]]"#, 2, Verdict::Invalid),
         (r#"[["r",1,[1]]]"#, 3, Verdict::Valid),
         (r#"[["r",1,[]]]"#, 2, Verdict::Valid),
@@ -194,14 +199,15 @@ fn reads_are_final_only_if_every_node_answered_and_one_is_up_to_date() {
             operation.node = Some(NodeId(node));
         }
         by_name("append").unwrap().mark_final_reads(&mut history, Nanos(30 * MS), nodes);
-        assert_eq!(told(&history).0, ruling, "{recovered}, {nodes} nodes");
+        assert_eq!(told(&history).0, outcome, "{recovered}, {nodes} nodes");
     }
 }
 
 #[test]
 fn replicas_need_only_be_read_atomic_and_the_primary_keeps_its_level() {
     let both = r#"[["r","x",null],["r","y",null]]"#;
-    let (only_x, only_y) = (r#"[["r","x",[1]],["r","y",[]]]"#, r#"[["r","x",[]],["r","y",[1]]]"#);
+    let only_x = r#"[["r","x",[1]],["r","y",[]]]"#;
+    let only_y = r#"[["r","x",[]],["r","y",[1]]]"#;
     let long_fork = vec![
         (0, APPEND[0], ""),
         (0, r#"[["append","y",1]]"#, ""),

@@ -44,13 +44,14 @@ fn judge(history: &History) -> IsolationResult {
 }
 
 fn verdict(history: &History) -> TransactionVerdict {
-    let (limits, stop) = (Limits::default(), &|| false);
+    let limits = Limits::default();
+    let stop = &|| false;
     let options = JudgeOptions { limits, stop, threads: 1, certify: false };
     let workload = by_name(&history.header.workload).expect("a workload");
     workload.judge_transactions(history, &options).expect("transactions").expect("its operations")
 }
 
-/// Returns the ruling on a level in the table of all levels.
-fn ruling(judged: &IsolationResult, level: &str) -> Verdict {
+/// Returns the verdict on a level in the table of all levels.
+fn level_verdict(judged: &IsolationResult, level: &str) -> Verdict {
     judged.levels.iter().find(|found| found.level == level).expect("a level").ruling
 }

@@ -33,7 +33,10 @@ fn told(history: &History) -> (Verdict, String) {
             workload.excerpt(history, &violation.operations.iter().copied().collect()).is_some()
         );
     }
-    (judgement.ruling, judgement.violations.iter().map(|one| one.sentences.join(" ")).collect())
+    (
+        judgement.ruling,
+        judgement.violations.iter().map(|violation| violation.sentences.join(" ")).collect(),
+    )
 }
 
 #[test]
@@ -42,8 +45,8 @@ fn the_order_of_reads_matters_to_monotonic_atomic_view() {
     let reading = |read| serial("append", "monotonic-atomic-view", &[(0, both), (1, read)]);
     assert_eq!(told(&reading(r#"[["r","y",[]],["r","x",[1]]]"#)).0, Valid);
     let mut history = reading(r#"[["r","x",[1]],["r","y",[]]]"#);
-    let (ruling, text) = told(&history);
-    assert_eq!(ruling, Invalid);
+    let (verdict, text) = told(&history);
+    assert_eq!(verdict, Invalid);
     assert!(
         text.contains(
             "T2 should have seen T1's write, but did not. In short: monotonic-atomic-view promises"
@@ -68,8 +71,8 @@ fn a_proof_about_a_session_gives_the_order_of_the_writes() {
         ("monotonic-reads", "If 2 took effect on key x before 1: T4 read key x as 2"),
         ("session-serializable", "G-single-item-process"),
     ] {
-        let (ruling, text) = told(&serial("rw-register", model, &steps));
-        assert!(ruling == Invalid && text.contains(expected), "{model}: {text}");
+        let (verdict, text) = told(&serial("rw-register", model, &steps));
+        assert!(verdict == Invalid && text.contains(expected), "{model}: {text}");
     }
 }
 
@@ -83,8 +86,9 @@ fn a_value_that_was_written_twice_never_passes() {
 
 #[test]
 fn eventual_consistency_needs_final_reads_that_agree() {
-    let (all, swapped, short) =
-        (r#"[["r","x",[1,2]]]"#, r#"[["r","x",[2,1]]]"#, r#"[["r","x",[1]]]"#);
+    let all = r#"[["r","x",[1,2]]]"#;
+    let swapped = r#"[["r","x",[2,1]]]"#;
+    let short = r#"[["r","x",[1]]]"#;
     let start = [(0, r#"[["append","x",1]]"#), (0, r#"[["append","x",2]]"#), (0, swapped)];
     for (end, expected) in [
         (&[(9, all), (9, all)][..], Valid),

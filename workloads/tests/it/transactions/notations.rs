@@ -1,6 +1,6 @@
 //! Tests files that leave something open: a guess must neither accuse a correct system nor hide a wrong answer.
 
-use super::{Txn, history, judge, ruling, verdict};
+use super::{Txn, history, judge, level_verdict, verdict};
 use checker::{Limits, Verdict};
 use history::History;
 use workloads::{JudgeOptions, by_name};
@@ -32,8 +32,8 @@ fn a_read_may_be_invoked_without_null_but_not_completed() {
 
 #[test]
 fn the_order_of_an_answer_is_a_notation_unless_it_decides_the_verdict() {
-    let (other_key, same_key) =
-        (r#"[["w","y",2],["r","x",null]]"#, r#"[["w","x",2],["r","x",null]]"#);
+    let other_key = r#"[["w","y",2],["r","x",null]]"#;
+    let same_key = r#"[["w","x",2],["r","x",null]]"#;
     let in_order = (r#"[["w","z",3],["r","z",null]]"#, r#"[["w","z",3],["r","z",3]]"#);
     let only_read = (in_order.0, r#"[["r","z",3]]"#);
     let sorted = (
@@ -93,7 +93,7 @@ fn an_unstated_start_does_not_bury_a_write_skew() {
             found.isolation.judgement.message,
             "not strict-serializable: transactions missed each other's writes (G2-item)"
         );
-        assert_eq!(ruling(&found.isolation, "snapshot-isolation"), Verdict::Valid);
+        assert_eq!(level_verdict(&found.isolation, "snapshot-isolation"), Verdict::Valid);
         assert!(found.warnings[0].contains("the verdict assumes"), "{:?}", found.warnings);
         let part = by_name(workload).unwrap().excerpt(&open, &[0, 1].into()).unwrap();
         assert_eq!(judge(&part).judgement.message, found.isolation.judgement.message);
@@ -115,7 +115,7 @@ fn a_start_value_may_be_written_again() {
 #[test]
 fn an_invented_value_is_not_taken_for_the_start() {
     let late = judge(&serial("rw-register", "", &[WRITE, (r#"[["r","x"]]"#, r#"[["r","x",99]]"#)]));
-    assert_eq!(ruling(&late, "read-uncommitted"), Verdict::Invalid);
+    assert_eq!(level_verdict(&late, "read-uncommitted"), Verdict::Invalid);
     let both = r#"[["r","x",null],["r","y",null]]"#;
     for answers in [
         [r#"[["r","x",0],["r","y",0]]"#, r#"[["r","x",99],["r","y",0]]"#],

@@ -33,8 +33,9 @@ fn a_cycle_is_explained_in_the_operations_of_the_history() {
         ]
     );
     let whys: Vec<_> =
-        judged.proofs[0].cycle.iter().map(|one| (one.from, one.to, &*one.why)).collect();
-    let (writer, reader) = (history.operations[1].index, history.operations[2].index);
+        judged.proofs[0].cycle.iter().map(|edge| (edge.from, edge.to, &*edge.why)).collect();
+    let writer = history.operations[1].index;
+    let reader = history.operations[2].index;
     assert_eq!(whys, [(writer, reader, "wr x"), (reader, writer, "rw y")]);
 }
 
@@ -127,7 +128,8 @@ fn two_spellings_of_a_key_or_value_are_named() {
         assert!(text.contains(advice), "{text}");
     }
     let history = with_read(r#"[["r",1,null]]"#, r#"[["r","1",[4]]]"#);
-    let (limits, stop) = (Limits::default(), &|| false);
+    let limits = Limits::default();
+    let stop = &|| false;
     let options = JudgeOptions { limits, stop, threads: 1, certify: false };
     let refused = by_name("append").expect("a workload").judge(&history, &options);
     assert!(refused.is_err_and(|error| error.to_string().contains("record each key in one way")));

@@ -9,7 +9,8 @@ use workloads::{JudgeOptions, StreamedTransactions, TransactionVerdict};
 
 fn streamed(text: &str, format: Format) -> Option<(TransactionVerdict, History)> {
     let transactions = StreamedTransactions::read(text.as_bytes(), format, None, None)?;
-    let (limits, stop) = (Limits::default(), &|| false);
+    let limits = Limits::default();
+    let stop = &|| false;
     let options = JudgeOptions { limits, stop, threads: 1, certify: false };
     transactions.verdict(|| Some(text.as_bytes()), &options)
 }
@@ -30,7 +31,8 @@ fn shown(verdict: &TransactionVerdict, history: &History) -> String {
 
 #[test]
 fn both_readers_agree() {
-    let (mut rulings, mut warned) = ([0; 3], 0);
+    let mut verdicts = [0; 3];
+    let mut warned = 0;
     for seed in 0..400 {
         let store = if seed % 2 == 0 { Store::Faulty } else { Store::Correct };
         for workload in ["append", "rw-register"] {
@@ -55,18 +57,18 @@ fn both_readers_agree() {
                 };
                 let history = history.expect("a history");
                 let Some((judged, part)) = streamed(&text, format) else {
-                    rulings[2] += 1;
+                    verdicts[2] += 1;
                     continue;
                 };
                 let expected = verdict(&history);
                 assert_eq!(shown(&judged, &part), shown(&expected, &history), "{seed}\n{text}");
                 warned += judged.warnings.len();
-                rulings[usize::from(judged.isolation.judgement.ruling == Verdict::Valid)] += 1;
+                verdicts[usize::from(judged.isolation.judgement.ruling == Verdict::Valid)] += 1;
             }
         }
     }
-    let [invalid, valid, left] = rulings;
-    assert!(invalid > 100 && valid > 100 && left < 200 && warned > 10, "{rulings:?} {warned}");
+    let [invalid, valid, left] = verdicts;
+    assert!(invalid > 100 && valid > 100 && left < 200 && warned > 10, "{verdicts:?} {warned}");
 }
 
 #[test]
@@ -91,7 +93,8 @@ fn unusual_files_are_left_to_the_general_reader() {
 #[test]
 fn files_of_other_recorders_are_streamed() {
     let recorded = Recorded::random(2, "append", Store::Faulty, 60);
-    let (jsonl, edn) = (recorded.jsonl(), recorded.edn(false));
+    let jsonl = recorded.jsonl();
+    let edn = recorded.edn(false);
     let nemesis =
         r#"{"index":999,"time":999,"process":"nemesis","type":"info","f":"kill","value":{"a":1}}"#;
     let exception = r#":exception #error {:via [{:message "a \"}\""}], :at (a \])}, :f"#;

@@ -49,7 +49,10 @@ impl Recorded {
         let mut states = vec![vec![Vec::new(); KEYS]];
         let mut open: Vec<Option<Vec<Micro>>> = vec![None; PROCESSES];
         let mut processes: Vec<u64> = (0..PROCESSES as u64).collect();
-        let (mut events, mut begun, mut time, mut value) = (Vec::new(), 0, 0, 0);
+        let mut events = Vec::new();
+        let mut begun = 0;
+        let mut time = 0;
+        let mut value = 0;
         while begun < count || open.iter().any(Option::is_some) {
             time += random.below(3);
             let client = random.below(PROCESSES as u64) as usize;

@@ -84,7 +84,7 @@ impl Focus {
             let shown = self.shown(&steps, &marked);
             let hidden = texts.iter_mut().enumerate().filter(|(place, _)| !shown.contains(place));
             hidden.for_each(|(_, text)| "…".clone_into(text));
-            texts.dedup_by(|one, other| one == "…" && other == "…");
+            texts.dedup_by(|a, b| a == "…" && b == "…");
         }
         (texts.join(", "), !marked.is_empty())
     }
@@ -133,9 +133,14 @@ impl Focus {
                 || is_named(place)
                 || is_named(place + 1)
         };
-        let text = |(place, item): (usize, &Datum)| is_shown(place).then(|| item.to_string());
-        let mut texts: Vec<Option<String>> = items.iter().enumerate().map(text).collect();
-        texts.dedup_by(|one, other| one.is_none() && other.is_none());
-        texts.iter().map(|text| text.as_deref().unwrap_or("…")).collect::<Vec<_>>().join(", ")
+        let mut texts = Vec::new();
+        for (place, item) in items.iter().enumerate() {
+            if is_shown(place) {
+                texts.push(item.to_string());
+            } else if place == 0 || is_shown(place - 1) {
+                texts.push("…".to_owned());
+            }
+        }
+        texts.join(", ")
     }
 }

@@ -14,8 +14,18 @@ use checker::transactions::{
 const SEARCH_LIMIT: usize = 100;
 
 /// A read, with the elements of a list or at most one value of a register.
-type Read = (TxnId, KeyId, Vec<ValueId>);
-type Write = (TxnId, KeyId, ValueId);
+struct Read {
+    txn: TxnId,
+    key: KeyId,
+    values: Vec<ValueId>,
+}
+
+#[derive(Clone, Copy)]
+struct Write {
+    txn: TxnId,
+    key: KeyId,
+    value: ValueId,
+}
 
 /// A read that lacks a write.
 struct Miss<'a> {
@@ -39,7 +49,7 @@ impl Explainer<'_> {
         let is_simple = match &anomaly.proof {
             Proof::Cycle(steps) => {
                 let misses =
-                    steps.iter().filter(|one| matches!(one.reason, Reason::Overwrite { .. }));
+                    steps.iter().filter(|step| matches!(step.reason, Reason::Overwrite { .. }));
                 steps.len() == 2 && misses.count() == 1 && !supposes
             }
             _ if anomaly.kind == AnomalyKind::IncompatibleOrder => false,
@@ -50,20 +60,23 @@ impl Explainer<'_> {
         let misses = pairs.filter_map(|(read, write)| self.miss(read, write, &reads, &writes));
         let miss = misses.min_by_key(|miss| miss.seen.is_some())?;
         let later_misses = self.later_misses(&miss);
-        // A weaker promise allows a stale read, so the headline must not blame one.
-        let is_wrong = promises_fresh_reads
-            || supposes && miss.seen.is_some() && miss.replaced.is_none()
-            || later_misses > 0
+        let is_partial_read = supposes && miss.seen.is_some() && miss.replaced.is_none();
+        let is_lost_write = || {
+            later_misses > 0
                 && matches!(anomaly.kind, AnomalyKind::G0 | AnomalyKind::IncompatibleOrder)
-                && self.cases.keys(anomaly).contains(&miss.read.1);
-        if !is_wrong || is_simple && later_misses == 0 || self.is_ambiguous(&miss) {
+                && self.cases.keys(anomaly).contains(&miss.read.key)
+        };
+        // A weaker promise allows a stale read, so the headline must not blame one.
+        let is_wrong = promises_fresh_reads || is_partial_read || is_lost_write();
+        let adds_nothing = is_simple && later_misses == 0;
+        if !is_wrong || adds_nothing || self.is_ambiguous(&miss) {
             return None;
         }
-        let reasons = promises_fresh_reads.then(|| self.reasons(anomaly, &miss, later_misses));
-        Some(Summary {
-            reasons: reasons.unwrap_or_default(),
-            ..self.story(anomaly, &miss, later_misses > 0)
-        })
+        let mut summary = self.story(anomaly, &miss, later_misses > 0);
+        if promises_fresh_reads {
+            summary.reasons = self.reasons(anomaly, &miss, later_misses);
+        }
+        Some(summary)
     }
 
     fn precedes(&self, earlier: TxnId, later: TxnId) -> bool {
@@ -77,51 +90,62 @@ impl Explainer<'_> {
         reads: &[Read],
         writes: &[Write],
     ) -> Option<Miss<'a>> {
-        let ((reader, key, values), (writer, written_key, value)) = (read, write);
-        if *reader == writer || *key != written_key || values.contains(&value) {
+        if read.txn == write.txn || read.key != write.key || read.values.contains(&write.value) {
             return None;
         }
         let mut replaced = None;
-        if let (DataType::Register, [old]) = (self.data_type, &values[..]) {
-            let (source, ..) = writes.iter().find(|one| (one.1, one.2) == (*key, *old))?;
-            replaced = Some(self.precedes(*source, writer).then_some(*source)?);
+        if self.data_type == DataType::Register
+            && let [old] = read.values[..]
+        {
+            let source = writes.iter().find(|other| other.key == read.key && other.value == old)?;
+            if !self.precedes(source.txn, write.txn) {
+                return None;
+            }
+            replaced = Some(source.txn);
         }
-        let is_seen = |(txn, other, value): &&Write| {
-            let shows = |one: &Read| (one.0, one.1) == (*reader, *other) && one.2.contains(value);
-            *txn == writer && other != key && reads.iter().any(shows)
+        if self.precedes(write.txn, read.txn) {
+            return Some(Miss { read, write, replaced, seen: None });
+        }
+        // Real time does not order the two, so the reader must have seen another of the writer's keys.
+        let reader_saw = |sibling: &Write| {
+            reads.iter().any(|other| {
+                other.txn == read.txn
+                    && other.key == sibling.key
+                    && other.values.contains(&sibling.value)
+            })
         };
-        let seen = match self.precedes(writer, *reader) {
-            true => None,
-            false => Some(*writes.iter().find(is_seen)?),
-        };
+        let mut siblings =
+            writes.iter().filter(|other| other.txn == write.txn && other.key != read.key);
+        let seen = Some(*siblings.find(|sibling| reader_saw(sibling))?);
         Some(Miss { read, write, replaced, seen })
     }
 
     /// Returns whether a value that the story traces to its writer could have come from another write.
     fn is_ambiguous(&self, miss: &Miss<'_>) -> bool {
         let history = self.transactions;
-        let is_repeated = |(key, value)| {
+        let is_repeated = |key: KeyId, value: ValueId| {
             let all = (0..history.len() as TxnId).flat_map(|txn| history.accesses(txn));
-            let mut writes = all.filter(|one| {
-                one.0 == key && matches!(one.1, StoredAccess::Write(other) if other == value)
+            let mut writes = all.filter(|(other_key, access)| {
+                *other_key == key && matches!(access, StoredAccess::Write(other) if *other == value)
             });
             writes.nth(1).is_some()
         };
-        let old = miss.replaced.map(|_| (miss.read.1, miss.read.2[0]));
         self.rewrites_initial
-            || old.into_iter().chain(miss.seen.map(|one| (one.1, one.2))).any(is_repeated)
+            || (miss.replaced.is_some() && is_repeated(miss.read.key, miss.read.values[0]))
+            || miss.seen.is_some_and(|seen| is_repeated(seen.key, seen.value))
     }
 
     /// Counts the reads of a list that began after the wrong read had ended. Returns 0 if any read that began
     /// after the wrong read began has the element.
     fn later_misses(&self, miss: &Miss<'_>) -> usize {
-        let (history, (_, key, value)) = (self.transactions, miss.write);
-        let first = history.first_after(miss.read.0);
-        let (Some(first), None, DataType::List) = (first, miss.seen, self.data_type) else {
+        let history = self.transactions;
+        let Write { key, value, .. } = miss.write;
+        let Some(first) = history.first_after(miss.read.txn) else { return 0 };
+        if miss.seen.is_some() || self.data_type != DataType::List {
             return 0;
-        };
-        let place = history.longest_list(key).iter().position(|one| *one == value);
-        let reader = miss.read.0;
+        }
+        let place = history.longest_list(key).iter().position(|element| *element == value);
+        let reader = miss.read.txn;
         let later = (reader..history.len() as TxnId)
             .flat_map(|txn| history.accesses(txn).map(move |(other, access)| (txn, other, access)));
         let prefixes = later.filter_map(|(txn, other, access)| match access {
@@ -132,11 +156,17 @@ impl Explainer<'_> {
         });
         let others =
             history.diverging_reads().filter(|(txn, other, _)| *txn >= reader && *other == key);
-        let mut shows = prefixes.chain(others.map(|(txn, _, list)| (txn, list.contains(&value))));
-        let count = shows.try_fold(0, |count: usize, (txn, is_shown)| {
-            (!is_shown).then_some(count + usize::from(txn >= first))
-        });
-        count.unwrap_or(0)
+        let others = others.map(|(txn, _, list)| (txn, list.contains(&value)));
+        let mut misses = 0;
+        for (txn, shows_value) in prefixes.chain(others) {
+            if shows_value {
+                return 0;
+            }
+            if txn >= first {
+                misses += 1;
+            }
+        }
+        misses
     }
 
     /// Returns words such as `append of 1 to key x`.
@@ -150,11 +180,11 @@ impl Explainer<'_> {
     }
 
     fn story(&self, anomaly: &Anomaly, miss: &Miss<'_>, seems_lost: bool) -> Summary {
-        let (txn, key, value) = miss.write;
-        let [reader, writer] = [miss.read.0, txn].map(|txn| number(anomaly, txn));
+        let Write { txn, key, value } = miss.write;
+        let [reader, writer] = [miss.read.txn, txn].map(|txn| number(anomaly, txn));
         let write = self.write_words(key, value);
         let headline = match miss.seen {
-            Some((_, key, value)) => format!(
+            Some(Write { key, value, .. }) => format!(
                 "Transaction {reader} saw only a part of {writer}: its {}, but not its {write}",
                 self.write_words(key, value)
             ),
@@ -165,14 +195,15 @@ impl Explainer<'_> {
                 "Transaction {reader} missed {writer}'s {write}, although {writer} had ended before {reader} began"
             ),
         };
-        let texts = |(_, key, value): Write| {
+        let texts = |Write { key, value, .. }: Write| {
             (self.names.key_text(key).to_owned(), self.names.value_text(value))
         };
         let (key, value) = texts(miss.write);
         let values: Vec<_> = [miss.write].into_iter().chain(miss.seen).map(texts).collect();
-        let which =
-            Which::First(miss.read.2.iter().map(|one| self.names.value_text(*one)).collect());
-        let wrong = vec![WrongRead { txn: Some(miss.read.0), key, which }];
+        let which = Which::First(
+            miss.read.values.iter().map(|value| self.names.value_text(*value)).collect(),
+        );
+        let wrong = vec![WrongRead { txn: Some(miss.read.txn), key, which }];
         Summary {
             headline,
             objection: format!("{writer}'s {value} is missing"),
@@ -187,10 +218,10 @@ impl Explainer<'_> {
     }
 
     fn reasons(&self, anomaly: &Anomaly, miss: &Miss<'_>, later_misses: usize) -> Vec<String> {
-        let (txn, key, value) = miss.write;
-        let [reader, writer] = [miss.read.0, txn].map(|txn| number(anomaly, txn));
+        let Write { txn, key, value } = miss.write;
+        let [reader, writer] = [miss.read.txn, txn].map(|txn| number(anomaly, txn));
         let ground = match miss.seen {
-            Some((_, key, value)) => {
+            Some(Write { key, value, .. }) => {
                 format!("{reader} saw {writer}'s {}", self.write_words(key, value))
             }
             None => format!("{writer} was acknowledged before {reader} began"),
@@ -199,7 +230,8 @@ impl Explainer<'_> {
             "{ground}, so {reader} must not miss {writer}'s {}.",
             self.write_words(key, value)
         );
-        let (key, value) = (key_words(self.names.key_text(key)), self.names.value_text(value));
+        let key = key_words(self.names.key_text(key));
+        let value = self.names.value_text(value);
         let found = match (self.data_type, miss.replaced.map(|txn| number(anomaly, txn))) {
             (DataType::List, _) => format!("{reader} read {key} without {value}."),
             (_, None) => format!("{reader} read the initial value of {key}."),
@@ -212,7 +244,8 @@ impl Explainer<'_> {
             1 => Some(format!("The only later read of {key} lacks {value}, too.")),
             count => Some(format!("The {count} later reads of {key} lack {value}, too.")),
         };
-        let (name, level) = (anomaly.name(), anomaly.rules_out);
+        let name = anomaly.name();
+        let level = anomaly.rules_out;
         let reference = format!(
             "For reference: together, these transactions show the anomaly {name}, which {level} forbids."
         );
@@ -223,21 +256,25 @@ impl Explainer<'_> {
 /// Returns the first reads and writes of some transactions, which are in ascending order.
 fn accesses(history: &History, txns: &[TxnId]) -> (Vec<Read>, Vec<Write>) {
     let diverging = history.diverging_reads().filter(|(txn, ..)| txns.binary_search(txn).is_ok());
-    let mut reads: Vec<Read> =
-        diverging.take(SEARCH_LIMIT).map(|(txn, key, list)| (txn, key, list.to_vec())).collect();
+    let mut reads: Vec<Read> = diverging
+        .take(SEARCH_LIMIT)
+        .map(|(txn, key, list)| Read { txn, key, values: list.to_vec() })
+        .collect();
     let mut writes = Vec::new();
     let all =
         txns.iter().flat_map(|txn| history.accesses(*txn).map(|(key, access)| (*txn, key, access)));
     for (txn, key, access) in all.take(SEARCH_LIMIT) {
         match access {
-            StoredAccess::Write(value) => writes.push((txn, key, value)),
-            StoredAccess::ReadRegister(value) => reads.push((txn, key, Vec::from_iter(value))),
+            StoredAccess::Write(value) => writes.push(Write { txn, key, value }),
+            StoredAccess::ReadRegister(value) => {
+                reads.push(Read { txn, key, values: Vec::from_iter(value) })
+            }
             StoredAccess::ReadPrefix(length) => {
-                reads.push((txn, key, history.longest_list(key)[..length].to_vec()))
+                reads.push(Read { txn, key, values: history.longest_list(key)[..length].to_vec() })
             }
             _ => {}
         }
     }
-    reads.retain(|(txn, ..)| history.first_after(*txn).is_some());
+    reads.retain(|read| history.first_after(read.txn).is_some());
     (reads, writes)
 }

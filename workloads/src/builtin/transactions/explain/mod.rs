@@ -69,7 +69,7 @@ impl Explainer<'_> {
         let (operations, marked) = self.descriptions(&anomaly.transactions, &focus);
         let summary = AnomalySummary {
             headline,
-            culprit: marked.filter(|_| !objection.is_empty()),
+            culprit: if objection.is_empty() { None } else { marked },
             contradicted: contradicted.and_then(self.operation).map(|operation| operation.index),
             objection,
             reasons,
@@ -131,7 +131,8 @@ impl Explainer<'_> {
                 .extend((self.operation)(other).is_some_and(failed).then(|| FAILED.to_owned()));
         }
         sentences.extend(self.spelling(anomaly));
-        let (name, level) = (anomaly.name(), anomaly.rules_out);
+        let name = anomaly.name();
+        let level = anomaly.rules_out;
         sentences.push(format!(
             "For reference: this anomaly is known as {name}, and the weakest isolation level that forbids it is {level}."
         ));
@@ -154,7 +155,7 @@ impl Explainer<'_> {
             let shows = |text: &str| {
                 read[2]
                     .as_array()
-                    .is_some_and(|list| list.iter().any(|one| value_text(one) == text))
+                    .is_some_and(|list| list.iter().any(|element| value_text(element) == text))
             };
             read[0] == "r" && key_text(&read[1]) == key && shows(&earlier) && !shows(&later)
         };
@@ -177,9 +178,10 @@ impl Explainer<'_> {
         else {
             return None;
         };
-        let (key, value) = (self.names.key_text(*key), self.names.value_text((*value)?));
-        let (other_key, other_value) =
-            (decode::other_spelling(key), decode::other_spelling(&value));
+        let key = self.names.key_text(*key);
+        let value = self.names.value_text((*value)?);
+        let other_key = decode::other_spelling(key);
+        let other_value = decode::other_spelling(&value);
         let difference = if self.names.has_key(&other_key) {
             format!("{key} and {other_key} are different keys")
         } else if other_value.parse::<i64>().is_ok() {
@@ -196,7 +198,8 @@ impl Explainer<'_> {
         transactions: &[TxnId],
         focus: &Focus,
     ) -> (Vec<String>, Option<u64>) {
-        let (mut texts, mut marked) = (Vec::new(), None);
+        let mut texts = Vec::new();
+        let mut marked = None;
         for txn in transactions {
             let Some(operation) = (self.operation)(*txn) else { continue };
             let (text, is_marked) = focus.describe(self.data_type, *txn, operation);
@@ -236,8 +239,8 @@ mod tests {
 
     #[test]
     fn the_read_that_lacks_an_append_is_named() {
-        let (first, second) =
-            (r#"[["append","x",1],["append","y",2]]"#, r#"[["append","x",3],["append","y",4]]"#);
+        let first = r#"[["append","x",1],["append","y",2]]"#;
+        let second = r#"[["append","x",3],["append","y",4]]"#;
         let read = Line::Ok(
             "txn",
             r#"[["r","x",null],["r","y",null]]"#,

@@ -108,7 +108,8 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             _ => Some(txn),
         };
         self.mark(reader, key, Which::With(value.clone()));
-        let (own, place) = (self.name(txn), self.key(key));
+        let own = self.name(txn);
+        let place = self.key(key);
         let other = other.map_or("another transaction".to_owned(), |other| self.name(other));
         let (wrote, written) =
             if self.is_list() { ("appended", "appended") } else { ("wrote", "written") };
@@ -171,12 +172,13 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         keys.next().filter(|first| keys.all(|key| key == *first))
     }
 
-    fn lost_update(&mut self, one: TxnId, key: KeyId, other: TxnId) -> (String, String) {
-        let both = [one.min(other), one.max(other)];
+    fn lost_update(&mut self, a: TxnId, key: KeyId, b: TxnId) -> (String, String) {
+        let both = [a.min(b), a.max(b)];
         for txn in both {
             self.mark(Some(txn), key, Which::First(Vec::new()));
         }
-        let ([first, second], key) = (both.map(|txn| self.name(txn)), self.key(key));
+        let [first, second] = both.map(|txn| self.name(txn));
+        let key = self.key(key);
         (
             format!(
                 "Transactions {first} and {second} both updated the same version of {key}, so one update ignored the other"
@@ -188,18 +190,21 @@ impl<'a, 'h> Summarizer<'a, 'h> {
     fn conflict(
         &mut self,
         key: KeyId,
-        first: &(TxnId, Access),
-        second: &(TxnId, Access),
+        (first_txn, first_access): &(TxnId, Access),
+        (second_txn, second_access): &(TxnId, Access),
     ) -> (String, String) {
-        let (one, other, place) = (self.name(first.0), self.name(second.0), self.key(key));
-        let read: &[ValueId] = if let Access::Read(read) = &second.1 { read } else { &[] };
-        self.mark(Some(second.0), key, Which::Last(self.texts(read)));
-        let changed = format!("The value of {place} changed in the middle of transaction {one}");
-        match &first.1 {
+        let first_name = self.name(*first_txn);
+        let second_name = self.name(*second_txn);
+        let place = self.key(key);
+        let read: &[ValueId] = if let Access::Read(read) = second_access { read } else { &[] };
+        self.mark(Some(*second_txn), key, Which::Last(self.texts(read)));
+        let changed =
+            format!("The value of {place} changed in the middle of transaction {first_name}");
+        match first_access {
             Access::Write(value) if !read.contains(value) => {
                 let write = self.write(key, *value);
                 let objection = format!("its own {} is missing", self.value(key, *value));
-                (format!("Transaction {one} did not see its own {write}"), objection)
+                (format!("Transaction {first_name} did not see its own {write}"), objection)
             }
             Access::Write(value) => {
                 (changed, format!("this does not follow from its own {}", self.write(key, *value)))
@@ -212,11 +217,11 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                 else {
                     return (changed, "this does not agree with its earlier read".to_owned());
                 };
-                self.mark(Some(first.0), key, Which::First(self.texts(earlier)));
+                self.mark(Some(*first_txn), key, Which::First(self.texts(earlier)));
                 let at = same + 1;
                 (
                     format!(
-                        "Two reads disagree on the order of the list in {place}: position {at} holds {a} for transaction {one}, but {b} for {other}"
+                        "Two reads disagree on the order of the list in {place}: position {at} holds {a} for transaction {first_name}, but {b} for {second_name}"
                     ),
                     format!("only one of {a} and {b} can be at position {at}"),
                 )
@@ -240,9 +245,9 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         };
         let headline = match (missed.len(), self.anomaly.kind) {
             (2, _) if count == 2 => {
-                let [one, other] = [steps[0].from, steps[0].to].map(|txn| self.name(txn));
+                let [first, second] = [steps[0].from, steps[0].to].map(|txn| self.name(txn));
                 format!(
-                    "Transactions {one} and {other} each missed the other's write, although one of them must have come first"
+                    "Transactions {first} and {second} each missed the other's write, although one of them must have come first"
                 )
             }
             (0, AnomalyKind::G0) => {
@@ -285,7 +290,8 @@ impl<'a, 'h> Summarizer<'a, 'h> {
     /// Describes the only missed write of a cycle. `back` is the step from the writer straight to the reader.
     fn missed_write(&mut self, step: &Step, back: Option<&Step>) -> Option<(String, String)> {
         let Reason::Overwrite { key, written, .. } = step.reason else { return None };
-        let (reader, writer) = (self.name(step.from), self.name(step.to));
+        let reader = self.name(step.from);
+        let writer = self.name(step.to);
         let although = match back.map(|back| &back.reason) {
             Some(Reason::Read { key, value }) => {
                 format!("it saw {writer}'s {}", self.write(*key, *value))
@@ -300,7 +306,8 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             Some(Reason::Process) => format!("the same client had run {writer} before"),
             _ => format!("{writer} came first"),
         };
-        let (write, value) = (self.write(key, written), self.value(key, written));
+        let write = self.write(key, written);
+        let value = self.value(key, written);
         let objection = match self.is_list() {
             true => format!("{writer}'s {value} is missing"),
             false => format!("this is older than {writer}'s {value}"),
@@ -313,7 +320,8 @@ impl<'a, 'h> Summarizer<'a, 'h> {
 
     /// Describes a write that took effect before a transaction that, according to `back`, ran earlier.
     fn too_early(&mut self, step: &Step, back: &Step) -> Option<(String, String)> {
-        let (late, early) = (self.name(step.from), self.name(step.to));
+        let late = self.name(step.from);
+        let early = self.name(step.to);
         let although = match back.reason {
             Reason::RealTime => format!("although {early} had ended before {late} began"),
             Reason::Process => format!("although the same client ran {early} before {late}"),
@@ -325,8 +333,9 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                 format!("{late} had not begun yet"),
             )),
             Reason::Write { key, earlier, later } => {
-                let (write, first, second) =
-                    (self.write(key, earlier), self.value(key, earlier), self.value(key, later));
+                let write = self.write(key, earlier);
+                let first = self.value(key, earlier);
+                let second = self.value(key, later);
                 Some((
                     format!(
                         "Transaction {late}'s {write} did not come after {early}'s {second}, {although}"

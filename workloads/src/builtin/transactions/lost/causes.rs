@@ -15,9 +15,9 @@ impl Causes {
     /// Joins the pairs of a writer and its reader with the order of each process in `sessions`.
     pub(super) fn new(mut pairs: Vec<(TxnId, TxnId)>, sessions: &[Operation]) -> Self {
         let mut last = HashMap::new();
-        for (txn, one) in (0..).zip(sessions) {
-            if !matches!(one.outcome, Outcome::Fail { .. }) {
-                pairs.extend(last.insert(one.process, txn).map(|previous| (previous, txn)));
+        for (txn, operation) in (0..).zip(sessions) {
+            if !matches!(operation.outcome, Outcome::Fail { .. }) {
+                pairs.extend(last.insert(operation.process, txn).map(|previous| (previous, txn)));
             }
         }
         pairs.sort_unstable();
@@ -26,12 +26,17 @@ impl Causes {
 
     /// Returns the transactions before `end` that depend on `first`, each with its cause on a shortest path.
     pub(super) fn effects(&self, first: TxnId, end: TxnId) -> HashMap<TxnId, TxnId> {
-        let (mut effects, mut open) = (HashMap::new(), VecDeque::from([first]));
+        let mut effects = HashMap::new();
+        let mut open = VecDeque::from([first]);
         while let Some(cause) = open.pop_front() {
-            let pairs = self.0[self.0.partition_point(|pair| pair.0 < cause)..].iter();
-            for &(_, effect) in
-                pairs.take_while(|pair| **pair < (cause, end)).filter(|pair| pair.1 != first)
-            {
+            let start = self.0.partition_point(|(from, _)| *from < cause);
+            for &(from, effect) in &self.0[start..] {
+                if from != cause || effect >= end {
+                    break;
+                }
+                if effect == first {
+                    continue;
+                }
                 effects.entry(effect).or_insert_with(|| {
                     open.push_back(effect);
                     cause

@@ -25,8 +25,14 @@ impl Clock {
 
     /// Returns the time between two invocations, or `None` if the history has no times.
     pub(super) fn between(&self, earlier: TxnId, later: TxnId) -> Option<Duration> {
-        let time = |txn| self.ticks[self.ticks.partition_point(|(first, _)| *first <= txn) - 1].1;
-        (self.ticks.len() > 1)
-            .then(|| Duration::from_nanos(time(later).saturating_sub(time(earlier))))
+        if self.ticks.len() <= 1 {
+            return None;
+        }
+        let time = |txn: TxnId| {
+            let next_tick = self.ticks.partition_point(|(first, _)| *first <= txn);
+            let (_, nanos) = self.ticks[next_tick - 1];
+            nanos
+        };
+        Some(Duration::from_nanos(time(later).saturating_sub(time(earlier))))
     }
 }

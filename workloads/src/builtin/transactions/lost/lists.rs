@@ -73,7 +73,8 @@ fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
         }
     });
     // The elements of all last reads, sorted within each key.
-    let (mut shown, mut starts) = (Vec::new(), vec![0]);
+    let mut shown = Vec::new();
+    let mut starts = vec![0];
     for (_, list) in &last {
         let start = shown.len();
         shown.extend_from_slice(list);
@@ -95,7 +96,8 @@ fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
 impl Suspect<'_> {
     /// Returns the last transaction that read each element.
     fn last_sightings(&self) -> HashMap<ValueId, TxnId> {
-        let (mut sightings, mut covered) = (HashMap::new(), 0);
+        let mut sightings = HashMap::new();
+        let mut covered = 0;
         for read in self.reads.iter().rev() {
             let mut new = read.list;
             if read.is_prefix {

@@ -24,6 +24,7 @@ struct Visit {
 
 /// A version of a key: the position of its writer's visit, or `None` for the initial version.
 type Version = Option<usize>;
+const INITIAL_VERSION: Version = None;
 
 /// The visits to a key, in the order of the transactions.
 struct Register<'a> {
@@ -53,11 +54,12 @@ pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
     }
     let keys = (0..).zip(&keys).filter(|(key, _)| search.rewritten.binary_search(key).is_err());
     let registers = keys.map(|(key, visits)| Register::new(search, key, visits));
-    let (promise, mut causes) = (search.promise, Causes::default());
+    let promise = search.promise;
+    let mut causes = Causes::default();
     if !search.finals.is_empty() && promise.level.implies(Level::ReadCommitted) {
         let has_sessions = promise.criterion == Criterion::Level
             && promise.level.implies(Level::StrongSessionReadCommitted);
-        let pairs = registers.clone().flat_map(|one| one.writers_and_readers()).collect();
+        let pairs = registers.clone().flat_map(|register| register.writers_and_readers()).collect();
         causes = Causes::new(pairs, if has_sessions { search.operations } else { &[] });
     }
     registers.for_each(|register| register.judge(&causes, losses));
@@ -65,16 +67,21 @@ pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
 
 impl<'a> Register<'a> {
     fn new(search: &'a Search<'a>, key: KeyId, visits: &'a [Visit]) -> Self {
-        let writes = visits.iter().zip(0..).filter_map(|(one, place)| Some((one.written?, place)));
+        let writes =
+            visits.iter().zip(0..).filter_map(|(visit, place)| Some((visit.written?, place)));
         let mut writes: Vec<(ValueId, usize)> = writes.collect();
         writes.sort_unstable();
         // The version is unknown if no transaction or several wrote the value.
-        let version = |value| match writes[writes.partition_point(|write| write.0 < value)..] {
-            [_, (second, _), ..] if second == value => None,
-            [(first, place), ..] if first == value => Some(Some(place)),
-            _ => None,
+        let version_read = |visit: &Visit| -> Option<Version> {
+            let Some(value) = visit.read? else { return Some(INITIAL_VERSION) };
+            let start = writes.partition_point(|(written, _)| *written < value);
+            match writes[start..] {
+                [_, (second, _), ..] if second == value => None,
+                [(first, place), ..] if first == value => Some(Some(place)),
+                _ => None,
+            }
         };
-        let reads = visits.iter().map(|visit| visit.read?.map_or(Some(None), version)).collect();
+        let reads = visits.iter().map(version_read).collect();
         Self { search, key, visits, reads }
     }
 
@@ -126,12 +133,17 @@ impl<'a> Register<'a> {
     /// version that is probably older.
     fn misses(&self, place: usize, writer: usize) -> bool {
         let precedes = |earlier, later| self.search.precedes(self.txn(earlier), self.txn(later));
-        let is_older = |version: Version| {
-            version.is_none_or(|version| {
-                self.reads[writer] == Some(Some(version)) || precedes(version, writer)
-            })
-        };
-        precedes(writer, place) && self.reads[place].is_some_and(is_older)
+        if !precedes(writer, place) {
+            return false;
+        }
+        match self.reads[place] {
+            None => false,
+            Some(INITIAL_VERSION) => true,
+            Some(Some(source)) => {
+                let is_overwritten = self.reads[writer] == Some(Some(source));
+                is_overwritten || precedes(source, writer)
+            }
+        }
     }
 
     fn judge(&self, causes: &Causes, losses: &mut Losses) {
@@ -144,7 +156,7 @@ impl<'a> Register<'a> {
         let finals: Vec<usize> =
             reading.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
         let is_lost = self.newer_than_all(&finals, causes);
-        let other = reading.rev().find(|place| self.reads[*place] != self.reads[last]);
+        let last_differing = reading.rev().find(|place| self.reads[*place] != self.reads[last]);
         for place in places.filter(|place| surviving.binary_search(place).is_err()) {
             let Visit { txn: writer, written: Some(value), .. } = self.visits[place] else {
                 continue;
@@ -162,13 +174,18 @@ impl<'a> Register<'a> {
             let evidence = match overtaken.and_then(|next| self.visits[*next].written) {
                 Some(value) => Some(Evidence::Overtaken(value)),
                 None if self.misses(last, place) => {
-                    self.search.long_absence(writer, other.map(|other| self.txn(other)), &readers)
+                    let shown_by = last_differing.map(|read| self.txn(read));
+                    self.search.long_absence(writer, shown_by, &readers)
                 }
                 None => None,
             };
             let is_outlived =
                 !finals.is_empty() && finals.iter().all(|read| self.misses(*read, place));
-            losses.all.extend(evidence.or(is_outlived.then_some(Evidence::Outlived)).map(loss));
+            if let Some(evidence) = evidence {
+                losses.all.push(loss(evidence));
+            } else if is_outlived {
+                losses.all.push(loss(Evidence::Outlived));
+            }
         }
     }
 
@@ -187,7 +204,7 @@ impl<'a> Register<'a> {
             is_newer
                 .iter_mut()
                 .zip(self.newer_than(version, causes))
-                .for_each(|(all, one)| *all &= one);
+                .for_each(|(all, newer)| *all &= newer);
             if !is_newer.contains(&true) {
                 break;
             }

@@ -83,7 +83,8 @@ impl LossReport<'_> {
     /// Returns words such as `append of 2 to key x`.
     fn write(&self, loss: &Loss) -> String {
         let names = self.findings.names;
-        let (value, key) = (names.value_text(loss.value), names.key_text(loss.key));
+        let value = names.value_text(loss.value);
+        let key = names.key_text(loss.key);
         format!("{} of {value} to key {key}", self.noun())
     }
 

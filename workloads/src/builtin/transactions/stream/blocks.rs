@@ -63,7 +63,8 @@ impl<R: Read + Send> Blocks<R> {
         mut handle: impl FnMut(&[(EventLine<'_>, &str)]) -> Option<()>,
     ) -> Option<()> {
         let format = self.format;
-        let (mut current, mut next) = (Block::default(), Block::default());
+        let mut current = Block::default();
+        let mut next = Block::default();
         self.read(&mut current)?;
         while !current.events.is_empty() {
             thread::scope(|scope| {

@@ -25,11 +25,12 @@ pub(super) fn jsonl(line: &str) -> Option<EventLine<'_>> {
 /// Parses the event of a client's transaction in one of the usual forms.
 #[inline]
 fn client_json(line: &str) -> Option<EventLine<'_>> {
-    let event = scan_event(line, |rest| Cursor(rest).value())?;
+    let event = scan_event(line, |rest| Cursor::new(rest).value())?;
     let (Process::Client(process), "txn", None) = (event.process, event.f, event.key) else {
         return None;
     };
-    let (index, process) = (Some(event.index), Some(process));
+    let index = Some(event.index);
+    let process = Some(process);
     Some(EventLine { index, time: event.time.0, process, kind: event.kind, value: event.value? })
 }
 
@@ -59,11 +60,14 @@ fn edn_with<'a>(
     line: &'a str,
     read_value: impl Fn(&mut Cursor<'a>) -> Option<&'a str>,
 ) -> Option<EventLine<'a>> {
-    let mut cursor = Cursor(line);
+    let mut cursor = Cursor::new(line);
     cursor.skip("#jepsen.history.Op");
     cursor.expect("{")?;
-    let (mut index, mut time, mut process, mut found_kind, mut value) =
-        (None, 0, None, None, &line[..0]);
+    let mut index = None;
+    let mut time = 0;
+    let mut process = None;
+    let mut found_kind = None;
+    let mut value = &line[..0];
     let mut f = "";
     loop {
         cursor.skip_separators();
@@ -88,9 +92,10 @@ fn edn_with<'a>(
             }
         }
     }
-    let (process, kind) = (process?, found_kind?);
+    let process = process?;
+    let kind = found_kind?;
     let kind = if process.is_none() { Kind::Info } else { kind };
-    let is_usual = cursor.0.is_empty() && (f == "txn" || process.is_none());
+    let is_usual = cursor.rest.is_empty() && (f == "txn" || process.is_none());
     is_usual.then_some(EventLine { index, time, process, kind, value })
 }
 

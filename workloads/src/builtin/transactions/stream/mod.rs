@@ -90,7 +90,8 @@ impl StreamedTransactions {
         if let Some(consistency) = consistency {
             header.consistency = Some(consistency.to_owned());
         }
-        let workload = Transactions::ALL.into_iter().find(|one| one.name() == header.workload)?;
+        let workload =
+            Transactions::ALL.into_iter().find(|workload| workload.name() == header.workload)?;
         if !header.initial.is_null() || !header.initial_values.is_empty() {
             return None;
         }

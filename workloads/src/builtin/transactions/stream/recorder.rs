@@ -115,9 +115,9 @@ impl Recorder {
         asked: &str,
         answered: Option<&str>,
     ) -> Option<()> {
-        let mut asked = Cursor(asked);
+        let mut asked = Cursor::new(asked);
         asked.expect("[")?;
-        let mut answered = answered.map(Cursor);
+        let mut answered = answered.map(Cursor::new);
         if let Some(answered) = &mut answered {
             answered.expect("[")?;
         }
@@ -187,8 +187,8 @@ impl<'a> Micro<'a> {
         let key = cursor.word()?;
         cursor.skip_separators();
         let is_natural = || {
-            let mut digits = Cursor(key.text);
-            digits.natural().is_some() && digits.0.is_empty()
+            let mut digits = Cursor::new(key.text);
+            digits.natural().is_some() && digits.rest.is_empty()
         };
         // The general reader handles all other keys.
         let is_plain = if key.is_name { is_plain_name(key.text) } else { is_natural() };
@@ -199,7 +199,11 @@ impl<'a> Micro<'a> {
 /// Skips the argument of a read, which may be absent. Marked reads are left to the general reader.
 #[inline]
 fn skip_argument(asked: &mut Cursor<'_>) -> Option<()> {
-    (asked.0.starts_with(']') || !Marks::may_be_in(asked.value()?)).then_some(())
+    if asked.rest.starts_with(']') {
+        return Some(());
+    }
+    let argument = asked.value()?;
+    if Marks::may_be_in(argument) { None } else { Some(()) }
 }
 
 /// Adds what a read returned.
@@ -217,7 +221,7 @@ fn read(
         operations.read_register(key, read);
         return Some(());
     }
-    if !answered.0.starts_with('[') {
+    if !answered.rest.starts_with('[') {
         // Some systems answer null for a list that was never appended to.
         if !answered.word()?.is_null() {
             return None;
@@ -231,7 +235,8 @@ fn read(
         let blanks = rest.iter().take_while(|byte| b" ,\t".contains(byte)).count();
         let rest = &rest[blanks..];
         let length = word_length(rest)?;
-        let word = std::str::from_utf8(&rest[..length]).ok().and_then(|text| Cursor(text).word());
+        let word =
+            std::str::from_utf8(&rest[..length]).ok().and_then(|text| Cursor::new(text).word());
         let value = word.and_then(|word| value(word, names));
         is_understood &= value.is_some();
         Some((value?, blanks + length))
@@ -256,9 +261,9 @@ fn value(word: Word<'_>, names: &mut Names) -> Option<ValueId> {
     if word.is_name {
         return Some(names.value(&Datum::Text(format!("\"{}\"", word.text).into())));
     }
-    let mut cursor = Cursor(word.text.strip_prefix('-').unwrap_or(word.text));
+    let mut cursor = Cursor::new(word.text.strip_prefix('-').unwrap_or(word.text));
     let size = i64::try_from(cursor.natural()?).ok()?;
     let is_negative = word.text.starts_with('-');
-    let is_plain = cursor.0.is_empty() && !(is_negative && size == 0);
+    let is_plain = cursor.rest.is_empty() && !(is_negative && size == 0);
     is_plain.then(|| names.value(&Datum::Integer(if is_negative { -size } else { size })))
 }

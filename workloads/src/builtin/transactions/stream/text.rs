@@ -6,7 +6,8 @@
 
 /// The bytes that end a word.
 const ENDS_WORD: [bool; 256] = {
-    let (mut ends, mut place) = ([false; 256], 0);
+    let mut ends = [false; 256];
+    let mut place = 0;
     let bytes = b" ,\t\n[](){}\"";
     while place < bytes.len() {
         ends[bytes[place] as usize] = true;
@@ -15,15 +16,27 @@ const ENDS_WORD: [bool; 256] = {
     ends
 };
 
-/// The rest of a line.
+/// Every number with this many digits fits into a `u64`.
+const MAX_DIGITS: usize = 19;
+/// The number of open brackets inside the result of a list read: `[[:r :x [1 2]]]`.
+const LIST_DEPTH: i32 = 3;
+
+/// A position in a line.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cursor<'a>(pub(super) &'a str);
+pub(super) struct Cursor<'a> {
+    pub(super) rest: &'a str,
+}
 
 impl<'a> Cursor<'a> {
+    #[inline]
+    pub(super) fn new(rest: &'a str) -> Self {
+        Self { rest }
+    }
+
     /// Skips `text`, which must come next.
     #[inline]
     pub(super) fn expect(&mut self, text: &str) -> Option<()> {
-        self.0 = self.0.strip_prefix(text)?;
+        self.rest = self.rest.strip_prefix(text)?;
         Some(())
     }
 
@@ -36,18 +49,18 @@ impl<'a> Cursor<'a> {
     /// Skips blanks and commas.
     #[inline]
     pub(super) fn skip_separators(&mut self) {
-        self.0 = self.0.trim_start_matches([' ', ',', '\t']);
+        self.rest = self.rest.trim_start_matches([' ', ',', '\t']);
     }
 
     /// Reads an unsigned integer.
     #[inline]
     pub(super) fn natural(&mut self) -> Option<u64> {
-        let digits = self.0.bytes().take_while(u8::is_ascii_digit).count();
-        let (text, rest) = self.0.split_at(digits);
-        if !(1..20).contains(&digits) || digits > 1 && text.starts_with('0') {
+        let digits = self.rest.bytes().take_while(u8::is_ascii_digit).count();
+        let (text, rest) = self.rest.split_at(digits);
+        if !(1..=MAX_DIGITS).contains(&digits) || (digits > 1 && text.starts_with('0')) {
             return None;
         }
-        self.0 = rest;
+        self.rest = rest;
         Some(text.bytes().fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')))
     }
 
@@ -58,24 +71,26 @@ impl<'a> Cursor<'a> {
             return Some(Word { text: self.rest_of_string()?, is_name: true });
         }
         let is_name = self.skip(":");
-        let end = self.0.bytes().take_while(|byte| !ENDS_WORD[usize::from(*byte)]).count();
-        let (text, rest) = self.0.split_at(end);
-        self.0 = rest;
+        let end = self.rest.bytes().take_while(|byte| !ENDS_WORD[usize::from(*byte)]).count();
+        let (text, rest) = self.rest.split_at(end);
+        self.rest = rest;
         (end > 0).then_some(Word { text, is_name })
     }
 
     /// Reads a string without escapes, after its opening quote.
     #[inline]
     fn rest_of_string(&mut self) -> Option<&'a str> {
-        let end = self.0.bytes().position(|byte| matches!(byte, b'"' | b'\\'))?;
-        let (text, rest) = self.0.split_at(end);
-        self.0 = rest.strip_prefix('"')?;
+        let end = self.rest.bytes().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        let (text, rest) = self.rest.split_at(end);
+        self.rest = rest.strip_prefix('"')?;
         Some(text)
     }
 
     /// Reads an arbitrary EDN value, such as an exception map, and returns its text.
     pub(super) fn any_value(&mut self) -> Option<&'a str> {
-        let (whole, mut depth, mut is_quoted) = (self.0, 0_usize, false);
+        let whole = self.rest;
+        let mut depth = 0_usize;
+        let mut is_quoted = false;
         // A space may separate a tag such as `#error` from its value.
         let mut is_tag = whole.starts_with('#') && !whole.starts_with("##");
         let mut bytes = whole.bytes().enumerate();
@@ -88,7 +103,7 @@ impl<'a> Cursor<'a> {
                 _ if is_quoted => {}
                 b' ' if is_tag => is_tag = false,
                 b' ' | b',' | b'\t' | b'}' if depth == 0 => {
-                    self.0 = &whole[place..];
+                    self.rest = &whole[place..];
                     return (place > 0).then(|| &whole[..place]);
                 }
                 b'[' | b'(' | b'{' => depth += 1,
@@ -102,32 +117,32 @@ impl<'a> Cursor<'a> {
     /// Reads a word or a list of micro-operations, and returns its text.
     #[inline]
     pub(super) fn value(&mut self) -> Option<&'a str> {
-        let whole = self.0;
+        let whole = self.rest;
         if !whole.starts_with('[') {
             self.word()?;
-            return Some(&whole[..whole.len() - self.0.len()]);
+            return Some(&whole[..whole.len() - self.rest.len()]);
         }
         let mut depth = 0;
         loop {
-            let next = self.0.bytes().position(|byte| matches!(byte, b'[' | b']' | b'"'))?;
-            let found = self.0.as_bytes()[next];
-            self.0 = &self.0[next + 1..];
+            let next = self.rest.bytes().position(|byte| matches!(byte, b'[' | b']' | b'"'))?;
+            let found = self.rest.as_bytes()[next];
+            self.rest = &self.rest[next + 1..];
             match found {
                 b'[' => depth += 1,
                 b']' => depth -= 1,
                 _ => _ = self.rest_of_string()?,
             }
             if depth == 0 {
-                return Some(&whole[..whole.len() - self.0.len()]);
+                return Some(&whole[..whole.len() - self.rest.len()]);
             }
             // Fast path for the results of list reads, which are long and mostly numeric.
-            if depth == 3 {
-                let end = find(self.0, b']')?;
+            if depth == LIST_DEPTH {
+                let end = find(self.rest, b']')?;
                 // Skip ahead only in numeric lists, because a string may contain a bracket. A list
                 // that starts with numbers but contains other values is refused later, when its
                 // elements are read.
-                if !self.0.starts_with(['"', '[']) {
-                    self.0 = &self.0[end..];
+                if !self.rest.starts_with(['"', '[']) {
+                    self.rest = &self.rest[end..];
                 }
             }
         }
@@ -154,17 +169,20 @@ impl Word<'_> {
 #[inline]
 pub(super) fn flat_list<'a>(cursor: &mut Cursor<'a>) -> Option<&'a str> {
     cursor.expect("[")?;
-    let end = find(cursor.0, b']')?;
-    let list = &cursor.0[..end];
-    cursor.0 = &cursor.0[end + 1..];
+    let end = find(cursor.rest, b']')?;
+    let list = &cursor.rest[..end];
+    cursor.rest = &cursor.rest[end + 1..];
     Some(list)
 }
 
 /// Returns the position of an ASCII character. Unlike `str::find`, this compiles to inline vector instructions.
 #[inline]
 pub(super) fn find(text: &str, wanted: u8) -> Option<usize> {
-    let has_it = |chunk: &[u8; 16]| chunk.iter().fold(false, |has, byte| has | (*byte == wanted));
+    const CHUNK: usize = 16;
+    let has_wanted =
+        |chunk: &[u8; CHUNK]| chunk.iter().fold(false, |has, byte| has | (*byte == wanted));
     let bytes = text.as_bytes();
-    let start = 16 * bytes.as_chunks().0.iter().take_while(|chunk| !has_it(chunk)).count();
+    let (chunks, _) = bytes.as_chunks::<CHUNK>();
+    let start = CHUNK * chunks.iter().take_while(|chunk| !has_wanted(chunk)).count();
     Some(start + bytes[start..].iter().position(|byte| *byte == wanted)?)
 }

@@ -43,7 +43,7 @@ impl<const READ: bool> Object for Set<READ> {
                 let mut shown: Vec<&str> = shown
                     .trim_matches(['[', ']'])
                     .split(',')
-                    .filter(|one| !one.is_empty())
+                    .filter(|element| !element.is_empty())
                     .collect();
                 shown.sort_unstable();
                 shown.into_iter().eq(self.0.iter())
