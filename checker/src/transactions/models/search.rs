@@ -95,7 +95,8 @@ impl Search<'_> {
                     }
                 }
             }
-            if is_solved || (!can_assume && edges == self.edges()) {
+            let needs_assumption = !can_assume && edges == self.edges();
+            if is_solved || needs_assumption {
                 return Ok(None);
             }
         }
@@ -126,6 +127,7 @@ impl Search<'_> {
             }
         }
         let path = match open[..] {
+            // All premises hold, so the latest assumption behind them was wrong.
             [] => {
                 reason = self.reasons.trace(reason);
                 budget.spend(reason.transactions.len() as u64)?;
@@ -156,6 +158,7 @@ impl Search<'_> {
         Ok(None)
     }
 
+    /// Returns the edges by which the graph implies a premise, if it does.
     fn path(&mut self, premise: Hop, budget: &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt> {
         self.view.order.path(premise.from, premise.to, |_| true, budget)
     }
@@ -187,6 +190,7 @@ impl Search<'_> {
         order
     }
 
+    /// Builds the proof from a forbidden cycle whose premises all hold without an assumption.
     fn refutation(
         &mut self,
         hops: &[Hop],

@@ -59,7 +59,7 @@ pub(super) fn violators(
             newer.iter().for_each(|writer| bits[position(*writer)] |= 1 << bit);
             end = end.max(position(reader));
         }
-        let [first, last] = [start, end].map(|limit| edges.partition_point(|edge| edge.0 < limit));
+        let [first, last] = [start, end].map(|limit| edges.partition_point(|&(to, _)| to < limit));
         budget.spend((last - first) as u64 / 8)?;
         for &(to, from) in &edges[first..last] {
             bits[to] |= bits[from];
@@ -67,12 +67,11 @@ pub(super) fn violators(
         for (bit, reads) in batch.iter().enumerate() {
             for &StaleRead { reader, read, .. } in *reads {
                 let visible = view.directly_visible(reader, read, rule, budget)?;
-                found.extend(
-                    visible
-                        .iter()
-                        .any(|hop| bits[position(hop.from)] >> bit & 1 == 1)
-                        .then_some(reader),
-                );
+                let has_seen_newer =
+                    visible.iter().any(|hop| bits[position(hop.from)] >> bit & 1 == 1);
+                if has_seen_newer {
+                    found.push(reader);
+                }
             }
         }
         bits[start..end].fill(0);

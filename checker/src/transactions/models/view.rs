@@ -75,6 +75,7 @@ impl<'a> View<'a> {
         budget: &mut Budget<'_>,
     ) -> Result<Vec<u32>, Halt> {
         let (from, to) = (path[0].from, path[path.len() - 1].to);
+        // Only the commits between these two positions can move.
         let [first, last] = [to, from].map(|place| self.order.position[place as usize]);
         self.meanings.truncate(self.order.graph.edges.len());
         self.meanings.push(path);
@@ -83,7 +84,7 @@ impl<'a> View<'a> {
         let mut writes =
             Vec::from_iter(moved.iter().flat_map(|place| self.committed.writes(*place)));
         moved.extend(
-            writes.iter().flat_map(|op| self.readers(op.key, op.writer)).map(|read| read.0),
+            writes.iter().flat_map(|op| self.readers(op.key, op.writer)).map(|&(reader, _)| reader),
         );
         writes.sort_unstable_by_key(|op| op.key);
         writes.dedup_by_key(|op| op.key);
@@ -193,6 +194,7 @@ impl<'a> View<'a> {
             let mut hop = self.source(reader, *op);
             // Without a closure, the previous writer does not stand for the earlier ones.
             if op.is_write && rule.closure == Closure::Direct {
+                // Find the last writer of both keys, by scanning the key with fewer writers.
                 let mut both =
                     [read.key, op.key].map(|key| (self.between(key, read.writer, reader), key));
                 both.sort_by_key(|(writers, _)| writers.len());
@@ -235,7 +237,7 @@ impl<'a> View<'a> {
             budget.spend(1)?;
             let place = hop.from;
             if self.position(place) < self.position(first)
-                || self.visits[place as usize].is_some_and(|visit| visit.0 == self.round)
+                || self.visits[place as usize].is_some_and(|(round, _)| round == self.round)
             {
                 continue;
             }
@@ -263,6 +265,7 @@ impl<'a> View<'a> {
     }
 }
 
+/// Returns an order of the commits that respects `hops`, and otherwise follows the transactions' ends.
 fn guess_order(committed: &Committed<'_>, hops: &[Hop]) -> OrderedGraph {
     let mut graph = Graph::new(committed.transactions.clone(), 0, false);
     for hop in hops {
@@ -272,6 +275,7 @@ fn guess_order(committed: &Committed<'_>, hops: &[Hop]) -> OrderedGraph {
     // A transaction of unknown outcome has no end, and most likely committed soon after it began.
     let end = |txn: &u32| committed.history.first_after(*txn).unwrap_or(txn + 1);
     let mut ends = Vec::from_iter(committed.transactions.iter().map(end));
+    // A transaction committed no later than the known end of any transaction that depends on it.
     for place in graph.sort(|_| 0).into_iter().rev() {
         for (_, edge) in graph.leaving(place) {
             let is_known =

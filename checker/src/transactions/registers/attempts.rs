@@ -24,6 +24,8 @@ const STEPS: u64 = 10_000_000;
 const STEPS_PER_OPERATION: u64 = 200;
 /// A level that only helps to name an anomaly gets this fraction of the steps.
 const NAMING_DIVISOR: u64 = 8;
+/// Each round gives a level this many times the steps of the round before.
+const GROWTH: u64 = 4;
 
 /// Checks the levels of `findings`.
 pub(super) fn check(registers: &Registers<'_>, findings: &mut Findings, budget: &mut Budget<'_>) {
@@ -69,15 +71,15 @@ impl Attempts<'_> {
                 self.attempt(strict, u64::MAX, findings, budget);
             }
         }
-        let can_hold = |level: Level| asked.iter().any(|asked| level.implies(*asked));
+        let implies_asked = |level: Level| asked.iter().any(|asked| level.implies(*asked));
         let mut levels = self.shortcuts();
-        levels.retain(|level| can_hold(*level));
+        levels.retain(|level| implies_asked(*level));
         let weaker = findings.levels_to_check().into_iter();
         levels.extend(Vec::from_iter(weaker.filter(|level| !levels.contains(level))));
         loop {
             for level in &levels {
                 if self.is_useful(*level, asked, findings) {
-                    let steps = if can_hold(*level) { steps } else { steps / NAMING_DIVISOR };
+                    let steps = if implies_asked(*level) { steps } else { steps / NAMING_DIVISOR };
                     self.attempt(*level, steps, findings, budget);
                 }
             }
@@ -85,14 +87,17 @@ impl Attempts<'_> {
                 self.is_useful(*level, asked, findings)
                     && self.halted.contains(&(*level, Halt::Steps))
             });
-            if is_strict || !levels.iter().any(|level| can_hold(*level)) || budget.spend(0).is_err()
+            if is_strict
+                || !levels.iter().any(|level| implies_asked(*level))
+                || budget.spend(0).is_err()
             {
                 return;
             }
-            steps = if levels.len() == 1 { u64::MAX } else { steps.saturating_mul(4) };
+            steps = if levels.len() == 1 { u64::MAX } else { steps.saturating_mul(GROWTH) };
         }
     }
 
+    /// Returns the levels of `SHORTCUTS`, without those about real time if the history has no times.
     fn shortcuts(&self) -> Vec<Level> {
         let differs = |level: &Level| self.registers.has_times || level.order() < Order::RealTime;
         SHORTCUTS.into_iter().filter(differs).collect()
@@ -110,6 +115,7 @@ impl Attempts<'_> {
             .any(|other| other.isolation() >= level.isolation() && other.order() >= order)
     }
 
+    /// Returns whether a level is known neither to hold nor to be violated.
     fn is_open(&self, level: Level, findings: &Findings) -> bool {
         !self.is_known_to_hold(level)
             && !self.found.iter().any(|found| level.implies(found.anomaly.rules_out))
@@ -126,6 +132,7 @@ impl Attempts<'_> {
             })
     }
 
+    /// Checks a level within `steps`, and records the result.
     fn attempt(&mut self, level: Level, steps: u64, findings: &Findings, budget: &mut Budget<'_>) {
         self.halted.retain(|(halted, _)| *halted != level);
         match self.registers.check(level, steps, findings, budget) {

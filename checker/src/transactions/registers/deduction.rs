@@ -51,6 +51,7 @@ pub(super) fn guess_ranks(graph: &Graph, budget: &mut Budget<'_>) -> Option<Vec<
         .ok()?
 }
 
+/// Applies the rule until it adds no edge, then leaves the unordered versions to the solver.
 fn solve(
     mut graph: Graph,
     mut clocks: Clocks,
@@ -128,6 +129,7 @@ impl Key {
         processes
     }
 
+    /// Collects the versions of every key, with their readers.
     fn all(graph: &Graph, accesses: &Accesses, clocks: &Clocks) -> Vec<Self> {
         let keys = accesses.by_key().into_iter().map(|of_key| {
             let writers = of_key.accesses.iter().filter(|(_, read)| read.is_none());
@@ -148,7 +150,8 @@ impl Key {
             let processes = Self::by_process(&versions, clocks);
             initial_readers.sort_unstable_by_key(|reader| Reverse(clocks.spot(*reader)));
             // The last reader of a process stands for the earlier ones.
-            let process = |reader: u32| clocks.spot(graph.start(reader)).map(|spot| spot.0);
+            let process =
+                |reader: u32| clocks.spot(graph.start(reader)).map(|(process, _)| process);
             initial_readers.dedup_by(|reader, last| {
                 process(*reader).is_some() && process(*reader) == process(*last)
             });
@@ -160,7 +163,8 @@ impl Key {
     /// Adds that the readers of the initial value precede the first writer of each process.
     fn add_initial_reads(&self, graph: &mut Graph) {
         for (_, versions) in &self.processes {
-            let writer = self.versions[versions[0].1 as usize].writer;
+            let (_, first) = versions[0];
+            let writer = self.versions[first as usize].writer;
             for reader in self.initial_readers.iter().filter(|reader| **reader != writer) {
                 graph.connect(*reader, writer, Kind::Overwrite, self.key);
             }
@@ -178,6 +182,7 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
+    /// Orders each version of a key after the last version of each process within its horizon.
     fn order_versions(&mut self, key: &mut Key) {
         let mut horizon = Vec::new();
         let mut earlier = Vec::new();
@@ -189,10 +194,10 @@ impl Round<'_> {
             }
             earlier.extend(key.processes.iter().filter_map(|(process, versions)| {
                 let within = versions.partition_point(|(commit, _)| *commit <= horizon[*process]);
-                let last =
+                let &(_, last) =
                     versions[..within].iter().rfind(|(_, other)| *other as usize != index)?;
-                let writer = key.versions[last.1 as usize].writer;
-                Some((self.deductions.position[writer as usize], writer, last.1))
+                let writer = key.versions[last as usize].writer;
+                Some((self.deductions.position[writer as usize], writer, last))
             }));
             // A version that precedes another earlier version needs no edges of its own.
             while let Some((_, latest, version)) = earlier.iter().max().copied() {
@@ -280,14 +285,14 @@ impl Deductions {
     ) -> Result<(), Halt> {
         let mut met = Table::<(u32, u32), ()>::default();
         while let Some(edge) = found.edges.pop() {
-            let Some(Deduction { path: (from, to), known }) = self.of(edge) else { continue };
+            let Some(Deduction { path: (from, to), known }) = self.behind(edge) else { continue };
             if met.insert((*from, *to), ()).is_some() {
                 continue;
             }
             let cost = |number: u32, edge: &Edge| {
                 let is_between = self.position[edge.to as usize] <= self.position[*to as usize];
                 // An edge of a later round needs a longer proof.
-                let cost = self.of(number).map_or(1, |deduction| deduction.known);
+                let cost = self.behind(number).map_or(1, |deduction| deduction.known);
                 (number < *known && is_between).then_some(if edge.key == NONE { 0 } else { cost })
             };
             let path = Paths::new(graph, *from, cost, budget)?.edges(graph, *to);
@@ -299,7 +304,8 @@ impl Deductions {
         Ok(())
     }
 
-    fn of(&self, edge: u32) -> Option<&Deduction> {
+    /// Returns the deduction that added an edge, if one did.
+    fn behind(&self, edge: u32) -> Option<&Deduction> {
         self.list.get((edge as usize).checked_sub(self.first)?)
     }
 }

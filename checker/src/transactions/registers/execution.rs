@@ -27,7 +27,8 @@ pub(super) fn execute(
     while let Some((vertex, is_forced)) = execution.next() {
         budget.spend(1)?;
         if let Some(place) = graph.place(vertex) {
-            if ranks[place as usize] != NONE || (!is_forced && !execution.fits(place)) {
+            let was_executed = ranks[place as usize] != NONE;
+            if was_executed || (!is_forced && !execution.fits(place)) {
                 continue;
             }
             ranks[place as usize] = next;
@@ -120,6 +121,7 @@ impl<'a> Execution<'a> {
             .iter()
             .find(|read| self.current[read.key as usize] != self.version(read))
             .map(|read| read.key);
+        // A write must wait until all other readers of the current version were executed.
         let wrong_write = || {
             let mut writes = self.accesses.writes(place).iter().copied();
             writes.find(|key| self.readers[self.current[*key as usize]] > has_read(*key))
@@ -130,6 +132,7 @@ impl<'a> Execution<'a> {
         false
     }
 
+    /// Executes a transaction, and retries those that waited for its keys.
     fn apply(&mut self, place: u32) {
         for read in self.accesses.reads(place) {
             let version = self.version(read);

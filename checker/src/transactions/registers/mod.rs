@@ -43,7 +43,8 @@ pub(super) fn check(
     findings.anomalies.append(&mut reads.anomalies);
     let committed = (0..history.len() as TxnId).filter(|txn| reads.committed[*txn as usize]);
     let mut registers = Registers::new(history, &reads, committed.collect());
-    if findings.strongest().0 > Isolation::ReadCommitted {
+    let (isolation, _) = findings.strongest();
+    if isolation > Isolation::ReadCommitted {
         registers.execute(budget)?;
     }
     attempts::check(&registers, findings, budget);
@@ -72,7 +73,8 @@ impl<'a> Registers<'a> {
                     _ if op.is_write() => INITIAL,
                     NONE => INITIAL,
                     value => {
-                        transactions.binary_search(&reads.writer(op.key(), value)?).ok()? as u32
+                        let writer = reads.writer(op.key(), value)?;
+                        transactions.binary_search(&writer).ok()? as u32
                     }
                 };
                 Some((op.key(), op.is_write(), writer))
@@ -150,6 +152,8 @@ impl<'a> Registers<'a> {
         Ok(found.map(|contradiction| cases::prove(self, level, contradiction, budget)))
     }
 
+    /// Searches for an order of the versions, by the method that suits the level and the history.
+    /// Returns `None` if the level holds.
     fn search(
         &self,
         level: Level,
@@ -229,6 +233,7 @@ impl<'a> Registers<'a> {
         Some(cases::of_overwritten_reads(cases::of_cycle(self, level, &graph.links(&cycle))))
     }
 
+    /// Describes two transactions that read the same version of a key, and both wrote the key.
     fn lost_update(&self, updater: u32, other: u32, key: KeyId) -> Anomaly {
         let [txn, other] = [updater, other].map(|place| self.transactions[place as usize]);
         let writer = self.accesses.reads(updater).iter().find(|read| read.key == key);

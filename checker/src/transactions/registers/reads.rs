@@ -63,9 +63,10 @@ impl RegisterReads {
     fn add_writes(&mut self, history: &History, txn: TxnId, last: &mut [(TxnId, ValueId)]) {
         let failed = |txn: TxnId| history.outcome[txn as usize] == Outcome::Fail;
         for (_, op) in history.ops_of(txn).filter(|(_, op)| op.is_write()) {
-            let before = std::mem::replace(&mut last[op.key() as usize], (txn, op.data));
-            if before.0 == txn
-                && let Some(written) = self.written.get_mut(&(op.key(), before.1))
+            let (last_txn, last_value) =
+                std::mem::replace(&mut last[op.key() as usize], (txn, op.data));
+            if last_txn == txn
+                && let Some(written) = self.written.get_mut(&(op.key(), last_value))
                 && written.txn == txn
             {
                 written.is_final = false;
@@ -91,13 +92,13 @@ impl RegisterReads {
         for (place, op) in history.ops_of(txn) {
             let key = op.key();
             let value = op.data;
-            let before = std::mem::replace(&mut last[key as usize], (txn, value));
+            let (last_txn, last_value) = std::mem::replace(&mut last[key as usize], (txn, value));
             if op.is_write() {
                 continue;
             }
-            let is_inconsistent = before.0 == txn && before.1 != value;
+            let is_inconsistent = last_txn == txn && last_value != value;
             if is_inconsistent {
-                let writers = [before.1, value]
+                let writers = [last_value, value]
                     .map(|value| self.written.get(&(key, value)).map(|written| written.txn));
                 let proof = history.own_conflict(txn, place);
                 let transactions = writers.into_iter().flatten().chain([txn]).collect();
@@ -135,6 +136,7 @@ impl RegisterReads {
         }
     }
 
+    /// Records an anomaly of one read. `others` are the other transactions that it involves.
     fn add(
         &mut self,
         kind: AnomalyKind,
@@ -147,6 +149,7 @@ impl RegisterReads {
         self.add_proof(kind, transactions, Proof::Access { txn, key, value: Some(value), other });
     }
 
+    /// Records an anomaly, unless one of its kind is already known.
     fn add_proof(&mut self, kind: AnomalyKind, mut transactions: Vec<TxnId>, proof: Proof) {
         if self.anomalies.iter().any(|anomaly| anomaly.kind == kind) {
             return;

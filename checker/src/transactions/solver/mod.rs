@@ -166,14 +166,15 @@ impl<'a, 'b> Solver<'a, 'b> {
         for (_, _, place, read) in accesses {
             if let Some(writer) = read {
                 let later = writers.iter().rev().take_while(|other| **other != writer);
-                let everything = self.visibility == Visibility::Everything;
-                for other in later.take(if everything { 1 } else { usize::MAX }) {
-                    if everything || self.sees(place, *other)?.is_some() {
+                let sees_all = self.visibility == Visibility::Everything;
+                for other in later.take(if sees_all { 1 } else { usize::MAX }) {
+                    if sees_all || self.sees(place, *other)?.is_some() {
                         choices.push(choice(place, writer, *other, key));
                     }
                 }
                 continue;
             }
+            // This writer began before the previous one committed, but one must precede the other.
             if let Some(other) = writers.last().copied()
                 && self.order.is_before(self.order.graph.start(place), other)
             {
@@ -203,9 +204,9 @@ impl<'a, 'b> Solver<'a, 'b> {
     /// Resolves a choice by adding a dependency, unless the current order already satisfies the
     /// choice.
     fn choose(&mut self, choice: &Choice) -> Result<Option<Contradiction>, Halt> {
-        let everything = self.visibility == Visibility::Everything;
+        let sees_all = self.visibility == Visibility::Everything;
         if choice.first.is_some_and(|first| self.is_met(first))
-            || (everything && self.is_met(choice.second))
+            || (sees_all && self.is_met(choice.second))
         {
             return Ok(None);
         }

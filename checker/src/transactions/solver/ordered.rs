@@ -74,12 +74,13 @@ impl OrderedGraph {
                 {
                     return Ok(Some([self.path_to(vertex), vec![number, last]].concat()));
                 }
-                let found = &mut self.found[edge.to as usize];
+                let (visited_in, parent) = &mut self.found[edge.to as usize];
                 let is_beyond = self.position[edge.to as usize] > self.position[to as usize];
-                if found.0 == self.round || is_beyond || !is_used(edge.kind) {
+                if *visited_in == self.round || is_beyond || !is_used(edge.kind) {
                     continue;
                 }
-                *found = (self.round, number);
+                *visited_in = self.round;
+                *parent = number;
                 if edge.to == to {
                     return Ok(Some(self.path_to(to)));
                 }
@@ -89,10 +90,12 @@ impl OrderedGraph {
         Ok(None)
     }
 
+    /// Returns the edges by which the last search reached a vertex.
     fn path_to(&self, mut vertex: u32) -> Vec<u32> {
+        let parent = |vertex: u32| self.found[vertex as usize].1;
         let mut path = Vec::new();
-        while let Some(edge) = self.graph.edges.get(self.found[vertex as usize].1 as usize) {
-            path.push(self.found[vertex as usize].1);
+        while let Some(edge) = self.graph.edges.get(parent(vertex) as usize) {
+            path.push(parent(vertex));
             vertex = edge.from;
         }
         path.reverse();
@@ -146,12 +149,12 @@ impl OrderedGraph {
         let mut open = vec![start];
         let mut reached = Vec::new();
         while let Some(vertex) = open.pop() {
-            let found = &mut self.found[vertex as usize];
-            if found.0 == self.round || !between.contains(&self.position[vertex as usize]) {
+            let (visited_in, _) = &mut self.found[vertex as usize];
+            if *visited_in == self.round || !between.contains(&self.position[vertex as usize]) {
                 continue;
             }
             budget.spend(1)?;
-            found.0 = self.round;
+            *visited_in = self.round;
             reached.push(vertex);
             if is_forward {
                 open.extend(self.graph.leaving(vertex).map(|(_, edge)| edge.to));

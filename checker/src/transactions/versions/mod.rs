@@ -60,6 +60,7 @@ impl Versions {
         let mut count = 0_u32;
         for list in &history.longest {
             first.push(count);
+            // The empty list and the tail have a version each.
             count += list.len() as u32 + 2;
         }
         first.push(count);
@@ -122,8 +123,10 @@ impl Versions {
     pub(super) fn any_writer(&self, version: u32) -> Option<TxnId> {
         let committed = Some(self.writer[version as usize]).filter(|writer| *writer != NONE);
         committed.or_else(|| {
-            let aborted = self.aborted.binary_search_by_key(&version, |aborted| aborted.0).ok()?;
-            Some(self.aborted[aborted].1)
+            let index =
+                self.aborted.binary_search_by_key(&version, |&(version, _)| version).ok()?;
+            let (_, writer) = self.aborted[index];
+            Some(writer)
         })
     }
 
@@ -167,6 +170,7 @@ impl Versions {
         }
     }
 
+    /// Adds a transaction to the tail of each key for which no read shows its append.
     fn add_to_tails(&mut self, history: &History, txn: TxnId) {
         for (place, op) in history.ops_of(txn) {
             if op.is_write() && self.of_op[place] == self.tail_version(op.key()) {

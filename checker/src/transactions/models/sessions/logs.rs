@@ -105,6 +105,7 @@ impl<'a> Logs<'a> {
         Ok(new)
     }
 
+    /// Adds a write to the log of the session at `point`, unless the log already has it.
     fn enter(&mut self, source: Source, write: u32, point: Point) {
         let session = self.session(point);
         let key = self.writes[write as usize].key;
@@ -116,8 +117,8 @@ impl<'a> Logs<'a> {
         });
     }
 
-    pub(super) fn session(&self, point: Point) -> TxnId {
-        self.sessions[point.0 as usize]
+    pub(super) fn session(&self, (txn, _): Point) -> TxnId {
+        self.sessions[txn as usize]
     }
 
     /// Returns the operations of a transaction, also the reads that disagree with the longest list.
@@ -161,17 +162,18 @@ impl<'a> Logs<'a> {
     /// within one transaction.
     pub(super) fn steps(&self, write: u32, past: Past, to: TxnId) -> Vec<Step> {
         let read_by = |write: u32, reader, to| {
-            let Write { point, key, value } = self.writes[write as usize];
+            let Write { point: (writer, _), key, value } = self.writes[write as usize];
             [
-                Step { from: point.0, to: reader, reason: Reason::Read { key, value } },
+                Step { from: writer, to: reader, reason: Reason::Read { key, value } },
                 Step { from: reader, to, reason: Reason::Process },
             ]
         };
         let entries = self.entries(past, self.writes[write as usize].key);
         let mut steps = Vec::new();
         if let Some(index) = self.index(past, write) {
-            let reader = entries[index].point.0;
-            steps.extend(read_by(write, reader, past.point.0));
+            let (reader, _) = entries[index].point;
+            let (end_of_past, _) = past.point;
+            steps.extend(read_by(write, reader, end_of_past));
         }
         if let Some((carrier, reader)) = past.via {
             steps.extend(read_by(carrier, reader, to));

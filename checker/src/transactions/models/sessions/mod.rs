@@ -53,6 +53,7 @@ pub(super) fn check(
     Ok(None)
 }
 
+/// Checks each read of one session against the pasts that it must see. `order` is `None` for lists.
 fn check_session(
     logs: &Logs<'_>,
     session: &[TxnId],
@@ -64,19 +65,20 @@ fn check_session(
     // The longest past of each session that has become visible.
     let mut visible = BTreeMap::<TxnId, Past>::new();
     for (point, key, access) in session.iter().flat_map(|txn| logs.accesses(*txn)) {
+        let (reader, operation) = point;
         // Without monotonic reads, the next transaction may run on a node that knows less.
-        if point.1 == 0 && !own.contains(&Source::Read) {
+        if operation == 0 && !own.contains(&Source::Read) {
             visible.clear();
         }
         let Access::Read(values) = access else { continue };
         budget.spend((1 + values.len() + visible.len()) as u64)?;
-        let reader = point.0;
         let shown = logs.writes_of(key, &values);
         if let (Some(source), Some(&write)) = (carried, shown.last()) {
             let mut past = Past { via: Some((write, reader)), ..logs.before(source, write) };
             // The writes of one transaction to different keys may become visible in any order.
             if source == Source::Written {
-                past.point.1 = 0;
+                let (writer, _) = past.point;
+                past.point = (writer, 0);
             }
             let longest = visible.entry(logs.session(past.point)).or_insert(past);
             if longest.point <= past.point {

@@ -62,15 +62,17 @@ pub(super) fn no_order(logs: &Logs<'_>, cycle: &[Constraint]) -> Finding {
     finding(cases, transactions)
 }
 
+/// Returns the `rw` step from a reader to a write that it did not see.
 fn miss(logs: &Logs<'_>, write: u32, reader: TxnId, read: &[ValueId]) -> Step {
-    let Write { point, key, value } = logs.writes[write as usize];
+    let Write { point: (writer, _), key, value } = logs.writes[write as usize];
     Step {
         from: reader,
-        to: point.0,
+        to: writer,
         reason: Reason::Overwrite { key, read: read.to_vec(), written: value },
     }
 }
 
+/// Returns the `ww` step between two writes to one key.
 fn ahead(logs: &Logs<'_>, earlier: u32, later: u32) -> Step {
     let [earlier, later] = [earlier, later].map(|write| logs.writes[write as usize]);
     let reason = Reason::Write { key: earlier.key, earlier: earlier.value, later: later.value };
@@ -87,6 +89,7 @@ fn closed(path: Vec<Step>, last: Step, basis: Basis) -> Case {
     case
 }
 
+/// Builds a finding from its cases. `others` are further transactions that the proof needs.
 fn finding(mut cases: Vec<Case>, others: Vec<TxnId>) -> Finding {
     // A transaction that contradicts itself has no cycle to show.
     let within = match &cases[0][..] {

@@ -58,6 +58,7 @@ impl<'a> WriteOrder<'a> {
         Ok(None)
     }
 
+    /// Removes the edges that only the reads of the previous session required.
     pub(super) fn forget_reads(&mut self) {
         self.order.graph.truncate(self.common);
     }
@@ -86,6 +87,8 @@ impl<'a> WriteOrder<'a> {
     ) -> Result<Option<Finding>, Halt> {
         let entries = self.logs.entries(past, self.logs.writes[write as usize].key);
         let own = self.logs.index(past, write).unwrap_or(usize::MAX).min(entries.len());
+        // One helper vertex stands for the entries before `write`. A later helper follows `write`
+        // itself, so each later entry needs an edge from its own write.
         let earlier = entries[..own].last().map(|entry| entry.number);
         for from in entries.iter().skip(own + 1).map(|entry| entry.write).chain(earlier) {
             budget.spend(1)?;

@@ -84,7 +84,8 @@ impl Clocks {
         };
         self.update(graph, sorted);
         let before = sums(&self);
-        for (process, number) in self.spots.iter_mut().filter(|spot| spot.0 != NONE) {
+        // With the numbers and the edges reversed, the clocks count the vertices that must follow.
+        for (process, number) in self.spots.iter_mut().filter(|(process, _)| *process != NONE) {
             *number = self.lengths[*process as usize] + 1 - *number;
         }
         self.spread(sorted.iter().rev(), |vertex| graph.leaving(vertex).map(|(_, edge)| edge.to));
@@ -92,6 +93,7 @@ impl Clocks {
         before.iter().zip(sums(&self)).map(|(before, after)| before.midpoint(all - after)).collect()
     }
 
+    /// Sets the clock of each vertex from those of its `sources`, which come earlier in `vertices`.
     fn spread<'a, Sources: Iterator<Item = u32>>(
         &mut self,
         vertices: impl Iterator<Item = &'a u32>,
