@@ -22,6 +22,9 @@ const MAGIC: &[u8; 8] = b"MARKS\0\0\x01";
 const PAGE_SIZE: u64 = 4096;
 const COUNTERS_START: usize = 64;
 const LAYER_COUNTERS_START: usize = 2048;
+const COUNTER_BYTES: usize = 8;
+/// Each bug has two counters: reached, then triggered.
+const BYTES_PER_BUG: usize = 2 * COUNTER_BYTES;
 
 /// The counters of one bug on one node, over all restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,9 +95,9 @@ impl BugCounters {
     }
 
     fn increment(&mut self, place: usize, mark: Mark) {
-        let at = place + if mark == Mark::Reached { 0 } else { 8 };
+        let at = place + if mark == Mark::Reached { 0 } else { COUNTER_BYTES };
         let count = u64_at(&self.page, at).wrapping_add(1);
-        self.page[at..at + 8].copy_from_slice(&count.to_le_bytes());
+        self.page[at..at + COUNTER_BYTES].copy_from_slice(&count.to_le_bytes());
     }
 }
 
@@ -108,7 +111,7 @@ pub fn read(path: &Path) -> io::Result<Vec<Count>> {
     let count = |bug| Count {
         bug,
         reached: u64_at(&page, place(bug)),
-        triggered: u64_at(&page, place(bug) + 8),
+        triggered: u64_at(&page, place(bug) + COUNTER_BYTES),
     };
     Ok(Bug::ALL.into_iter().map(count).collect())
 }
@@ -124,7 +127,7 @@ pub fn read_layers(path: &Path) -> io::Result<Vec<LayerCount>> {
     let count = |&bug| LayerCount {
         bug,
         reached: u64_at(&page, layer_place(bug)),
-        triggered: u64_at(&page, layer_place(bug) + 8),
+        triggered: u64_at(&page, layer_place(bug) + COUNTER_BYTES),
     };
     Ok(LayerBug::ALL.iter().map(count).collect())
 }
@@ -140,11 +143,11 @@ fn check(page: &[u8]) -> io::Result<()> {
 }
 
 fn place(bug: Bug) -> usize {
-    COUNTERS_START + 16 * bug as usize
+    COUNTERS_START + BYTES_PER_BUG * bug as usize
 }
 
 fn layer_place(bug: LayerBug) -> usize {
-    LAYER_COUNTERS_START + 16 * bug as usize
+    LAYER_COUNTERS_START + BYTES_PER_BUG * bug as usize
 }
 
 #[cfg(test)]

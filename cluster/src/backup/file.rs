@@ -32,6 +32,8 @@ use crate::wal::disk::hand_over;
 const MAGIC: &[u8; 8] = b"RAFTBKUP";
 const FORMAT: u32 = 1;
 const HEADER_SIZE: usize = 44;
+/// The size of the length and the checksum that precede each record.
+const PREFIX_SIZE: usize = 8;
 /// The maximum size of a record in bytes. Blocks and batches of entries are smaller.
 pub(super) const RECORD_MAX: usize = 16 << 20;
 /// How many bytes to write before starting writeback. A node may share the disk, and its log would
@@ -70,6 +72,7 @@ impl Header {
         }
         let [length, started_us, ended_us] = [16, 24, 32].map(|at| u64_at(bytes, at));
         let header = Header { is_closed: u32_at(bytes, 12) != 0, length, started_us, ended_us };
+        // Encoding the header again checks its checksum.
         if header.encode() != bytes {
             return Err("the checksum of its header is wrong".to_owned());
         }
@@ -149,6 +152,7 @@ impl Writer {
         self.change(|writer| writer.write(&body)).map(Ok)
     }
 
+    /// Runs `work` on the file, unless the file is closed or an earlier change has failed.
     fn change(
         &mut self,
         work: impl FnOnce(&mut Writer) -> io::Result<()>,
@@ -162,9 +166,10 @@ impl Writer {
         result.map_err(BackupError::io("write", &self.path))
     }
 
+    /// Writes one record, and starts writeback if enough bytes have accumulated.
     fn write(&mut self, body: &[u8]) -> io::Result<()> {
         self.crc = crc32c::crc32c_append(self.crc, body);
-        let mut record = Vec::with_capacity(8 + body.len());
+        let mut record = Vec::with_capacity(PREFIX_SIZE + body.len());
         put_length(&mut record, body.len());
         record.extend(self.crc.to_le_bytes());
         record.extend_from_slice(body);
@@ -295,8 +300,8 @@ impl Reader {
         if left == 0 && self.contents.has_state {
             return Ok(None);
         }
-        let mut prefix = [0; 8];
-        let Some(left) = left.checked_sub(8) else {
+        let mut prefix = [0; PREFIX_SIZE];
+        let Some(left) = left.checked_sub(PREFIX_SIZE as u64) else {
             return Err(self.damaged(format!("its records end early, at byte {at}")));
         };
         self.file.read_exact(&mut prefix).map_err(BackupError::io("read", &self.path))?;
@@ -306,7 +311,7 @@ impl Reader {
         }
         let mut body = vec![0; length];
         self.file.read_exact(&mut body).map_err(BackupError::io("read", &self.path))?;
-        self.offset += 8 + length as u64;
+        self.offset += (PREFIX_SIZE + length) as u64;
         self.crc = crc32c::crc32c_append(self.crc, &body);
         if self.crc != u32_at(&prefix, 4) {
             return Err(self.damaged(format!("the checksum of the record at byte {at} is wrong")));

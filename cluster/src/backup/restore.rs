@@ -177,6 +177,7 @@ fn check_founders(founders: &BTreeMap<NodeId, Option<SocketAddr>>) -> Result<(),
     Ok(())
 }
 
+/// Fails unless `data` is missing, or is a directory that holds at most an unfinished restore.
 fn refuse_used(data: &Path) -> Result<(), BackupError> {
     let is_used = |entry: io::Result<fs::DirEntry>| !entry.is_ok_and(|e| e.file_name() == STAGING);
     let problem = match fs::read_dir(data).map(|mut entries| entries.any(is_used)) {

@@ -134,6 +134,7 @@ async fn current_revision(node: SocketAddr, writer: &SharedWriter) -> Option<Ind
         let contents = &writer.lock().contents;
         contents.is_member(view.cluster, view.node, view.identity).then_some(contents.last.index)?
     };
+    // An empty transaction changes nothing, and its result has the current revision.
     let operation = Some(request::Operation::Transaction(Transaction::default()));
     let read = Request { operation, forward: true, ..Request::default() };
     match KvClient::new(channel).execute(read).await.ok()?.into_inner().outcome? {
@@ -247,7 +248,8 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
                 Ok(part) => part,
                 Err(interruption) => return Ok(Some(interruption)),
             };
-            if !matches!(&part, Part::Entries(batch) if batch.entries.is_empty()) {
+            let is_keepalive = matches!(&part, Part::Entries(batch) if batch.entries.is_empty());
+            if !is_keepalive {
                 if let Err(problem) = self.writer.run(|writer| writer.append(part)).await? {
                     return Ok(Some(Interruption::new(problem)));
                 }
@@ -305,6 +307,7 @@ async fn call(
     })
 }
 
+/// Waits for the next record of a node, for at most `patience`.
 async fn next_part(
     stream: &mut Streaming<BackupResponse>,
     patience: Duration,

@@ -264,10 +264,9 @@ impl Rules for BuggyRules {
     }
 
     fn quorum(&mut self, configuration: &Configuration) -> Quorum {
-        let of = |configuration: &Configuration| Quorum::of(configuration);
-        let right = of(configuration);
+        let right = Quorum::of(configuration);
         let answer = self.replace(Bug::JointNewOnly, right, |_| {
-            of(&Configuration { outgoing: [].into(), ..configuration.clone() })
+            Quorum::of(&Configuration { outgoing: [].into(), ..configuration.clone() })
         });
         // If `joint-new-only` is enabled too, learners only count towards the majority of the new
         // voters.
@@ -277,7 +276,7 @@ impl Rules for BuggyRules {
         };
         self.replace(Bug::LearnerCounts, answer, |_| {
             let voters = &configuration.voters | &configuration.learners;
-            of(&Configuration { voters, outgoing, ..Configuration::default() })
+            Quorum::of(&Configuration { voters, outgoing, ..Configuration::default() })
         })
     }
 

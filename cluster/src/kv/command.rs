@@ -135,8 +135,9 @@ pub enum Action {
 }
 
 impl Command {
-    /// Encodes the command for the log.
+    /// Encodes the command for the log. The module documentation lists the kinds.
     pub fn encode(&self) -> Arc<[u8]> {
+        const HEADER_BYTES: usize = 1 + 3 * size_of::<u64>();
         let (kind, fields): (u8, [Option<&Bytes>; 3]) = match &self.action {
             Action::Write { key, value } => (8, [Some(key), Some(value), None]),
             Action::Delete { key } => (9, [Some(key), None, None]),
@@ -156,8 +157,9 @@ impl Command {
             Action::AcquireLock { name, value, .. } => (20, [Some(name), Some(value), None]),
             Action::ReleaseLock { name, .. } => (21, [Some(name), None, None]),
         };
-        let size = fields.iter().flatten().map(|field| 4 + field.len()).sum::<usize>();
-        let mut bytes = Vec::with_capacity(25 + size);
+        let size =
+            fields.iter().flatten().map(|field| size_of::<u32>() + field.len()).sum::<usize>();
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + size);
         bytes.push(kind);
         put_numbers(&mut bytes, &[self.session, self.sequence, self.acknowledged]);
         for field in fields.into_iter().flatten() {
@@ -190,6 +192,7 @@ impl Command {
                 to: take_field(input)?,
                 decided: kind == 13,
             },
+            // Kind 0 is invalid, but was also mapped to 7.
             7 if kind == 7 => Action::OpenSession,
             kind => Action::decode(kind, input)?,
         };

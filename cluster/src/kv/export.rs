@@ -157,6 +157,7 @@ pub(super) fn encode_session(id: u64, session: &Session) -> Vec<u8> {
     bytes
 }
 
+/// Appends the kind of an answer and its content. The kinds are stored, so they must not change.
 fn encode_answer(bytes: &mut Vec<u8>, answer: &Answer) {
     let (kind, number) = match answer {
         Answer::Done => (1, None),
@@ -190,6 +191,7 @@ fn encode_answer(bytes: &mut Vec<u8>, answer: &Answer) {
     }
 }
 
+/// Appends the kind of a result and its content. The kinds are stored, so they must not change.
 fn encode_result(bytes: &mut Vec<u8>, result: &OperationResult) {
     match result {
         OperationResult::Done => bytes.push(1),
@@ -221,7 +223,8 @@ struct Import {
 }
 
 impl Import {
-    /// Reads one record from the front of `rest`.
+    /// Reads one record from the front of `rest`. Returns `None` if it is malformed, repeated or out
+    /// of order.
     fn read_record(&mut self, rest: &mut &[u8]) -> Option<()> {
         let [kind] = take(rest)?;
         // The head is the first record, and occurs only once.
@@ -314,6 +317,7 @@ impl Import {
     }
 }
 
+/// Takes what `encode_answer` wrote from the front of `rest`.
 fn take_answer(rest: &mut &[u8]) -> Option<Answer> {
     Some(match take(rest)? {
         [1] => Answer::Done,
@@ -338,6 +342,7 @@ fn take_answer(rest: &mut &[u8]) -> Option<Answer> {
     })
 }
 
+/// Takes what `encode_result` wrote from the front of `rest`.
 fn take_result(rest: &mut &[u8]) -> Option<OperationResult> {
     Some(match take(rest)? {
         [1] => OperationResult::Done,

@@ -143,7 +143,7 @@ impl Sessions {
             session.floor = acknowledged;
         }
         while session.answers.len() > ANSWERS_MAX
-            || session.bytes > SESSION_BYTES_MAX && session.answers.len() > 1
+            || (session.bytes > SESSION_BYTES_MAX && session.answers.len() > 1)
         {
             session.drop_lowest();
         }

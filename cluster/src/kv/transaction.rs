@@ -18,6 +18,19 @@ use crate::encoding::{
 };
 use crate::raft::Index;
 
+// The first byte of each kind of operation.
+const READ: u8 = 1;
+const RANGE: u8 = 2;
+const WRITE: u8 = 3;
+const APPEND: u8 = 4;
+const DELETE: u8 = 5;
+
+// The first byte of each kind of test.
+const VALUE: u8 = 1;
+const EXISTS: u8 = 2;
+const REVISION: u8 = 3;
+const CREATED: u8 = 4;
+
 /// Operations on several keys that take effect atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transaction {
@@ -104,15 +117,17 @@ pub enum OperationResult {
 impl OperationResult {
     /// Returns an upper bound for the encoded size in bytes.
     pub(crate) fn size(&self) -> usize {
-        let size = |key: &[u8], stored: &StoredValue| 64 + key.len() + stored.value.len();
+        /// An upper bound for the bytes of a result or an entry, besides keys and values.
+        const OVERHEAD: usize = 64;
+        let size = |key: &[u8], stored: &StoredValue| OVERHEAD + key.len() + stored.value.len();
         match self {
             OperationResult::Value(stored) => {
-                stored.as_ref().map_or(64, |stored| size(&[], stored))
+                stored.as_ref().map_or(OVERHEAD, |stored| size(&[], stored))
             }
             OperationResult::Range(RangeResult { entries, .. }) => {
-                64 + entries.iter().map(|(key, stored)| size(key, stored)).sum::<usize>()
+                OVERHEAD + entries.iter().map(|(key, stored)| size(key, stored)).sum::<usize>()
             }
-            OperationResult::Done => 64,
+            OperationResult::Done => OVERHEAD,
         }
     }
 }
@@ -133,26 +148,26 @@ impl Operation {
     fn encode(&self, bytes: &mut Vec<u8>) {
         match self {
             Operation::Read(key) => {
-                bytes.push(1);
+                bytes.push(READ);
                 put_field(bytes, key);
             }
             Operation::Range(range) => {
-                bytes.push(2);
+                bytes.push(RANGE);
                 range.encode(bytes);
             }
             Operation::Write { key, value, lease } => {
-                bytes.push(3);
+                bytes.push(WRITE);
                 put_field(bytes, key);
                 put_field(bytes, value);
                 put_number(bytes, *lease);
             }
             Operation::Append { key, value } => {
-                bytes.push(4);
+                bytes.push(APPEND);
                 put_field(bytes, key);
                 put_field(bytes, value);
             }
             Operation::Delete(key) => {
-                bytes.push(5);
+                bytes.push(DELETE);
                 put_field(bytes, key);
             }
         }
@@ -160,15 +175,15 @@ impl Operation {
 
     fn decode(input: &mut &[u8]) -> Option<Operation> {
         Some(match take(input)? {
-            [1] => Operation::Read(take_field(input)?),
-            [2] => Operation::Range(RangeRead::decode(input)?),
-            [3] => Operation::Write {
+            [READ] => Operation::Read(take_field(input)?),
+            [RANGE] => Operation::Range(RangeRead::decode(input)?),
+            [WRITE] => Operation::Write {
                 key: take_field(input)?,
                 value: take_field(input)?,
                 lease: take_number(input)?,
             },
-            [4] => Operation::Append { key: take_field(input)?, value: take_field(input)? },
-            [5] => Operation::Delete(take_field(input)?),
+            [APPEND] => Operation::Append { key: take_field(input)?, value: take_field(input)? },
+            [DELETE] => Operation::Delete(take_field(input)?),
             _ => return None,
         })
     }
@@ -179,16 +194,16 @@ impl Condition {
         put_field(bytes, &self.key);
         match &self.test {
             Test::Value(value) => {
-                bytes.push(1);
+                bytes.push(VALUE);
                 put_field(bytes, value);
             }
-            Test::Exists(exists) => bytes.extend([2, u8::from(*exists)]),
+            Test::Exists(exists) => bytes.extend([EXISTS, u8::from(*exists)]),
             Test::Revision(revision) => {
-                bytes.push(3);
+                bytes.push(REVISION);
                 put_number(bytes, *revision);
             }
             Test::Created(revision) => {
-                bytes.push(4);
+                bytes.push(CREATED);
                 put_number(bytes, *revision);
             }
         }
@@ -197,10 +212,10 @@ impl Condition {
     fn decode(input: &mut &[u8]) -> Option<Condition> {
         let key = take_field(input)?;
         let test = match take(input)? {
-            [1] => Test::Value(take_field(input)?),
-            [2] => Test::Exists(take_bool(input)?),
-            [3] => Test::Revision(take_number(input)?),
-            [4] => Test::Created(take_number(input)?),
+            [VALUE] => Test::Value(take_field(input)?),
+            [EXISTS] => Test::Exists(take_bool(input)?),
+            [REVISION] => Test::Revision(take_number(input)?),
+            [CREATED] => Test::Created(take_number(input)?),
             _ => return None,
         };
         Some(Condition { key, test })

@@ -29,11 +29,14 @@ pub(crate) fn execute(
 
 /// Adds the result for the following keys to `result`, within the limits of a single range.
 pub(crate) fn extend_range(result: &mut RangeResult, following: RangeResult, read: &RangeRead) {
-    let limit = Some(read.limit as usize).filter(|limit| *limit > 0).unwrap_or(RANGE_KEYS_MAX);
+    let limit = match read.limit as usize {
+        0 => RANGE_KEYS_MAX,
+        limit => limit.min(RANGE_KEYS_MAX),
+    };
     let bytes = |(key, stored): &(Bytes, StoredValue)| key.len() + stored.value.len();
     let mut size: usize = result.entries.iter().map(bytes).sum();
     for entry in following.entries {
-        result.more |= result.entries.len() >= limit.min(RANGE_KEYS_MAX) || size >= RANGE_BYTES;
+        result.more |= result.entries.len() >= limit || size >= RANGE_BYTES;
         if result.more {
             return;
         }

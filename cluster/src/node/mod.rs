@@ -156,7 +156,7 @@ impl NodeError {
     /// The code is 1 for errors that the user can correct. The other codes come from `sysexits.h`.
     /// 65 (EX_DATAERR) means that the log is damaged, or that this node ID is registered with a
     /// different data directory. 74 (EX_IOERR) means that the log can no longer be written. 78
-    /// (EX_CONFIG) means that the node is not a member.
+    /// (EX_CONFIG) means that the node is not a member. 70 (EX_SOFTWARE) means that a server ended.
     pub fn exit_code(&self) -> u8 {
         match self {
             NodeError::Wal(WalError::Damaged { .. } | WalError::WrongNode { .. })
@@ -366,9 +366,11 @@ async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 /// log by default. With a short tail, even a slightly lagging follower needs a snapshot, so short
 /// tests cover snapshots too.
 fn limits(config: &Config) -> Limits {
+    const SMALL_ENTRY_BYTES: usize = 64;
     let append_bytes = config.message_size;
     // One step applies about as many small entries as one append holds.
-    let apply_entries = (append_bytes / 64).clamp(1, Limits::default().apply_entries);
+    let apply_entries =
+        (append_bytes / SMALL_ENTRY_BYTES).clamp(1, Limits::default().apply_entries);
     let limits = Limits { append_bytes, apply_entries, ..Limits::default() };
     match (config.snapshot_tail, config.snapshot_entries) {
         (Some(tail_entries), _) => Limits { tail_entries, ..limits },

@@ -105,6 +105,7 @@ fn exposures(listening: &Listening) -> impl Iterator<Item = String> {
     })
 }
 
+/// Writes the ready line to a descriptor, and closes the descriptor.
 fn announce(fd: RawFd, listening: &Listening) -> io::Result<()> {
     // SAFETY: the process that started this node opened the descriptor for this purpose. Nothing
     // else in this process uses it, and it is closed here.

@@ -151,8 +151,8 @@ impl DurabilityGate {
         for (_, index) in self.pending.drain(..durable) {
             self.durable = self.durable.max(index);
         }
-        let kept = self.held.partition_point(|(needed, _)| *needed <= ticket);
-        self.held.drain(..kept).map(|(_, action)| action).collect()
+        let released = self.held.partition_point(|(needed, _)| *needed <= ticket);
+        self.held.drain(..released).map(|(_, action)| action).collect()
     }
 }
 

@@ -15,47 +15,47 @@ impl Raft {
     pub fn check(&self, before: HardState) -> Result<(), String> {
         let now = self.hard_state;
         let last = self.log.last();
-        let held = |holds: bool, invariant: &str| {
+        let require = |holds: bool, invariant: &str| {
             if holds { Ok(()) } else { Err(format!("n{}: {invariant}", self.config.id)) }
         };
-        held(now.term >= before.term, "terms only grow")?;
-        held(
+        require(now.term >= before.term, "terms only grow")?;
+        require(
             now.term > before.term || before.vote.is_none() || now.vote == before.vote,
             "a vote is for a whole term",
         )?;
-        held(last.term <= now.term, "no entry is of a later term than the node")?;
-        held(self.gate.durable() <= last.index, "what is durable is part of the log")?;
-        held(self.commit <= last.index, "what is committed is part of the log")?;
-        held(self.applied <= self.commit, "only what is committed was handed out")?;
+        require(last.term <= now.term, "no entry is of a later term than the node")?;
+        require(self.gate.durable() <= last.index, "what is durable is part of the log")?;
+        require(self.commit <= last.index, "what is committed is part of the log")?;
+        require(self.applied <= self.commit, "only what is committed was handed out")?;
         let base = self.log.base().index;
-        held(base <= self.applied, "what is forgotten was applied")?;
-        held(
+        require(base <= self.applied, "what is forgotten was applied")?;
+        require(
             self.snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index) >= base,
             "a snapshot covers what is forgotten",
         )?;
         match &self.role_state {
             RoleState::Follower => {
-                held(self.leader != Some(self.config.id), "no one follows itself")
+                require(self.leader != Some(self.config.id), "no one follows itself")
             }
             RoleState::PreCandidate(_) => {
-                held(self.leader.is_none(), "pre-candidates have no leader")
+                require(self.leader.is_none(), "pre-candidates have no leader")
             }
             RoleState::Candidate(_) => {
-                held(self.leader.is_none(), "candidates have no leader")?;
-                held(now.vote == Some(self.config.id), "a candidate voted for itself")
+                require(self.leader.is_none(), "candidates have no leader")?;
+                require(now.vote == Some(self.config.id), "a candidate voted for itself")
             }
             RoleState::Leader(leadership) => {
-                held(self.leader == Some(self.config.id), "a leader knows it")?;
-                held(now.vote == Some(self.config.id), "a leader voted for itself")?;
-                held(last.term == now.term, "a leader's log ends in its own term")?;
-                held(
+                require(self.leader == Some(self.config.id), "a leader knows it")?;
+                require(now.vote == Some(self.config.id), "a leader voted for itself")?;
+                require(last.term == now.term, "a leader's log ends in its own term")?;
+                require(
                     leadership.followers.values().all(|follower| {
                         follower.matched < follower.next && follower.next <= last.index + 1
                     }),
                     "what a follower matches comes before what it gets next",
                 )?;
                 let reads = &leadership.reads;
-                held(reads.confirmed <= reads.started, "only rounds that started are confirmed")
+                require(reads.confirmed <= reads.started, "only rounds that started are confirmed")
             }
         }
     }

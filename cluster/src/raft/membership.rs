@@ -148,6 +148,7 @@ impl Raft {
         }
     }
 
+    /// Returns the configuration to append for a change, or why the change cannot start now.
     fn next_configuration(
         &self,
         change: &Change,
@@ -230,6 +231,7 @@ impl Raft {
         if let Some((tag, _)) = leadership.change.take() {
             effects.push(Effect::ChangeDone { tag });
         }
+        // A last heartbeat carries the commit index to the removed nodes.
         if leadership.followers.keys().any(|peer| !current.contains(*peer)) {
             self.send_heartbeats(effects);
         }

@@ -218,6 +218,7 @@ impl Raft {
         }
     }
 
+    /// Applies the rules about terms to a message (§5.1), then passes it to its handler.
     fn receive(&mut self, message: Message, effects: &mut Effects<'_>) {
         let Message { from, to, term, body } = message;
         // Messages are accepted from any sender. The sender may be a leader or candidate under a

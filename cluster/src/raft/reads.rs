@@ -121,6 +121,8 @@ impl Raft {
         }
     }
 
+    /// Updates the confirmed round, and answers the reads whose round is confirmed and whose index
+    /// is applied.
     fn answer_confirmed_reads(&mut self, effects: &mut Effects<'_>) {
         let RoleState::Leader(leadership) = &mut self.role_state else { return };
         let id = self.config.id;

@@ -44,6 +44,8 @@ impl Raft {
         }
     }
 
+    /// Validates the requested target. Without one, chooses the voter with the longest log, and
+    /// prefers voters that have answered lately.
     fn transfer_target(&self, to: Option<NodeId>) -> Result<NodeId, Rejection> {
         let RoleState::Leader(leadership) = &self.role_state else {
             return Err(Rejection::NotLeader { leader: self.leader });

@@ -195,7 +195,10 @@ impl Relays {
         match packet {
             Packet::Bundle(bundle) => {
                 messages = self.forwarder.unpack(from, bundle, &mut self.outputs);
-                self.return_path.take_if(|_| !messages.is_empty());
+                // A relay answers its own appends directly.
+                if !messages.is_empty() {
+                    self.return_path = None;
+                }
             }
             Packet::Append(message) => {
                 if let Some(last) = last_appended(&message)

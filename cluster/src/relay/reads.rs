@@ -75,6 +75,7 @@ impl LearnerReads {
         if self.waiting.len() >= REQUESTS_MAX {
             return batch.refuse(outputs);
         }
+        // The request is sent anyway, to learn when the learner has caught up.
         if self.is_lagging {
             batch.refuse(outputs);
         }
@@ -105,24 +106,23 @@ impl LearnerReads {
 
     /// Releases the reads whose index is applied, and refuses those that have waited too long.
     pub(super) fn flush(&mut self, applied: Index, now: Micros, outputs: &mut Vec<Output>) {
-        self.waiting.retain_mut(|batch| {
-            match batch.index {
-                Some(index) if index <= applied => {
-                    let ready = |&tag| Output::Read(Effect::ReadReady { tag, index });
-                    outputs.extend(batch.tags.iter().map(ready));
-                    self.is_lagging = false;
-                }
-                _ if now >= batch.overdue => {
-                    batch.refuse(outputs);
-                    self.is_lagging = true;
-                }
-                _ if now >= batch.deadline => {
-                    batch.refuse(outputs);
-                    return true;
-                }
-                _ => return true,
+        self.waiting.retain_mut(|batch| match batch.index {
+            Some(index) if index <= applied => {
+                let ready = |&tag| Output::Read(Effect::ReadReady { tag, index });
+                outputs.extend(batch.tags.iter().map(ready));
+                self.is_lagging = false;
+                false
             }
-            false
+            _ if now >= batch.overdue => {
+                batch.refuse(outputs);
+                self.is_lagging = true;
+                false
+            }
+            _ if now >= batch.deadline => {
+                batch.refuse(outputs);
+                true
+            }
+            _ => true,
         });
     }
 }

@@ -195,7 +195,8 @@ impl Group {
     ) -> bool {
         let Some(follower) = self.followers.get_mut(&append.to) else { return false };
         let base = append.base.index;
-        let is_repeated = base < std::mem::replace(&mut follower.sent, base + append.count);
+        let is_repeated = base < follower.sent;
+        follower.sent = base + append.count;
         // The core also repeats entries after a rejection, which shows that the route works.
         let is_lost = is_repeated && follower.has_answered_heartbeat;
         let oldest = follower.in_flight.front().copied();
@@ -254,6 +255,7 @@ impl Group {
     /// Makes the next usable member the relay. The member `usable` is known to be one.
     fn choose_relay(&mut self, usable: NodeId, now: Micros, outputs: &mut Vec<Output>) -> NodeId {
         let candidates = self.followers.iter().filter(|(_, follower)| follower.uses_relays(now));
+        // Take the lowest ID above the last relay, or else start again from the lowest ID.
         let next = candidates.map(|(id, _)| *id).min_by_key(|id| (*id <= self.last_chosen, *id));
         let relay = next.unwrap_or(usable);
         self.relay = Some(relay);

@@ -19,6 +19,8 @@ use crate::raft::NodeId;
 const TASKS_MAX: usize = 16 << 10;
 /// How many election timeouts a request of a duty or an abort may take. A duty is then started anew.
 const CHAIN_ELECTIONS: u64 = 16;
+/// Up to this many refusals of a request, a redirection is followed without waiting for a tick.
+const IMMEDIATE_REDIRECTIONS: u32 = 2;
 
 /// How a client's transaction has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,6 +177,7 @@ impl Calls {
             let (request, is_committing) = match &mut task.work {
                 Work::Chain { request, .. } => (Request::clone(request), false),
                 Work::Client { coordinator, .. } => {
+                    // Without a session, a write that may have committed is not sent again.
                     if !task.doubts.is_empty() && coordinator.can_take_effect_twice() {
                         continue;
                     }
@@ -187,6 +190,7 @@ impl Calls {
             };
             let Some(shard) = request.addressee(map) else { continue };
             let Some(to) = leader_of(shard) else { continue };
+            // While a transaction waits for a lock, its prepared shards must not abort it.
             if let (Work::Client { coordinator, .. }, Hindrance::Blocked(_)) =
                 (&task.work, task.hindrance)
             {
@@ -230,6 +234,7 @@ impl Calls {
         }
     }
 
+    /// Ends a task at its deadline. A transaction is aborted only if it cannot have committed.
     fn give_up(&mut self, task: Task, context: &mut Context) {
         if let Some((group, node)) = task.awaited {
             self.guesses.insert(group, Guess::After(node));
@@ -277,6 +282,7 @@ impl Calls {
                 } else if let Work::Client { coordinator, .. } = &task.work
                     && coordinator.can_take_effect_twice()
                 {
+                    // The write may have committed and must not be repeated, so the task ends.
                     task.deadline = context.now;
                 }
                 let Some((group, _)) = awaited else { return };
@@ -297,7 +303,9 @@ impl Calls {
                 task.hindrance = hindrance;
                 // The first redirections are followed at once, and everything else on the next tick.
                 task.redirections += 1;
-                if matches!(refusal, Refusal::NotLeader(Some(_))) && task.redirections <= 2 {
+                if matches!(refusal, Refusal::NotLeader(Some(_)))
+                    && task.redirections <= IMMEDIATE_REDIRECTIONS
+                {
                     self.ready.insert(call.task);
                 }
             }

@@ -76,9 +76,12 @@ impl Coordinator {
         let current = self.current.take().filter(|(cut_by, _)| *cut_by == range);
         let is_new = current.is_none();
         let current = current.unwrap_or_else(|| (range.clone(), self.cut(&range)));
-        (&self.current.insert(current).1, is_new)
+        let (_, request) = self.current.insert(current);
+        (&*request, is_new)
     }
 
+    /// Returns the request for the keys in `range`: a prepare if later keys remain, and otherwise
+    /// the read or commit that ends the transaction.
     fn cut(&self, range: &KeyRange) -> Request {
         let part = self.whole.within(range);
         let decider = self.whole.end();

@@ -100,6 +100,7 @@ impl Host {
         self.calls.submit((tag, deadline), session, transaction, &mut self.context);
     }
 
+    /// Passes a letter to the call or the replica that it is for.
     pub(crate) fn receive(&mut self, from: NodeId, letter: Letter) {
         let context = &mut self.context;
         let group = match letter {
@@ -184,6 +185,7 @@ impl Host {
                 let known_leader = |group| self.replicas.get(&group)?.raft.leader();
                 self.calls.dispatch(map, known_leader, &mut self.context);
             }
+            // Letters to this node are delivered here, and may cause more work.
             let Some(own) = self.context.output.letters.remove(&id) else { break };
             own.into_iter().for_each(|letter| self.receive(id, letter));
         }

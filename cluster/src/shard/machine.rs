@@ -167,6 +167,7 @@ impl Machine {
         Ok(response)
     }
 
+    /// Locks the keys of a part and votes. A repeated prepare only votes again.
     fn prepare(
         &mut self,
         id: TransactionId,
@@ -221,6 +222,7 @@ impl Machine {
         decision.map_or(Response::Finished, |decision| Response::Committed(decision.committed))
     }
 
+    /// Executes a committed part, and notes the keys that a running handover must send again.
     fn write(&mut self, part: &Part, committed: Committed) {
         self.revision = self.revision.max(committed.revision);
         let written = part.execute(&mut self.values, committed);

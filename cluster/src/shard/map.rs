@@ -125,6 +125,7 @@ impl ShardMap {
         handover.is_switched = true;
         let target = handover.target.clone();
         let place = next.shards.iter().position(|shard| shard.group == handover.source.group)?;
+        // A move replaces the source, and a split takes its upper end.
         if next.shards[place].range.start == target.range.start {
             next.shards[place] = target;
         } else {

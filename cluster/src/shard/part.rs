@@ -61,6 +61,7 @@ fn written_key(operation: &Operation) -> Option<&Bytes> {
 }
 
 impl Branch {
+    /// Returns the operations on keys in `range`, with each range read clipped to it.
     fn within(&self, range: &KeyRange) -> Branch {
         let cut = |(position, operation): (&usize, &Operation)| {
             let common = intersection(&keys_of(operation), range)?;
@@ -179,6 +180,7 @@ pub(crate) struct Locks {
 }
 
 impl Locks {
+    /// Checks whether these locks and one of `others` cover a key that at least one of them writes.
     pub(super) fn conflict_with_any<'a>(
         &self,
         others: impl IntoIterator<Item = &'a Locks>,

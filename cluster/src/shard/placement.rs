@@ -54,11 +54,11 @@ impl ShardMap {
         let mut first_leaders = BTreeMap::<NodeId, usize>::new();
         let shard = |number| {
             let mut nodes: Vec<NodeId> = ring.by_ref().take(size).collect();
+            // The first node campaigns first, so choosing the least used one spreads the leaders.
             nodes.sort_by_key(|node| first_leaders.get(node).copied());
-            nodes
-                .first()
-                .into_iter()
-                .for_each(|node| *first_leaders.entry(*node).or_default() += 1);
+            if let Some(first) = nodes.first() {
+                *first_leaders.entry(*first).or_default() += 1;
+            }
             Shard { group: GroupId::from(number) + 1, range: founding_range(number, shards), nodes }
         };
         ShardMap {
@@ -105,6 +105,8 @@ impl ShardMap {
         self.hand_over(source, source.range.start.clone(), nodes, voters)
     }
 
+    /// Returns the map in which `source` hands its keys from `start` on to a new group on `nodes`.
+    /// Chooses the nodes if there are none.
     fn hand_over(
         &self,
         source: &Shard,
@@ -189,6 +191,7 @@ impl ShardMap {
         let newcomer =
             newcomers().filter(|node| answers(node)).min_by_key(|node| self.load(**node));
         let busiest = voters.iter().max_by_key(|node| self.load(**node));
+        // With a difference of one shard, a move would only swap the two loads.
         if let (Some(&newcomer), Some(&busiest)) = (newcomer, busiest)
             && self.load(busiest) >= self.load(newcomer) + 2
         {

@@ -120,11 +120,14 @@ impl Replica {
     }
 
     pub(super) fn receive(&mut self, message: Message, context: &mut Context) {
-        if !(context.is_backlogged && matches!(message.body, Body::Append { .. })) {
+        // The leader sends dropped entries again.
+        let is_dropped = context.is_backlogged && matches!(message.body, Body::Append { .. });
+        if !is_dropped {
             self.step(Event::Receive(message), context);
         }
     }
 
+    /// Queues a call for the next flush, unless too many are waiting.
     pub(super) fn call(
         &mut self,
         from: NodeId,
@@ -133,6 +136,7 @@ impl Replica {
         context: &mut Context,
     ) {
         let call = Call { from, id, request, until: context.now + context.settings.election / 2 };
+        // Implements the bug `prepared-stays-locked`: the decision is acknowledged and ignored.
         if matches!(&call.request, Request::Resolve { id, .. } if self.inherited.contains(id)) {
             return call.reply(Ok(Response::Done), context);
         }
@@ -216,7 +220,7 @@ impl Replica {
         if !reads.is_empty() {
             self.step(Event::Read(reads), context);
         }
-        self.machine.deliveries().take_while(|_| self.leads()).collect()
+        if self.leads() { self.machine.deliveries().collect() } else { Vec::new() }
     }
 
     /// Returns why a request does not go to the core now. `claimed` are the locks of the prepares
@@ -347,6 +351,7 @@ impl Replica {
         }
     }
 
+    /// Executes a committed entry, and answers the call that proposed it.
     fn apply(&mut self, entry: &Entry, context: &mut Context) {
         // The step that deposes a leader may apply another leader's entry at the index of a call.
         if !self.leads() {
@@ -359,7 +364,10 @@ impl Replica {
         {
             context.output.commits.push((self.group, entry.index, commit.session));
         }
-        if !matches!((&request, &reply), (Request::Commit(_), _) | (_, Ok(Response::Voted(_)))) {
+        // Commits and votes release no locks. After other entries, the blocked calls try again.
+        let keeps_locks =
+            matches!(request, Request::Commit(_)) || matches!(reply, Ok(Response::Voted(_)));
+        if !keeps_locks {
             self.queued.splice(..0, self.blocked.drain(..));
         }
         if let Some(call) = self.appended.remove(&entry.index) {

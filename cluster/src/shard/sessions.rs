@@ -58,6 +58,7 @@ impl Sessions {
             return;
         }
         self.insert((id, sequence), answer);
+        // A client cannot acknowledge the operation that it is sending.
         self.drop_up_to(id, acknowledged.min(sequence.saturating_sub(1)));
         while let Some(Session { answers, bytes, .. }) = self.table.get(&id).copied()
             && (answers > ANSWERS_MAX || bytes > SESSION_BYTES_MAX && answers > 1)
@@ -75,7 +76,8 @@ impl Sessions {
     }
 
     fn insert(&mut self, key: (u64, u64), answer: Answer) {
-        let session = self.table.entry(key.0).or_default();
+        let (id, _) = key;
+        let session = self.table.entry(id).or_default();
         session.answers += 1;
         session.bytes += size(&answer);
         self.bytes += size(&answer);
@@ -83,9 +85,11 @@ impl Sessions {
     }
 
     fn lowest_answer(&self, id: u64) -> Option<u64> {
-        self.answers.get_next(&(id, 0)).filter(|(key, _)| key.0 == id).map(|(key, _)| key.1)
+        let (&(session, sequence), _) = self.answers.get_next(&(id, 0))?;
+        (session == id).then_some(sequence)
     }
 
+    /// Drops the answers of a session up to the sequence number `floor`.
     fn drop_up_to(&mut self, id: u64, floor: u64) {
         let mut answers = 0;
         let mut bytes = 0;
@@ -115,9 +119,9 @@ impl Sessions {
             .iter()
             .map(|(id, &Session { floor, .. })| (*id, Session { floor, ..Session::default() }));
         *self = Sessions { table: floors.collect(), evicted: later.evicted, ..Sessions::default() };
-        for (key, answer) in answers {
-            if later.table.get(&key.0).is_some_and(|session| key.1 > session.floor) {
-                self.insert(key, answer);
+        for ((id, sequence), answer) in answers {
+            if later.table.get(&id).is_some_and(|session| sequence > session.floor) {
+                self.insert((id, sequence), answer);
             }
         }
     }

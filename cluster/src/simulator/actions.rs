@@ -243,27 +243,41 @@ struct ActionNumbers {
 }
 
 impl ActionNumbers {
+    // What each of the numbers chooses. An action may use one that it does not need for another choice.
+    const KIND: usize = 0;
+    const TARGET: usize = 1;
+    const NODE: usize = 2;
+    const DURATION: usize = 3;
+    const DETAIL: usize = 4;
+    const DIRECTION_OR_VOTERS: usize = 5;
+
     /// Returns a random duration. `low` and `high` are in milliseconds.
     fn duration(&self, low: u64, high: u64) -> Time {
-        (low + self.numbers[3] % (high - low)) * MS
+        (low + self.numbers[Self::DURATION] % (high - low)) * MS
     }
 
     fn node(&self) -> NodeId {
-        1 + self.numbers[2] % self.nodes
+        1 + self.numbers[Self::NODE] % self.nodes
     }
 
     fn target(&self) -> Target {
-        if self.numbers[1].is_multiple_of(2) { Target::Leader } else { Target::Node(self.node()) }
+        if self.numbers[Self::TARGET].is_multiple_of(2) {
+            Target::Leader
+        } else {
+            Target::Node(self.node())
+        }
     }
 
     fn direction(&self) -> Direction {
         [Direction::Both, Direction::Both, Direction::Out, Direction::In]
-            [self.numbers[5] as usize % 4]
+            [self.numbers[Self::DIRECTION_OR_VOTERS] as usize % 4]
     }
 
+    /// Returns the chosen actions with their delays, or none if the settings disable that kind.
+    /// The width of each range is the weight of its kind.
     fn actions(&self, settings: &RandomSettings) -> Vec<Timed> {
-        let side = self.numbers[4];
-        let action = match self.numbers[0] % 40 {
+        let detail = self.numbers[Self::DETAIL];
+        let action = match self.numbers[Self::KIND] % 40 {
             0..=5 if settings.crashes => {
                 Action::Crash { victim: self.target(), down: self.duration(20, 1500) }
             }
@@ -277,7 +291,7 @@ impl ActionNumbers {
                 time: self.duration(200, 3000),
             },
             14..=16 if settings.cuts => Action::Split {
-                side: side % (1 << self.nodes),
+                side: detail % (1 << self.nodes),
                 way: self.direction(),
                 time: self.duration(200, 3000),
             },
@@ -286,7 +300,7 @@ impl ActionNumbers {
             }
             18 if settings.stalls => Action::Slow {
                 victim: self.target(),
-                by: (10 + side % 300) * MS,
+                by: (10 + detail % 300) * MS,
                 time: self.duration(500, 4000),
             },
             19 if settings.failing_syncs => {
@@ -296,7 +310,7 @@ impl ActionNumbers {
             23 => Action::Heal,
             24..=27 | 36..=39 if settings.changes => Action::Change(self.membership_request()),
             28 if settings.transfers => {
-                let has_target = side.is_multiple_of(2);
+                let has_target = detail.is_multiple_of(2);
                 Action::Transfer { to: has_target.then_some(Target::Node(self.node())) }
             }
             29 if settings.snapshot_every > 0 => Action::TakeSnapshot { victim: self.target() },
@@ -309,7 +323,7 @@ impl ActionNumbers {
 
     /// Chooses a crash that is triggered by the next election or by the new leader's first commit.
     fn triggered_crash(&self) -> Action {
-        match self.numbers[2] % 4 {
+        match self.numbers[Self::NODE] % 4 {
             0 | 1 => Action::CrashWinner { down: self.duration(20, 800) },
             2 => Action::CrashElectors { down: self.duration(1, 60) },
             _ => Action::CrashCommitter { down: self.duration(400, 1500) },
@@ -317,11 +331,13 @@ impl ActionNumbers {
     }
 
     fn membership_request(&self) -> MembershipRequest {
-        match self.numbers[4] % 8 {
+        match self.numbers[Self::DETAIL] % 8 {
             0..=2 => MembershipRequest::Enroll,
             3..=4 => MembershipRequest::Expel(self.target()),
             5 => MembershipRequest::Replace(self.target()),
-            _ => MembershipRequest::Voters(self.numbers[5] % (1 << self.nodes)),
+            _ => MembershipRequest::Voters(
+                self.numbers[Self::DIRECTION_OR_VOTERS] % (1 << self.nodes),
+            ),
         }
     }
 

@@ -190,6 +190,7 @@ pub(super) struct Clients {
 impl Clients {
     /// Creates the clients for a cluster with up to this many nodes.
     pub(super) fn new(plan: &Plan, nodes: u64) -> Clients {
+        // One pinned reader per node comes first, then two pinned writers. The rest follow the leader.
         let client = |number: u64| Client {
             process: number,
             pinned: (number < nodes + 2).then_some(1 + number % nodes),
@@ -358,8 +359,8 @@ impl Clients {
             client.target = leader.unwrap_or(1 + client.target % nodes);
         }
         if let Some(current) = &mut client.current {
-            let effect = !matches!(current.call, Call::Read { .. });
-            current.may_have_happened |= may_have_happened && effect;
+            let is_write = !matches!(current.call, Call::Read { .. });
+            current.may_have_happened |= may_have_happened && is_write;
             let CurrentOperation { deadline, may_have_happened, .. } = *current;
             if now + pause >= deadline {
                 let kind = if may_have_happened { Kind::Info } else { Kind::Fail };
@@ -379,6 +380,7 @@ impl Clients {
         );
     }
 
+    /// Records how the current operation ended, and schedules the next one.
     fn complete(
         &mut self,
         now: Time,
@@ -418,6 +420,8 @@ impl Clients {
         }
     }
 
+    /// Draws an operation: 25% reads, 37% writes, 28% compare-and-sets and 10% deletes. First
+    /// replaces the drawn key if it is due to retire.
     fn choose_call(&mut self, only_reads: bool) -> Call {
         let place = self.random.below(KEYS) as usize;
         let kind = if only_reads { 0 } else { self.random.below(100) };

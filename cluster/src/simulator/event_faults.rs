@@ -64,7 +64,8 @@ impl World {
     /// Cuts the leader and one follower off from the other nodes.
     pub(super) fn fork(&mut self, leader: NodeId, after: u64, time: Time, hold: bool) {
         let count = self.nodes.len() as u64;
-        let follower = 1 + (leader - 1 + 1 + after % (count - 1).max(1)) % count;
+        let places_after_leader = 1 + after % (count - 1).max(1);
+        let follower = 1 + (leader - 1 + places_after_leader) % count;
         self.event_faults.fork = Some((leader, follower));
         if hold {
             self.delay_messages(leader, Some(follower));
@@ -81,12 +82,12 @@ impl World {
     /// Holds the message back if a fault delays it. Otherwise returns the message.
     pub(super) fn delay_if_selected(&mut self, message: Message) -> Option<Message> {
         let Some(delayed) = &mut self.event_faults.delayed else { return Some(message) };
-        let kind = match (&message.body, delayed.from) {
+        let is_selected = match (&message.body, delayed.from) {
             (Body::AppendAccepted { .. }, Some(from)) => message.from == from,
             (Body::VoteAnswer { granted: true }, None) => true,
             _ => false,
         };
-        if delayed.until > self.now && kind && message.to == delayed.to {
+        if delayed.until > self.now && is_selected && message.to == delayed.to {
             delayed.messages.push(message);
             return None;
         }
@@ -107,8 +108,10 @@ impl World {
     /// messages.
     pub(super) fn campaigns_or_leads(&mut self, id: NodeId, term: u64, leads: bool) {
         let Some(delayed) = &self.event_faults.delayed else { return };
-        let again = delayed.messages.iter().any(|message| message.term < term);
-        if delayed.to != id || leads != delayed.from.is_some() || !again {
+        let is_later_term = delayed.messages.iter().any(|message| message.term < term);
+        // Delayed acknowledgements wait until the node leads, and delayed votes until it campaigns.
+        let is_awaited_role = leads == delayed.from.is_some();
+        if delayed.to != id || !is_awaited_role || !is_later_term {
             return;
         }
         if let Some(follower) = delayed.from {

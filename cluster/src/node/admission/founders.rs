@@ -329,7 +329,8 @@ fn compare(
     }
     // `--join` does no harm to a founder that needs other nodes for a majority. A sole founder would
     // acknowledge writes that the operator expects in another cluster.
-    if is_founder && members == first && (!config.join || first.len() == 1) {
+    let is_harmless_join = config.join && first.len() != 1;
+    if is_founder && members == first && !is_harmless_join {
         let flags =
             if config.join { "say `--join`".to_owned() } else { format!("name {}", list(&named)) };
         let peers: Vec<String> = first

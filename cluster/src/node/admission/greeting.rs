@@ -119,6 +119,7 @@ impl Greeting {
         Err(Refusal::OtherShards { with, without })
     }
 
+    /// Checks that `caller` means this node, and agrees on the cluster ID, founders and identities.
     fn check_cluster(&self, caller: &Greeting) -> Result<(), Refusal> {
         let id = self.from;
         let from = caller.from;
@@ -151,7 +152,8 @@ impl Greeting {
         // Two nodes that have never met can compare the other members. One difference proves
         // nothing if they agree elsewhere, because an id may have been used again.
         let shared: Vec<bool> = self.identities.keys().filter_map(agree).collect();
-        if self.stage != Stage::Blank && !shared.is_empty() && !shared.contains(&true) {
+        let all_differ = !shared.is_empty() && !shared.contains(&true);
+        if self.stage != Stage::Blank && all_differ {
             return Err(Refusal::OtherMembers { caller: from, callee: id });
         }
         Ok(())

@@ -160,6 +160,8 @@ impl Inner {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Persists the first identity of a member. Returns whether to accept its message, which is
+    /// false only if another identity was stored meanwhile.
     fn remember(&self, id: NodeId, identity: u64) -> bool {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         let mut identities = {

@@ -107,6 +107,7 @@ impl Feed {
             backlog.entries.push_back(entry.clone());
             *after = entry.position();
         }
+        // The backup holds the other reference for as long as it runs.
         Arc::strong_count(&self.0) > 1
     }
 

@@ -47,6 +47,7 @@ impl Roster {
 
     /// Records that a message has arrived. Ignores nodes that are not members.
     pub(super) fn hear(&mut self, from: NodeId, now: Instant, configuration: &Configuration) {
+        // The map grows only with a new sender, so that is when non-members are dropped.
         if self.heard.insert(from, now).is_none() {
             self.heard.retain(|id, _| configuration.contains(*id));
         }
@@ -78,6 +79,7 @@ impl Driver {
         }
     }
 
+    /// Describes one member. Unknown numbers are 0, and unknown addresses are empty.
     fn member(&self, id: NodeId) -> MemberStatus {
         let raft = &self.raft;
         let roster = &self.roster;

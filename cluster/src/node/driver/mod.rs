@@ -285,13 +285,15 @@ impl Driver {
     /// Passes a message of another node to the Raft core.
     fn receive(&mut self, message: Message, now: Instant) -> Result<(), NodeError> {
         let is_append = matches!(message.body, Body::Append { .. });
-        let asks = matches!(message.body, Body::PreVote { .. } | Body::Vote { .. });
+        let is_vote_request = matches!(message.body, Body::PreVote { .. } | Body::Vote { .. });
         let from = message.from;
         self.log_arrival(&message);
-        if !(is_append && self.wal.waiting() > WAL_BACKLOG_MAX) {
+        // The leader sends dropped entries again.
+        let is_dropped = is_append && self.wal.waiting() > WAL_BACKLOG_MAX;
+        if !is_dropped {
             self.step(Event::Receive(message))?;
         }
-        if asks {
+        if is_vote_request {
             self.notify_if_removed(from);
         } else {
             self.roster.hear(from, now, self.raft.configuration());
@@ -495,8 +497,8 @@ impl Driver {
     fn role_changed(&mut self, role: Role, term: u64) {
         self.term.store(term, Ordering::Relaxed);
         self.admission.set_role(role, term);
-        let gave_up = matches!(role, Role::PreCandidate | Role::Candidate);
-        self.counters.leaderless_elections += u64::from(self.role == Role::Candidate && gave_up);
+        let campaigns = matches!(role, Role::PreCandidate | Role::Candidate);
+        self.counters.leaderless_elections += u64::from(self.role == Role::Candidate && campaigns);
         if self.role == Role::Leader && role != Role::Leader {
             self.responder.lose_leadership(term);
             self.leases.stop();

@@ -36,8 +36,11 @@ impl Driver {
                 Ok(())
             }
             Notice::Received { from, kind: NoticeKind::NotMember { index } } => {
-                let believes = raft.configuration().contains(id);
-                if believes && raft.leader().is_none() && index > raft.configured_at() {
+                let considers_itself_member = raft.configuration().contains(id);
+                if considers_itself_member
+                    && raft.leader().is_none()
+                    && index > raft.configured_at()
+                {
                     return Err(NodeError::Removed { id, by: from, index });
                 }
                 Ok(())
@@ -59,7 +62,8 @@ impl Driver {
                  a new one on empty directories"
             )));
         }
-        if self.raft.term() > 0 {
+        let is_blank = self.raft.term() == 0;
+        if !is_blank {
             return Ok(());
         }
         if self.raft.configuration().members() == [id].into() {

@@ -148,6 +148,7 @@ impl PendingRequests {
     /// Removes all requests.
     pub(super) fn take_all(&mut self) -> Vec<PendingRequest> {
         let all = std::mem::take(self);
+        // Later requests must not get the tags of earlier ones.
         self.added = all.added;
         all.slots.into_iter().flatten().map(|waiting| waiting.request).collect()
     }

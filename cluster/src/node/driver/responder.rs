@@ -145,6 +145,7 @@ impl Responder {
         self.answer_tag(tag, Reply::new(term, Outcome::Moved(leader)));
     }
 
+    /// Applies an entry, and answers the proposals that were appended at its index.
     fn apply(&mut self, entry: Entry, term: Term) {
         if self.bugs.has_layer(LayerBug::ExpiryIgnoresRenewal)
             && let Some(is_outdated) = self.store.is_outdated_expiry(&entry)
@@ -153,9 +154,9 @@ impl Responder {
         }
         let applied = self.store.apply_entry(&entry);
         self.awaited_states.applied(&self.store);
-        while let Some((proposed, request)) = self.pending.take_applied(entry.index) {
+        while let Some((proposed_in, request)) = self.pending.take_applied(entry.index) {
             let reply = match &applied {
-                Some(Applied { answer, replayed }) if proposed == entry.term => {
+                Some(Applied { answer, replayed }) if proposed_in == entry.term => {
                     let outcome = Outcome::Answer(answer.clone());
                     Reply { term, replayed: *replayed, outcome }
                 }

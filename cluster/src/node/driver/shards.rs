@@ -72,6 +72,7 @@ impl Driver {
         let voters = &raft.configuration().voters;
         link.proposed.take_if(|_| self.role != Role::Leader);
         let last_index = raft.last().index;
+        // Returning false updates the index without waking the shards.
         link.view.send_if_modified(|view| {
             view.last_index = last_index;
             false

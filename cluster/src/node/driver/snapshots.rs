@@ -367,14 +367,14 @@ pub(crate) async fn transfer(
     }
     tap::snapshot(Step::Sent, offer.from, offer.to, offer.term, last);
     let reader = files.open(&file, offset).map_err(|error| error.to_string())?;
-    let most = TRANSFER_TIMEOUT + Duration::from_secs(4 * size / limiter.rate.max(1));
+    let time_limit = TRANSFER_TIMEOUT + Duration::from_secs(4 * size / limiter.rate.max(1));
     let (chunks, stream) = mpsc::channel(CHUNKS_AHEAD);
     // The thread stops at the latest when the stream that receives its chunks is dropped.
     let reading = tokio::task::spawn_blocking(move || {
         read(reader, offer, offset, chunk_size, &limiter, &chunks)
     });
     let call = async { client.install_snapshot(greeting.call(ReceiverStream::new(stream))).await };
-    match timeout(most, call).await {
+    match timeout(time_limit, call).await {
         Ok(Ok(_)) => Ok(last),
         Ok(Err(status)) => match reading.await {
             Ok(Err(error)) => Err(error.to_string()),

@@ -87,6 +87,7 @@ impl ReplicatedState {
         }
     }
 
+    /// Returns all keys and values, or `None` if they exceed [`CONTENT_MAX`].
     fn content(&self) -> Option<StateContent> {
         let mut bytes = 0;
         let mut entries = Vec::new();

@@ -49,6 +49,7 @@ impl Watches {
         if request.reply.is_closed() {
             return None;
         }
+        // A watch that starts now first learns the current revision.
         if request.from == 0 {
             let batch = ChangeBatch { revision: applied, changes: Vec::new() };
             request.reply.send(Ok(batch)).ok();

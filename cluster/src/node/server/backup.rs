@@ -38,6 +38,8 @@ pub(super) const STREAMS_MAX: usize = 16;
 const COPIES_MAX: usize = 2;
 /// The maximum rate of a copy, in bytes per second.
 const RATE: u64 = 64 << 20;
+/// After this many bytes, the rate of a copy is measured afresh.
+const BURST_BYTES: u64 = RATE / 64;
 /// The nice value of the thread that encodes a copy.
 const NICENESS: i32 = 10;
 /// How long a client may read nothing.
@@ -121,7 +123,8 @@ impl BackupService {
                 // A node that is cut off, or cannot write, gets no entries either. Its client must
                 // ask another node.
                 let deadline = super::deadline(deadline_ms);
-                self.state(self.current_revision(deadline).await?, None, deadline).await?;
+                let revision = self.current_revision(deadline).await?;
+                self.state(revision, None, deadline).await?;
                 send(responses, Part::Entries(BackupEntries::default())).await?;
                 sent = Instant::now();
             }
@@ -285,7 +288,7 @@ fn encode(
         parts.blocking_send(Part::Block(block.into())).ok()?;
         limiter.wait(start, bytes).ok()?;
         // Time that a slow client has lost is not made up for in a burst.
-        if bytes >= RATE / 64 {
+        if bytes >= BURST_BYTES {
             start = std::time::Instant::now();
             bytes = 0;
         }

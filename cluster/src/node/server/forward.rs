@@ -125,6 +125,7 @@ impl Forwarder {
         OpenSessionResponse { outcome, ..local }
     }
 
+    /// Sends a request to the leader once. After a failed call, the next one connects again.
     async fn call(
         &self,
         leader: NodeId,
@@ -145,9 +146,8 @@ impl Forwarder {
         let request = ForwardRequest { cluster, from, to: leader, request: Some(request) };
         let broken =
             |what: &str| ForwardError::Broken(format!("node {leader} did not answer: {what}"));
-        match timeout_at(deadline, client.forward(self.admission.greeting(leader).call(request)))
-            .await
-        {
+        let call = self.admission.greeting(leader).call(request);
+        match timeout_at(deadline, client.forward(call)).await {
             Ok(Ok(answer)) => {
                 answer.into_inner().response.ok_or_else(|| broken("the answer is empty"))
             }

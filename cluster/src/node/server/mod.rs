@@ -233,6 +233,7 @@ impl DriverHandle {
         self.submit_to(self.queue_for(&kind), kind, deadline)
     }
 
+    /// Queues a request and waits for its reply. A full queue refuses the request at once.
     async fn submit_to(
         &self,
         queue: &mpsc::Sender<PendingRequest>,
@@ -260,7 +261,7 @@ impl DriverHandle {
     /// Takes a snapshot now, and returns the last index that it covers.
     async fn take_snapshot(&self) -> Result<u64, Error> {
         let busy = |_| not_applied(Reason::Overloaded, "too many snapshot requests are waiting");
-        let _place = self.snapshot_permits.try_acquire().map_err(busy)?;
+        let _permit = self.snapshot_permits.try_acquire().map_err(busy)?;
         let (request, answer) = oneshot::channel();
         let stopping = || not_applied(Reason::Stopping, STOPPING);
         self.snapshot_requests.send(request).await.map_err(|_| stopping())?;

@@ -78,6 +78,7 @@ async fn accept(endpoints: Arc<Endpoints>, listener: TcpListener) {
     }
 }
 
+/// Answers the one request of a connection, within a time limit.
 async fn converse(endpoints: Arc<Endpoints>, stream: TcpStream) {
     let limit = CONNECTION_TIMEOUT + endpoints.ready_timeout;
     let service = service_fn(move |request: hyper::Request<_>| {

@@ -32,14 +32,15 @@ impl PeerService {
 
 #[tonic::async_trait]
 impl Peer for PeerService {
+    /// Receives the stream of one node, and passes its messages and notices to the driver.
     async fn raft(&self, call: Call<Streaming<Envelope>>) -> Result<Answer<Closed>, Status> {
         let address = |key| call.metadata().get(key)?.to_str().ok()?.parse::<SocketAddr>().ok();
-        let mut listens = address(PEER_ADDRESS);
-        let mut serves = address(CLIENT_ADDRESS);
+        let mut peer_address = address(PEER_ADDRESS);
+        let mut client_address = address(CLIENT_ADDRESS);
         let (metadata, _, mut stream) = call.into_parts();
         let greeting = self.driver.admit(&metadata).await?;
         let DriverHandle { id, cluster, addresses, admission, notices, .. } = &self.driver;
-        let mut complained = false;
+        let mut has_warned = false;
         while let Some(envelope) = stream.message().await? {
             tap::envelope(Step::Delivered, &envelope);
             let from = envelope.from;
@@ -51,12 +52,12 @@ impl Peer for PeerService {
                     }
                     let is_first = admission.identities().lacks(from);
                     if !admission.identities().accepts(from, identity).await {
-                        if !complained {
+                        if !has_warned {
                             warning!(
                                 "dropped: node {from} has lost its data directory: {}",
                                 replace(from)
                             );
-                            complained = true;
+                            has_warned = true;
                         }
                         // If the queue is full, this notice is dropped. The next message from the
                         // same sender causes another one.
@@ -66,10 +67,10 @@ impl Peer for PeerService {
                     if is_first {
                         notices.send(Notice::FirstContact { from }).await.ok();
                     }
-                    if let Some(address) = listens.take() {
+                    if let Some(address) = peer_address.take() {
                         addresses.report(from, address);
                     }
-                    if let Some(address) = serves.take() {
+                    if let Some(address) = client_address.take() {
                         addresses.report_client(from, address);
                     }
                     let stopping = || Status::unavailable(STOPPING);
@@ -87,9 +88,9 @@ impl Peer for PeerService {
                     passed_on.ok_or_else(stopping)?;
                 }
                 // Log only the first invalid message of a stream, because others usually follow.
-                Err(reason) if !complained => {
+                Err(reason) if !has_warned => {
                     warning!("dropped: {reason}");
-                    complained = true;
+                    has_warned = true;
                 }
                 Err(_) => {}
             }

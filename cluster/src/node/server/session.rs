@@ -92,8 +92,8 @@ impl OutboxState {
 
     /// Returns the next answer, or `None` once all calls are answered and no more will come.
     fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Option<SessionResponse>> {
-        if let Some((calls, answer)) = self.answers.pop_front() {
-            self.outstanding -= calls;
+        if let Some((weight, answer)) = self.answers.pop_front() {
+            self.outstanding -= weight;
             if let Some(reader) = self.reader.take() {
                 reader.wake();
             }
@@ -112,7 +112,8 @@ impl Outbox {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, (id, calls, arrival): (u64, usize, Arrival), answer: session_response::Answer) {
+    /// Records the metrics of a call, and queues its answer for the transport.
+    fn push(&self, (id, weight, arrival): (u64, usize, Arrival), answer: session_response::Answer) {
         match &answer {
             session_response::Answer::Execute(answer) => {
                 self.driver.metrics.record(arrival, answer)
@@ -122,7 +123,7 @@ impl Outbox {
             }
         }
         let mut state = self.state();
-        state.answers.push_back((calls, SessionResponse { id, answer: Some(answer) }));
+        state.answers.push_back((weight, SessionResponse { id, answer: Some(answer) }));
         state.changed();
     }
 }
@@ -167,9 +168,9 @@ async fn read(outbox: Arc<Outbox>, mut calls: Streaming<SessionRequest>) {
     loop {
         poll_fn(|context| outbox.state().poll_capacity(context)).await;
         let Ok(Some(call)) = calls.message().await else { break };
-        let calls = if has_large_answer(&call) { LARGE_CALL } else { 1 };
-        outbox.state().outstanding += calls;
-        start_call(&outbox, call, calls).await;
+        let weight = if has_large_answer(&call) { LARGE_CALL } else { 1 };
+        outbox.state().outstanding += weight;
+        start_call(&outbox, call, weight).await;
     }
     let mut state = outbox.state();
     state.finished = true;
@@ -186,7 +187,7 @@ fn has_large_answer(call: &SessionRequest) -> bool {
 async fn start_call(
     outbox: &Arc<Outbox>,
     SessionRequest { id, call }: SessionRequest,
-    calls: usize,
+    weight: usize,
 ) {
     let arrival = outbox.driver.metrics.arrive(matches!(
         &call,
@@ -212,7 +213,7 @@ async fn start_call(
     let call = UnansweredCall {
         outbox: Arc::clone(outbox),
         id,
-        calls,
+        weight,
         arrival,
         deadline,
         kind: Some(kind),
@@ -234,7 +235,7 @@ pub(crate) struct UnansweredCall {
     outbox: Arc<Outbox>,
     id: u64,
     /// The weight of this call in the limit on outstanding calls.
-    calls: usize,
+    weight: usize,
     arrival: Arrival,
     deadline: Instant,
     /// The kind of the call, or `None` once it is answered.
@@ -275,7 +276,7 @@ impl UnansweredCall {
     fn send_reply(&mut self, reply: Reply) {
         use session_response::Answer;
         let Some(kind) = self.kind.take() else { return };
-        let id = (self.id, self.calls, self.arrival);
+        let call = (self.id, self.weight, self.arrival);
         let node = self.outbox.driver.id;
         let deadline = self.deadline;
         match (kind, reply.other_leader()) {
@@ -284,7 +285,7 @@ impl UnansweredCall {
                 let local = reply.into_response(node);
                 tokio::spawn(async move {
                     let remote = outbox.forwarder.execute(leader, *request, deadline, local);
-                    outbox.push(id, Answer::Execute(remote.await));
+                    outbox.push(call, Answer::Execute(remote.await));
                 });
             }
             (CallKind::OpenSession(Some(request)), Some(leader)) => {
@@ -292,14 +293,14 @@ impl UnansweredCall {
                 let local = reply.into_session(node);
                 tokio::spawn(async move {
                     let remote = outbox.forwarder.open_session(leader, request, deadline, local);
-                    outbox.push(id, Answer::OpenSession(remote.await));
+                    outbox.push(call, Answer::OpenSession(remote.await));
                 });
             }
             (CallKind::Execute(_), _) => {
-                self.outbox.push(id, Answer::Execute(reply.into_response(node)));
+                self.outbox.push(call, Answer::Execute(reply.into_response(node)));
             }
             (CallKind::OpenSession(_), _) => {
-                self.outbox.push(id, Answer::OpenSession(reply.into_session(node)));
+                self.outbox.push(call, Answer::OpenSession(reply.into_session(node)));
             }
         }
     }

@@ -92,6 +92,7 @@ pub(super) async fn install(
     Ok(SnapshotAnswer { term: driver.term.load(Ordering::Relaxed) })
 }
 
+/// Checks that an offer is complete and meant for this node. Returns its sender, term and file.
 fn check(
     driver: &DriverHandle,
     offer: Option<&SnapshotOffer>,

@@ -154,6 +154,7 @@ fn convert_transaction(transaction: proto::Transaction) -> Result<Transaction, E
     Ok(Transaction { conditions, then, otherwise })
 }
 
+/// Validates a condition, and adds the size of its key and value to `bytes`.
 fn convert_condition(condition: proto::Condition, bytes: &mut usize) -> Result<Condition, Error> {
     let proto::Condition { key, test } = condition;
     *bytes += check_key(&key)?;
@@ -169,6 +170,7 @@ fn convert_condition(condition: proto::Condition, bytes: &mut usize) -> Result<C
     Ok(Condition { key, test })
 }
 
+/// Validates an operation, and adds the size of its keys and value to `bytes`.
 fn convert_operation(operation: proto::Operation, bytes: &mut usize) -> Result<Operation, Error> {
     let operation = operation.operation.ok_or_else(|| malformed("an operation is empty"))?;
     Ok(match operation {

@@ -95,6 +95,7 @@ impl Shards {
         error
     }
 
+    /// The event loop: waits for any input, passes all inputs to the host, and carries out its output.
     async fn drive(
         mut self,
         config: &Config,
@@ -274,7 +275,8 @@ impl ShardDriver {
         if !is_pending {
             // Nothing waits for the answer: the next view shows whether the map has changed.
             let deadline = now + self.election;
-            let reply = ReplyTo::Call(oneshot::channel().0);
+            let (sender, _) = oneshot::channel();
+            let reply = ReplyTo::Call(sender);
             self.proposed = Some((next.version, deadline));
             self.ordinary
                 .try_send(PendingRequest { kind: view.replace(&next), deadline, reply })
@@ -282,6 +284,7 @@ impl ShardDriver {
         }
     }
 
+    /// Carries out what the host has accumulated: journal records, messages and answers.
     fn flush(&mut self) -> Result<(), NodeError> {
         let (Output { letters, records, outcomes, elected, marks, garbage, .. }, position) =
             self.host.flush();

@@ -106,6 +106,7 @@ pub(super) fn reply(shape: Shape, outcome: shard::Outcome) -> Reply {
     Reply::new(0, outcome)
 }
 
+/// Converts the result of a transaction into the answer that the original request expects.
 fn executed(shape: Shape, result: Arc<TransactionResult>) -> Outcome {
     match (shape, result.results.first()) {
         (Shape::Key, Some(OperationResult::Value(stored))) => {

@@ -189,7 +189,9 @@ impl Storage {
         if let Some(message) = failed {
             return Err(NodeError::Storage(message.clone()));
         }
-        Ok((*durable > std::mem::replace(&mut self.durable, *durable)).then_some(*durable))
+        let has_grown = *durable > self.durable;
+        self.durable = *durable;
+        Ok(has_grown.then_some(*durable))
     }
 
     /// Writes records, if there are any, at the next position of the journal.
@@ -246,6 +248,7 @@ impl Storage {
             Err(error) => {
                 warning!("the checkpoint of the shards cannot be written: {error}. {FREE_SPACE}");
                 self.not_before = Instant::now() + RETRY_PAUSE;
+                // This makes the next checkpoint due as soon as the pause is over.
                 self.written.bytes = self.limits.bytes.max(self.checkpoint_bytes);
                 None
             }

@@ -222,6 +222,7 @@ impl Transport {
         self.enqueue(to, 0, wire::encode_notice(self.cluster, self.id, to, kind));
     }
 
+    /// Queues an envelope, unless the address is unknown. Extends the life of a non-member's link.
     fn enqueue(&mut self, to: NodeId, weight: usize, envelope: Envelope) {
         if !self.links.contains_key(&to) {
             let Some(address) = self.addresses.get(to) else { return };
@@ -246,6 +247,7 @@ fn weight(message: &Message) -> usize {
     }
 }
 
+/// Streams the queue to a peer, and reconnects with backoff until the task is aborted.
 async fn keep_connected<M: Streamed>(
     address: SocketAddr,
     own: Addresses,
@@ -318,6 +320,7 @@ impl<M: Streamed> Queue<M> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Adds a message, and drops the oldest ones while the queue exceeds its limits.
     fn push(&self, weight: usize, message: M) {
         message.tap(Step::Sent);
         let mut waiting = self.waiting();

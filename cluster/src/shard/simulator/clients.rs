@@ -69,6 +69,7 @@ impl Clients {
         Bytes::from(vec![b'a' + (self.random.below(self.keys) * 26 / self.keys) as u8])
     }
 
+    /// Draws an operation. The first four of the twelve choices only read.
     fn operation(&mut self, may_write: bool) -> Operation {
         let key = self.key();
         let value = Bytes::from(format!("{},", self.counter));
@@ -121,8 +122,10 @@ impl Clients {
                 Invocation { number, transaction, attempts: 0, awaited: None, is_doubtful: false }
             });
             let client = &mut self.clients[place];
+            // An attempt that never got an outcome may have taken effect.
             invocation.is_doubtful |= invocation.awaited.is_some();
-            if invocation.attempts == if client.session == 0 { 1 } else { ATTEMPTS } {
+            let attempts_max = if client.session == 0 { 1 } else { ATTEMPTS };
+            if invocation.attempts == attempts_max {
                 world.count(if invocation.is_doubtful { "unknown outcomes" } else { "refusals" });
                 match invocation.is_doubtful {
                     true => self.oracle.abandon(invocation.number),
@@ -145,6 +148,7 @@ impl Clients {
         Ok(())
     }
 
+    /// Shows a commit or a result to the oracle. After any other outcome, the operation stays open.
     pub(super) fn observe(
         &mut self,
         observation: Observation,

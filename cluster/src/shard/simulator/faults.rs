@@ -94,7 +94,7 @@ impl Episode {
         Ok(())
     }
 
-    /// Injects a random half of the kinds of faults (swarm testing), a few at a time.
+    /// Injects a random subset of the kinds of faults (swarm testing), a few at a time.
     fn inject_faults(&mut self) -> Result<(), Broken> {
         let faults: Vec<Fault> = FAULTS.into_iter().filter(|_| self.random.chance(600)).collect();
         let longest = self.random.one_of(&[300, 1000, 3000]) * MS;
@@ -175,6 +175,7 @@ impl Episode {
         }
     }
 
+    /// Repairs all links, leaves one director that is a voter, and restarts the crashed voters.
     fn heal(&mut self) {
         let voter = self.voter();
         let world = &mut self.world;
@@ -205,7 +206,10 @@ impl Episode {
         self.await_that("a transaction stays open", |episode| {
             let hosts = episode.world.nodes.values().filter_map(|node| node.host.as_ref());
             let mut replicas = hosts.flat_map(|host| host.replicas().values());
-            replicas.all(|replica| matches!(replica.machine.counts(), [_, 0, 0]))
+            replicas.all(|replica| {
+                let [_, prepared, undelivered] = replica.machine.counts();
+                prepared == 0 && undelivered == 0
+            })
         })?;
         self.await_that("the replicas of a shard differ", |Episode { world, .. }| {
             world.map.shards.iter().all(|shard| {

@@ -69,6 +69,7 @@ impl Oracle {
         self.operations.insert(number, (transaction, fate));
     }
 
+    /// Executes a write when its entry is first seen to commit. Open reads may see the new state.
     pub(super) fn commit(&mut self, entry: (GroupId, Index), number: u64) -> Result<(), Broken> {
         let Some((transaction, fate)) = self.operations.get_mut(&number) else { return Ok(()) };
         if transaction.is_read() || !self.entries.insert(entry) {

@@ -215,7 +215,9 @@ impl World {
                 host.confirm(position);
             }
             Input::Stored(checkpoint) if checkpoint.position > node.durable => {
-                self.schedule(self.now + self.hardware.sync.1, id, Input::Stored(checkpoint));
+                // A checkpoint must not be stored before the journal is durable up to it.
+                let (_, longest_sync) = self.hardware.sync;
+                self.schedule(self.now + longest_sync, id, Input::Stored(checkpoint));
             }
             Input::Stored(checkpoint) => {
                 host.checkpoint_stored(&checkpoint);
@@ -225,7 +227,8 @@ impl World {
             }
         }
         loop {
-            self.carry_out(id, host.flush().0);
+            let (output, _) = host.flush();
+            self.carry_out(id, output);
             if !host.is_busy() {
                 break;
             }
@@ -233,6 +236,7 @@ impl World {
         self.use_disk(id, host);
     }
 
+    /// Ticks a host, and stands in for the ordinary group: the host may learn the map or replace it.
     fn tick(&mut self, id: NodeId, host: &mut Host) {
         let hears_leader =
             self.directors.first().is_some_and(|leader| !self.cuts.contains(&(*leader, id)));
@@ -287,7 +291,11 @@ impl World {
         }
         elected.iter().for_each(|_| self.count("elections"));
         for (_, mark) in marks {
-            *(if mark == Mark::Reached { &mut self.marks.0 } else { &mut self.marks.1 }) += 1;
+            let (reached, triggered) = &mut self.marks;
+            match mark {
+                Mark::Reached => *reached += 1,
+                Mark::Triggered => *triggered += 1,
+            }
         }
         let commits =
             commits.into_iter().map(|(group, index, tag)| Observation::Commit(group, index, tag));
