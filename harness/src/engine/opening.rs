@@ -128,6 +128,7 @@ pub(super) async fn wait<T>(
     Ok(None)
 }
 
+/// Repeats the set-up command on a blocking thread, until it succeeds or `limit` has passed.
 async fn set_up(
     run: &RunContext<'_>,
     command: RetriedCommand,

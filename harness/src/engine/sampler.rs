@@ -97,6 +97,7 @@ impl SamplerState {
         }
     }
 
+    /// Records the stalls and the lost time since the last sample, taking the worse of this machine and the hosts.
     fn sample(&mut self) {
         let own = self.monitor.sample();
         let launcher = self.deployment.as_ref().map(Deployment::launcher);

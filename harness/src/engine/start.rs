@@ -161,6 +161,7 @@ fn observer(plan: &Plan, deployment: &Deployment, journal: &Arc<Journal>) -> Obs
     observer
 }
 
+/// Returns what the system promises about its recovery after faults.
 fn claim(plan: &Plan, workload: &dyn Workload) -> Claim {
     let nodes = || (1..=plan.nodes).map(NodeId);
     let properties = workload.properties();
@@ -255,6 +256,7 @@ fn header(plan: &Plan, workload: &dyn Workload) -> Header {
     header
 }
 
+/// Launches the nodes on a blocking thread, and shows what the launch waits for.
 async fn deploy(
     launch: Launch,
     settings: StartSettings,
@@ -306,7 +308,7 @@ fn worker_context(
 ) -> WorkerContext {
     let system = deployment.tested_system().clone();
     let addresses = deployment.client_addresses();
-    let stays = affinity::judges_sessions(
+    let judges_sessions = affinity::judges_sessions(
         workload,
         plan.consistency.as_deref(),
         system.profile().clients.is_store,
@@ -317,7 +319,11 @@ fn worker_context(
     };
     let clients = SystemClients {
         new_client: host.client().unwrap_or_else(of_system),
-        session_nodes: if stays { addresses.keys().copied().collect() } else { Vec::new() },
+        session_nodes: if judges_sessions {
+            addresses.keys().copied().collect()
+        } else {
+            Vec::new()
+        },
         addresses,
         attempt: plan.attempt,
         leases: plan.lease_drift_ppm.is_some(),
@@ -329,6 +335,7 @@ fn worker_context(
     WorkerContext { workload, recorder, clients, deadline: plan.deadline }
 }
 
+/// Creates the folders of the nodes, and returns the settings for their start.
 fn settings(
     plan: &Plan,
     folder: &RunFolder,
@@ -341,8 +348,7 @@ fn settings(
     let mut paths = BTreeMap::new();
     for node in nodes {
         folder.create_node(*node)?;
-        let of = NodePaths::of(folder, *node).map_err(lost)?;
-        paths.insert(*node, of);
+        paths.insert(*node, NodePaths::of(folder, *node).map_err(lost)?);
     }
     Ok(StartSettings {
         clock,

@@ -34,8 +34,8 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     super::judge::fetch(run, FileKind::Other).await;
     run.collector.finish();
     drop(run.stamper.take());
-    let stopped =
-        stopped.map_err(Failure::from).and_then(|stopped| write_hosts(run).map(|()| stopped))?;
+    let stopped = stopped.map_err(Failure::from)?;
+    write_hosts(run)?;
     drop(run.companion.take());
     if !stopped.forced.is_empty() {
         let nodes: Vec<String> = stopped.forced.iter().map(NodeId::to_string).collect();

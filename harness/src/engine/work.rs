@@ -108,6 +108,7 @@ fn heal_limit(run: &RunContext<'_>) -> Duration {
     HEAL_LIMIT + Nemesis::longest_restarts(run.deployment.restart_limit(), run.nodes.len())
 }
 
+/// Starts the workers. A run with brief rounds may also get clients that aim at leader changes and lease expiries.
 fn spawn_workers(
     run: &RunContext<'_>,
     ready: Vec<ReadyWorker>,
@@ -132,6 +133,7 @@ fn spawn_workers(
     workers
 }
 
+/// Starts the task that waits for the first writes, and then plays rounds or the schedule until `stopped` is true.
 fn spawn_nemesis(
     run: &RunContext<'_>,
     moments: Option<&RunMoments>,
@@ -193,7 +195,7 @@ async fn await_end(
     let watch = fail_fast::watch(recorder, run.workload, run.header.clone());
     let mut watch_revisions = std::pin::pin!(fail_fast::watch_revisions(run.revisions.clone()));
     let fail_fast = run.options.fail_fast;
-    let mut watching = fail_fast && run.load.has_history();
+    let mut watches_history = fail_fast && run.load.has_history();
     let broken_assertion = Arc::clone(&run.collector).violation();
     let leak = run.audits.leak();
     let not_a_client = run.notes.not_a_client();
@@ -211,10 +213,10 @@ async fn await_end(
             () = &mut watch_nodes, if fail_fast => return Ok(EndReason::Violated),
             () = &mut watch_revisions, if fail_fast => return Ok(EndReason::Violated),
             () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
-            seen = &mut watch, if watching => match seen {
+            seen = &mut watch, if watches_history => match seen {
                 WatchResult::Violation => return Ok(EndReason::Violated),
                 WatchResult::Unavailable(why) => {
-                    watching = false;
+                    watches_history = false;
                     run.warn(format!("the history will not end the run early: {why}"));
                 }
             },
@@ -254,6 +256,7 @@ async fn drain(
     }
 }
 
+/// Turns a worker's panic or recording error into a failure of the run.
 fn check(ended: Result<Result<(), RecordError>, tokio::task::JoinError>) -> Result<(), Failure> {
     match ended {
         Ok(recorded) => Ok(recorded?),

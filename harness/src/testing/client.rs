@@ -50,6 +50,7 @@ pub(super) type Job = (Invocation, oneshot::Sender<Result<Answer>>);
 pub(super) type Serve =
     Arc<dyn Fn(SocketAddr, &mut mpsc::UnboundedReceiver<Job>) -> Result<()> + Send + Sync>;
 
+/// Returns the loop that serves one connection with a blocking client.
 pub(super) fn blocking<C: Client>(
     connect: impl Fn(SocketAddr) -> Result<C> + Send + Sync + 'static,
 ) -> Serve {
@@ -63,6 +64,7 @@ pub(super) fn blocking<C: Client>(
     })
 }
 
+/// Returns the loop that serves one connection with an asynchronous client, on a runtime of its own.
 pub(super) fn asynchronous<C: AsyncClient>(
     connect: impl AsyncFn(SocketAddr) -> Result<C> + Send + Sync + 'static,
 ) -> Serve {

@@ -71,7 +71,7 @@ impl Connections {
         }
     }
 
-    /// Returns `None` if too many threads hang.
+    /// Starts a thread that connects to `address` and performs jobs. Returns `None` if too many threads hang.
     fn open(&self, address: SocketAddr) -> Option<Connection> {
         let mut threads = self.threads.lock();
         threads.retain(|thread| !thread.is_finished());
@@ -123,6 +123,7 @@ impl RustClient {
         }
     }
 
+    /// Hands an operation to the connection's thread, and awaits the answer. An error gives up the connection.
     async fn ask(&mut self, op: &Invocation, deadline: Duration) -> Result<Answer, ClientError> {
         let node = self.target();
         self.asked = Some(node);
@@ -152,6 +153,7 @@ impl RustClient {
                 return Ok(answer);
             }
             Ok(Ok(Err(error))) => unknown("client-error", error.to_string()),
+            // The thread ended without an answer.
             Ok(Err(_)) => match connection.unconnected.try_recv() {
                 Ok(why) => ClientError::definite("not-connected", why),
                 Err(_) => self.finding("client-panic", "it panicked".to_owned(), op),

@@ -210,15 +210,14 @@ impl Output {
         }
         let key = (assertion.id.clone(), assertion.kind, assertion.holds);
         let is_first_violation = assertion.is_broken() && !*self.has_violation.borrow();
-        if self.counts.len() >= MAX_ASSERTIONS
-            && !self.counts.contains_key(&key)
-            && !is_first_violation
-        {
+        let exceeds_limit = self.counts.len() >= MAX_ASSERTIONS && !self.counts.contains_key(&key);
+        if exceeds_limit && !is_first_violation {
             let text = format!("the run has more than {MAX_ASSERTIONS} different assertions");
             return self.add_gap(source, text);
         }
         let count = self.counts.entry(key).or_default();
-        if *count < if assertion.is_broken() { MAX_VIOLATIONS } else { 1 } {
+        let max_records = if assertion.is_broken() { MAX_VIOLATIONS } else { 1 };
+        if *count < max_records {
             *count += 1;
             if is_first_violation {
                 self.has_violation.send_replace(true);

@@ -91,6 +91,7 @@ impl Drivers {
 }
 
 impl Lane {
+    /// Runs randomly chosen programs until the work ends. A singleton driver runs only once.
     async fn run(mut self) {
         while let Some(program) = pick(self.programs.iter().collect(), &mut self.rng) {
             if self.runner.holds_back(program) && *self.stage.borrow() == Stage::Working {

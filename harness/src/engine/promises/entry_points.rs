@@ -72,6 +72,7 @@ impl EntryPoints {
         }
     }
 
+    /// Records how an execution ended, if its container counts as a driver.
     fn record(&self, EntryPoint { name, is_driver, exit }: EntryPoint, began: Nanos) {
         let ending = match exit {
             None => Ending::Stopped,

@@ -79,6 +79,7 @@ impl Runner {
         self.askers.lock().contains(&program.name) && !self.collector.quiet.have_faults_resumed()
     }
 
+    /// Runs a program on this thread, and records how it ended.
     fn execute(&self, program: &Program, is_over: &dyn Fn() -> bool) -> Ending {
         let location = program.service.as_deref().unwrap_or(&self.machine);
         let source = Source { name: program.name.clone(), node: location.node() };
@@ -144,6 +145,8 @@ fn is_cut_short(ending: &Ending, is_in_container: bool) -> bool {
     }
 }
 
+/// Classifies how a program ended.
+///
 /// Unless the program `has_started`, the exit code is that of the container engine.
 fn ending(output: &CommandOutput, has_started: bool) -> Ending {
     if output.is_success() {

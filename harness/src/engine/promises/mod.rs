@@ -223,7 +223,8 @@ pub(super) async fn workload(
     let others = entry_points(run);
     let is_candidate =
         |entry_point: &EntryPoint| entry_point.is_driver || entry_point.exit.is_none();
-    if files.is_empty() && is_searched && others.all().iter().any(is_candidate) {
+    let has_no_template = files.is_empty() && is_searched;
+    if has_no_template && others.all().iter().any(is_candidate) {
         return await_setup(run, limit, others.at_work()).await.map(|()| Vec::new());
     }
     let programs = template::choose(files, &mut run.plan.seed.stream("template")).map_err(|why| {

@@ -83,6 +83,7 @@ impl QuietPeriods {
         state.end.is_none() && state.waiting.is_empty()
     }
 
+    /// Grants the waiting requests once the faults are healed, ends a period that is over, and updates the flag.
     fn step(&self, now: Instant, has_faults: bool) {
         let QuietState { waiting, end, .. } = &mut *self.state.lock();
         // The flag was set in an earlier step, so that a fault which had just begun then is seen by now.

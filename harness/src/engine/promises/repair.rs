@@ -30,6 +30,7 @@ pub(super) fn repaired(line: &[u8]) -> String {
         if depth <= MAX_DEPTH {
             text += &token;
         } else if depth == MAX_DEPTH + 1 && matches!(first, '}' | ']') {
+            // One placeholder stands for the whole value that is too deep.
             text += "\"…\"";
         }
         depth = depth.saturating_sub(usize::from(matches!(first, '}' | ']')));
@@ -38,7 +39,7 @@ pub(super) fn repaired(line: &[u8]) -> String {
     text
 }
 
-/// Returns the string with which `text` begins, and how many bytes it has there.
+/// Repairs the JSON string with which `text` begins. Also returns how many bytes of `text` it takes up.
 fn string(text: &str) -> (String, usize) {
     let mut string = "\"".to_owned();
     let mut at = 1;

@@ -109,7 +109,7 @@ fn location(location: &Value) -> String {
     }
 }
 
-/// The part of a secret that a cut leaves could not be recognised later.
+/// Masks secrets and then shortens the text. A secret that was cut first could not be recognised.
 fn masked_and_cut(text: &str, secrets: &Secrets) -> String {
     let mut text = text.to_owned();
     secrets.mask(&mut text);

@@ -38,6 +38,7 @@ pub(super) fn files_on_machine(folder: &Path) -> Vec<TemplateFile> {
         entries.map(|entry| entry.path()).collect::<Vec<_>>()
     };
     let mut paths = entries(folder);
+    // A folder without programs is taken for a folder of templates.
     if paths.iter().all(|path| role(path).is_none()) {
         paths = paths.iter().flat_map(|path| entries(path)).collect();
     }
@@ -61,6 +62,7 @@ pub(super) fn listing_line() -> String {
     )
 }
 
+/// Parses the output of [`listing_line`]: on each line, `x` for an executable or else `-`, and a path.
 pub(super) fn files_in_listing(
     service: Option<&Arc<dyn Location>>,
     listing: &str,
@@ -115,11 +117,11 @@ pub(super) fn choose(
         programs.extract_if(.., |program| roles.contains(&program.role)).collect()
     };
     let first = pick(take(&[ProgramRole::First]), rng);
-    let mut ways: Vec<Vec<Program>> =
+    let mut driver_sets: Vec<Vec<Program>> =
         take(&[ProgramRole::SingletonDriver]).into_iter().map(|driver| vec![driver]).collect();
-    ways.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
-    ways.retain(|drivers| !drivers.is_empty());
-    let drivers = pick(ways, rng).unwrap_or_default();
+    driver_sets.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
+    driver_sets.retain(|drivers| !drivers.is_empty());
+    let drivers = pick(driver_sets, rng).unwrap_or_default();
     let checks = take(&[ProgramRole::Eventually, ProgramRole::Finally]);
     let check = pick(checks.clone(), rng);
     let spares = checks.into_iter().filter(|check| check.role == ProgramRole::Eventually);

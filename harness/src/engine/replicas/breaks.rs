@@ -53,6 +53,7 @@ impl Breaks {
         true
     }
 
+    /// Compares the nodes that reach the same index. A difference is a violation only if it lasts for [`LIMIT`].
     async fn compare(&self) -> Vec<Observed> {
         let mut answers = self.meet(&self.ids).await;
         let met = Vec::from_iter(answers.keys().copied());
@@ -65,7 +66,8 @@ impl Breaks {
                     "the digests of the nodes differed in mid-run, and could not be compared again";
                 return vec![Observed::Note { text: text.to_owned() }];
             }
-            if !matches!(observed[..], [Observed::Replica { .. }, ..]) {
+            let has_difference = matches!(observed[..], [Observed::Replica { .. }, ..]);
+            if !has_difference {
                 return observed;
             }
             if since.elapsed() >= LIMIT {

@@ -101,6 +101,7 @@ impl Comparer {
         }
     }
 
+    /// Compares a node's state with the other answers for the same index.
     fn add(&self, id: NodeId, state: ReplicaState) {
         let mut recent = self.recent.lock();
         let answers = recent.entry(state.index).or_default();
@@ -218,6 +219,7 @@ fn states(answers: &BTreeMap<NodeId, Answer>) -> impl Iterator<Item = (NodeId, &
     answers.iter().filter_map(|(id, answer)| Some((*id, answer.as_ref().ok()?.as_ref()?)))
 }
 
+/// Returns an observation for each node, with the digests that all nodes gave and the values that differ.
 fn observations(answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
     if states(&answers).next().is_none() {
         // No node answered. The system may not provide digests at all, so this is only a warning.

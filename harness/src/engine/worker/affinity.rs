@@ -38,6 +38,7 @@ pub(crate) fn judges_sessions(
     }
 }
 
+/// Returns whether a model promises the order within each session, but not real-time order.
 fn has_sessions(model: &str) -> bool {
     match Level::from_name(model) {
         Some(level) => {

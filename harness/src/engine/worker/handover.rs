@@ -21,6 +21,7 @@ pub(crate) async fn follow(
     mut end: watch::Receiver<bool>,
 ) -> Result<(), RecordError> {
     let mut last = *leader.borrow();
+    // The session that wrote through the latest leader. It becomes the stale session of the next change.
     let mut writer = None;
     loop {
         let is_newer = |new: &Option<Leader>| new.map(|new| new.term) > last.map(|old| old.term);
@@ -61,6 +62,7 @@ async fn write_stale_value(
     Ok(())
 }
 
+/// Writes the key of the new leader's term, and then reads it through the old leader.
 async fn write_and_read(
     context: &WorkerContext,
     writer: &mut Session,

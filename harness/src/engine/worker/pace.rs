@@ -119,6 +119,7 @@ impl Pace {
         state.ballast.clone().offer(state.load, operation)
     }
 
+    /// Returns whether the clients rest now. Rest and work alternate every `rest_ms`, beginning with a rest.
     fn is_resting(&self) -> bool {
         let state = self.state.lock();
         let rest_ms = state.load.rest_ms.unwrap_or(0);
@@ -132,6 +133,7 @@ impl Pace {
         if reads_only && load.mix == LoadMix::Growth && load.speedup.get() > 1 {
             tokio::time::sleep(READER_PAUSE).await;
         }
+        // This waits for as long as the workers are held.
         drop(self.gate.read().await);
         tokio::time::sleep_until(self.take(Instant::now())).await;
         while self.is_resting() {

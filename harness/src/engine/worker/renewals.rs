@@ -27,6 +27,7 @@ pub(crate) async fn race_expiries(
         Invocation { f: "grant", key: None, value: json!({ "ttl_ms": TTL.as_millis() as u64 }) };
     let mut session = Session::open(context, None);
     let mut pause = TTL;
+    let shortest_pause = TTL - STEP * 30;
     let mut lease = None;
     // A system may round the TTL up, so the steps are large until the first refusal.
     let mut step = TTL / 4;
@@ -35,12 +36,13 @@ pub(crate) async fn race_expiries(
             let renew = Invocation { f: "renew", key: None, value: json!({ "lease": id }) };
             match session.perform(&renew).await? {
                 Completion::Ok(Value::Bool(true)) => {
+                    // The second renewal shows whether the lease still exists.
                     session.perform(&renew).await?;
                     lease = Some(id);
                     pause += step;
                 }
                 Completion::Ok(_) => {
-                    pause = (pause - step - STEP).max(TTL - STEP * 30);
+                    pause = (pause - step - STEP).max(shortest_pause);
                     step = (step / 4).max(STEP);
                 }
                 _ => {}

@@ -34,6 +34,7 @@ pub(crate) async fn try_keys(
             session.ready().await;
             let start = Instant::now();
             loop {
+                // The history grows with each attempt, so its length makes the value unique.
                 let value = (f == "write").then(|| json!(FIRST_VALUE + context.recorder.len()));
                 let invocation = Invocation::on_key(f, key, value.unwrap_or(Value::Null));
                 let completion = session.perform(&invocation).await?;

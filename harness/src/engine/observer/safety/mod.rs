@@ -72,6 +72,7 @@ impl SafetyMonitor {
         violation
     }
 
+    /// Remembers the leader that an answer names, and checks that its term had no other leader.
     fn second_leader(&mut self, state: &RaftState) -> Option<String> {
         let term = state.term;
         let leader = state.leader?;
@@ -108,6 +109,7 @@ impl SafetyMonitor {
 }
 
 impl Claim {
+    /// Notes the member as lacking if it is a voter and has not stored the claimed vote or entry.
     fn count(&mut self, state: &RaftState) {
         let RaftState { member, term, commit, ref voters, .. } = self.leader;
         let lacks = match self.kind {
@@ -131,7 +133,8 @@ impl Claim {
                 "{new} leads term {new_term} without entry {commit}, which {member} had committed in term {term}"
             ));
         }
-        if self.lacking.len() * 2 < voters.len().max(1) {
+        let may_have_quorum = self.lacking.len() * 2 < voters.len().max(1);
+        if may_have_quorum {
             return None;
         }
         let lacking: Vec<String> = self.lacking.iter().map(Member::to_string).collect();

@@ -15,6 +15,7 @@ const START_LIMIT: Duration = Duration::from_secs(6);
 const MAX_SPLITS: usize = 60;
 
 impl ShardObserver {
+    /// Asks the leader of the map to split or move the shard at `key`, with retries. Returns the new group.
     async fn hand_over(
         &self,
         is_split: bool,
@@ -25,6 +26,7 @@ impl ShardObserver {
         let mut request = HandoverRequest { is_split, key, members };
         let end = Instant::now() + START_LIMIT;
         let before = self.map();
+        // The error of the last request whose outcome is unknown.
         let mut doubt = None;
         loop {
             // A leader that was deposed cannot say whether its request took effect, but the map shows it.
@@ -108,8 +110,8 @@ impl Shards for ShardObserver {
                 return Err(EnvironmentError(format!("a run splits at most {MAX_SPLITS} times")));
             }
             let narrow = || EnvironmentError(format!("{} are too few to split", shard.keys()));
-            self.hand_over(true, (self.calls.split_key)(shard, seed).ok_or_else(narrow)?, nodes)
-                .await
+            let key = (self.calls.split_key)(shard, seed).ok_or_else(narrow)?;
+            self.hand_over(true, key, nodes).await
         })
     }
 

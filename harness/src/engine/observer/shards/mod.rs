@@ -93,7 +93,7 @@ impl ShardObserver {
         }
     }
 
-    /// Returns whether the node has answered.
+    /// Asks a node about its shards once, and records what has changed. Returns whether the node has answered.
     async fn poll(
         &self,
         node: NodeId,
@@ -174,6 +174,7 @@ impl Groups for ShardObserver {
             self.stop();
             let start = Instant::now();
             let mut first = None;
+            // The shards are stuck if every node answers every poll, and the same thing stays unfinished.
             let mut is_stuck = true;
             let unfinished = loop {
                 let live = self.deployment.live();

@@ -18,6 +18,8 @@ const PREPARED_WEIGHT: u64 = 2;
 const LASTING_NANOS: u64 = 4_000_000_000;
 /// The time between two lines about something that lasts, in nanoseconds.
 const REPEAT_NANOS: u64 = 1_000_000_000;
+/// Each change of focus divides the activity by this, so that recent activity counts most.
+const ACTIVITY_DECAY: u64 = 4;
 
 /// Something that every answer has shown since some time.
 #[derive(Clone, Copy)]
@@ -99,6 +101,7 @@ impl ShardView {
         let NodeShards { map, replicas } = answer.unwrap_or_default();
         let mut events = Vec::new();
         self.versions.insert(node, map.version);
+        // A missing answer has version 0.
         if map.version >= self.map.version.max(1) && map != self.map {
             if self.founding_shards == 0 {
                 self.founding_shards = map.shards.len();
@@ -163,6 +166,7 @@ impl ShardView {
         self.busy.values().any(|spell| spell.since.0 + LASTING_NANOS <= now.0)
     }
 
+    /// Updates the term and the activity of a leader's shard. `old` is the previous report of the same replica.
     fn note_leader(&mut self, leader: &ReplicaReport, old: Option<&ReplicaReport>) {
         let is_focused = self.focused().is_some_and(|shard| shard.group == leader.group);
         let term = self.terms.entry(leader.group).or_insert(leader.term);
@@ -193,6 +197,7 @@ impl ShardView {
         self.activity.get(&shard.start).copied().unwrap_or(0)
     }
 
+    /// Draws the next focus, with a preference for busy shards. Without a focus, faults aim at the group of the map.
     pub(super) fn refocus(&mut self) {
         let weight = |shard| self.activity(shard).saturating_pow(2).clamp(1, u32::MAX.into());
         let choices: Vec<(u64, &Shard)> =
@@ -201,7 +206,7 @@ impl ShardView {
             Some(shard) if !self.random.chance(MAP_PERCENT) => Some(shard.start.clone()),
             _ => None,
         };
-        self.activity.values_mut().for_each(|activity| *activity /= 4);
+        self.activity.values_mut().for_each(|activity| *activity /= ACTIVITY_DECAY);
     }
 
     /// Returns the highest number of keys that a replica of the group reports.
