@@ -119,6 +119,7 @@ impl Preamble {
         Self::until(text, &StopCheck::new(&|| false)).unwrap_or_default()
     }
 
+    /// Finds the preamble of `text`. Fails only if the caller wants to stop.
     fn until(text: &[u8], stop: &StopCheck<'_>) -> Result<Self, HistoryError> {
         let mut found = Self::default();
         let mut at = text.len() - without_mark(text).len();
@@ -201,6 +202,7 @@ fn is_utf16(start: &[u8]) -> bool {
     start.starts_with(b"\xff\xfe") || start.starts_with(b"\xfe\xff")
 }
 
+/// Decodes text that has a UTF-16 byte order mark. Returns other text unchanged.
 fn to_utf8<'a>(bytes: Cow<'a, [u8]>, stop: &StopCheck<'_>) -> Result<Cow<'a, [u8]>, HistoryError> {
     if !is_utf16(&bytes) {
         return Ok(bytes);

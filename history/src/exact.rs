@@ -90,6 +90,7 @@ pub(crate) fn exact_numbers_to_digits(json: &str) -> String {
     unwrapped(json, is_number)
 }
 
+/// Replaces each `$number` object in compact JSON with its text, if `wanted` accepts that text.
 fn unwrapped(json: &str, wanted: impl Fn(&str) -> bool) -> String {
     let mut found = String::with_capacity(json.len());
     let mut rest = json;
@@ -143,21 +144,21 @@ struct Decimal {
 impl Decimal {
     /// Parses a number. Returns `None` if the exponent does not fit into 64 bits.
     fn of(token: &str) -> Option<Self> {
-        let unsigned = token.strip_prefix('-');
-        let (mantissa, exponent) = unsigned
-            .unwrap_or(token)
-            .split_once(['e', 'E'])
-            .unwrap_or((unsigned.unwrap_or(token), "0"));
+        let negative = token.starts_with('-');
+        let unsigned = token.strip_prefix('-').unwrap_or(token);
+        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let all = format!("{whole}{fraction}");
         let significant = all.trim_start_matches('0');
-        let leading = (all.len() - significant.len()) as i64;
+        let leading_zeros = (all.len() - significant.len()) as i64;
         let digits = significant.trim_end_matches('0').to_owned();
         let exponent = match digits.is_empty() {
             true => 0,
-            false => exponent.parse::<i64>().ok()?.checked_add(whole.len() as i64 - leading)?,
+            false => {
+                exponent.parse::<i64>().ok()?.checked_add(whole.len() as i64 - leading_zeros)?
+            }
         };
-        Some(Self { negative: unsigned.is_some(), digits, exponent })
+        Some(Self { negative, digits, exponent })
     }
 
     /// Returns the number as an integer, or `None` if it has a fraction or too many digits.
@@ -171,6 +172,7 @@ impl Decimal {
         is_whole.then(|| format!("{sign}{:0<length$}", self.digits))
     }
 
+    /// Returns the canonical text. Only very large and very small numbers are written with an exponent.
     fn text(&self) -> String {
         let sign = if self.negative { "-" } else { "" };
         let digits = &self.digits;

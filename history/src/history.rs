@@ -101,6 +101,7 @@ impl History {
     }
 }
 
+/// Adds the events of `operations` to `events`, and sorts all by index.
 fn in_order(
     operations: &mut dyn Iterator<Item = &Operation>,
     mut events: Vec<Event>,

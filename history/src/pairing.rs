@@ -157,6 +157,7 @@ impl Pairing {
         Ok(())
     }
 
+    /// Opens an operation. `coordinate` is the time or the position of the event, whichever orders the history.
     fn invoke(
         &mut self,
         process: u64,
@@ -202,6 +203,7 @@ impl Pairing {
         Ok(())
     }
 
+    /// Closes the open operation of a process, which must have the event's function and key.
     fn complete(
         &mut self,
         process: u64,
@@ -246,7 +248,7 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
     if asked != line.node {
         unusual.get_or_insert_default();
     }
-    let mut repeated = |value: Value| {
+    let mut keep_if_different = |value: Value| {
         if value != operation.input {
             unusual.get_or_insert_default().value = Some(value);
         }
@@ -259,13 +261,13 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
             Outcome::Ok { index, time, value: line.value }
         }
         Kind::Fail => {
-            repeated(line.value);
+            keep_if_different(line.value);
             Outcome::Fail { index, time, error }
         }
         // The value of an info is not an answer. As in a fail, the value usually repeats the
         // argument, and is stored only if it differs.
         Kind::Info | Kind::Invoke => {
-            repeated(line.value);
+            keep_if_different(line.value);
             Outcome::Info { index: Some(index), time: Some(time), error }
         }
     };

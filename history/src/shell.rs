@@ -16,7 +16,8 @@ pub fn shell_word(text: &str) -> String {
         return printed(text);
     }
     let special = text.char_indices().filter(|character| !is_plain(character)).count();
-    if text.is_empty() || (special > 1 && !text.contains([' ', '\'', '`', '#'])) {
+    let prefers_quotes = special > 1 && !text.contains([' ', '\'', '`', '#']);
+    if text.is_empty() || prefers_quotes {
         return format!("'{text}'");
     }
     let mut word = String::new();

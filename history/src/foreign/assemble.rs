@@ -172,13 +172,16 @@ fn mark_final(events: &mut [Event], positions: &[usize]) {
 /// value. Some Knossos histories contain these reads, and Knossos treats their answers as unknown
 /// too. Adds a warning to the history.
 fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
-    let prints_them = matches!(options.format, Format::Edn | Format::Txt | Format::Elle);
+    let may_have_null_reads = matches!(options.format, Format::Edn | Format::Txt | Format::Elle);
     let empties = |operation: &Operation| match operation.f.as_str() {
         "delete" => true,
         "write" => operation.input.is_null(),
         _ => false,
     };
-    if !prints_them || history.header.initial.is_null() || history.operations.iter().any(empties) {
+    if !may_have_null_reads
+        || history.header.initial.is_null()
+        || history.operations.iter().any(empties)
+    {
         return;
     }
     let is_null_read = |operation: &&Operation| {
@@ -291,11 +294,11 @@ impl<'a> ClientProcesses<'a> {
 
     fn event(&mut self, event: RawEvent, index: u64) -> Result<Event, String> {
         match event.process {
-            RecordedProcess::Nemesis => Ok(of_nemesis(event, index)),
-            RecordedProcess::Client(recorded) => self.of_client(recorded, event, index),
+            RecordedProcess::Nemesis => Ok(nemesis_event(event, index)),
+            RecordedProcess::Client(recorded) => self.client_event(recorded, event, index),
             RecordedProcess::Unnamed => {
                 let number = self.unnamed_process(event.kind)?;
-                self.of_client(number, event, index)
+                self.client_event(number, event, index)
             }
         }
     }
@@ -317,7 +320,13 @@ impl<'a> ClientProcesses<'a> {
         }
     }
 
-    fn of_client(&mut self, recorded: u64, event: RawEvent, index: u64) -> Result<Event, String> {
+    /// Converts an event of the process that the file numbers `recorded`, by the rules at the top of this module.
+    fn client_event(
+        &mut self,
+        recorded: u64,
+        event: RawEvent,
+        index: u64,
+    ) -> Result<Event, String> {
         let RawEvent { time, kind, f, key, value, error, .. } = event;
         let time = time.unwrap_or_default();
         let client = self.clients.entry(recorded).or_insert(ClientProcess {
@@ -369,7 +378,7 @@ fn error_code(error: String, format: Format) -> String {
     }
 }
 
-fn of_nemesis(event: RawEvent, index: u64) -> Event {
+fn nemesis_event(event: RawEvent, index: u64) -> Event {
     Event {
         index,
         time: event.time.unwrap_or_default(),

@@ -127,6 +127,7 @@ impl<'a> Reader<'a> {
         &rest[..end]
     }
 
+    /// Reads the values from the opening bracket at the current offset up to `close`.
     fn sequence(&mut self, close: u8) -> Read<Vec<Value>> {
         let open = self.at;
         self.advance();

@@ -16,15 +16,16 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
     operations(text).map(|events| RecordedEvents { events, left_out: false })
 }
 
+/// Reads objects that follow each other, or that are the items of one array.
 fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {
     let input = text.as_str();
     let mut events = Vec::new();
-    let mut at = blanks(input, 0);
-    let array = input[at..].starts_with('[');
-    if array {
-        at = blanks(input, at + 1);
+    let mut at = skip_blanks(input, 0);
+    let is_array = input[at..].starts_with('[');
+    if is_array {
+        at = skip_blanks(input, at + 1);
         if input[at..].starts_with(']') {
-            return end(text, at + 1).map(|()| events);
+            return expect_end(text, at + 1).map(|()| events);
         }
     }
     while at < input.len() {
@@ -32,29 +33,29 @@ fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {
         let (map, next) = object(text, at)?;
         let event = RawEvent::from_map(map, text.line(at));
         events.push(event.map_err(|problem| text.refuse(SyntaxError::new(at, problem)))?);
-        at = blanks(input, next);
-        if array {
+        at = skip_blanks(input, next);
+        if is_array {
             match input.as_bytes().get(at) {
-                Some(b',') => at = blanks(input, at + 1),
-                Some(b']') => return end(text, at + 1).map(|()| events),
+                Some(b',') => at = skip_blanks(input, at + 1),
+                Some(b']') => return expect_end(text, at + 1).map(|()| events),
                 _ => return Err(text.refuse(SyntaxError::new(at, "expected `,` or `]`"))),
             }
         }
     }
-    match array {
+    match is_array {
         true => Err(text.refuse(SyntaxError::new(at, "the input ends within its array"))),
         false => Ok(events),
     }
 }
 
 /// Returns the offset of the first non-whitespace byte at or after `at`.
-fn blanks(input: &str, at: usize) -> usize {
+fn skip_blanks(input: &str, at: usize) -> usize {
     let blank = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\n' | b'\r');
     at + input.as_bytes()[at..].iter().take_while(|byte| blank(byte)).count()
 }
 
-fn end(text: &Text<'_>, at: usize) -> Result<(), HistoryError> {
-    let at = blanks(text.as_str(), at);
+fn expect_end(text: &Text<'_>, at: usize) -> Result<(), HistoryError> {
+    let at = skip_blanks(text.as_str(), at);
     match at == text.as_str().len() {
         true => Ok(()),
         false => {

@@ -69,6 +69,7 @@ pub(super) fn read(
     Ok(history)
 }
 
+/// Converts an exported map back into its event, and restores its key and the marks of its reads.
 fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Event, String> {
     let node = map.get("node").and_then(Value::as_str).and_then(|name| name.parse().ok());
     let marks = map.remove("marks").unwrap_or_default();

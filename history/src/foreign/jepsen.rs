@@ -24,27 +24,27 @@ pub(super) fn for_each_map(
     let mut reader = Reader::new(text.as_str(), 0);
     reader.marks_sets = text.marks_sets;
     let refuse = |syntax_error| text.refuse(syntax_error);
-    let mut enclosed = false;
-    let mut has_begun = false;
+    let mut has_read_list = false;
+    let mut has_bare_operation = false;
     while let Some(byte) = reader.skip_to_next().map_err(refuse)? {
         let close = match byte {
             b'[' => b']',
             b'(' => b')',
-            _ if enclosed => {
+            _ if has_read_list => {
                 let problem = "unexpected text after the vector or list of operations";
                 return Err(refuse(SyntaxError::new(reader.at(), problem)));
             }
             _ => {
                 operation(&mut reader, text, &mut handle)?;
-                has_begun = true;
+                has_bare_operation = true;
                 continue;
             }
         };
-        if enclosed || has_begun {
+        if has_read_list || has_bare_operation {
             let problem = "expected one operation after another, or one vector or list of them";
             return Err(refuse(SyntaxError::new(reader.at(), problem)));
         }
-        enclosed = true;
+        has_read_list = true;
         let open = reader.at();
         reader.advance();
         loop {

@@ -71,10 +71,12 @@ fn operation(line: &str) -> Option<&str> {
     ((numbered || named) && goes_on).then_some(operation_text)
 }
 
+/// Parses an operation. Early versions of Jepsen logged no error, so it is derived from the value.
 fn event(line: &Line<'_>, operation_text: &str) -> Result<RawEvent, SyntaxError> {
     let mut event = txt::operation(line, operation_text)?;
-    let is_first = line.text.contains(FIRST_LOGGER);
-    if !is_first || event.error.is_some() || !matches!(event.kind, Kind::Fail | Kind::Info) {
+    let is_early_version = line.text.contains(FIRST_LOGGER);
+    let lacks_error = event.error.is_none() && matches!(event.kind, Kind::Fail | Kind::Info);
+    if !is_early_version || !lacks_error {
         return Ok(event);
     }
     match &event.value {

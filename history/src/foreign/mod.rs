@@ -112,7 +112,7 @@ pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, H
     options.read_until(bytes, &|| false)
 }
 
-/// Reads text that is already plain.
+/// Reads text that [`to_plain`] has normalised. `is_eventual` says that only final reads must be up to date.
 fn read_plain(
     bytes: &[u8],
     options: &ForeignOptions,

@@ -34,6 +34,7 @@ pub(super) fn shortened(token: &str) -> &str {
     token.char_indices().nth(40).map_or(token, |(end, _)| &token[..end])
 }
 
+/// Parses an integer, a ratio or a decimal. Returns `None` if the token is malformed or ambiguous.
 fn number(token: &str) -> Option<Value> {
     let token = token.strip_prefix('+').unwrap_or(token);
     let unsigned = token.strip_prefix('-').unwrap_or(token);

@@ -19,6 +19,10 @@ use std::collections::{HashMap, HashSet};
 
 /// The transaction number with which IsoVista and Plume mark the accesses of aborted transactions.
 const ABORTED: i64 = -1;
+/// The positions in an access such as `["w", key, value]`.
+const FUNCTION: usize = 0;
+const KEY: usize = 1;
+const VALUE: usize = 2;
 
 /// A read or write, with its session and transaction.
 struct Access {
@@ -64,7 +68,7 @@ pub(super) fn read_isovista(text: &Text<'_>) -> Result<RecordedEvents, HistoryEr
 pub(super) fn state_initial_value(history: &mut History) {
     let setup = setup(&history.operations);
     let writes_zero =
-        |operation| accesses(operation).any(|access| access[0] == "w" && access[2] == 0);
+        |operation| accesses(operation).any(|access| access[FUNCTION] == "w" && access[VALUE] == 0);
     let initial = match &setup {
         Some((_, value)) => value.clone(),
         None if history.operations.iter().any(writes_zero) => return,
@@ -92,14 +96,15 @@ pub(super) fn state_initial_value(history: &mut History) {
 fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
     let place = operations.iter().position(|operation| accesses(operation).next().is_some())?;
     let (first, rest) = operations[place..].split_first()?;
-    let value = &accesses(first).next()?[2];
-    let is_uniform = accesses(first).all(|access| access[0] == "w" && access[2] == *value);
-    let keys: HashSet<Option<i64>> = accesses(first).map(|access| access[1].as_i64()).collect();
+    let value = &accesses(first).next()?[VALUE];
+    let is_uniform =
+        accesses(first).all(|access| access[FUNCTION] == "w" && access[VALUE] == *value);
+    let keys: HashSet<Option<i64>> = accesses(first).map(|access| access[KEY].as_i64()).collect();
     let follows_setup = |operation: &Operation| {
         accesses(operation).all(|access| {
             operation.process != first.process
-                && keys.contains(&access[1].as_i64())
-                && access[2] != 0
+                && keys.contains(&access[KEY].as_i64())
+                && access[VALUE] != 0
         })
     };
     if !is_uniform || first.process != Process::Client(0) {
@@ -141,9 +146,13 @@ fn awdit_access(line: &str) -> Option<Value> {
     let key = words.next()?;
     let value = words.next()?;
     let is_access = matches!(function, "r" | "w") && words.next().is_none();
-    is_access.then(|| Some(json!([function, number(key)?, number(value)?])))?
+    if !is_access {
+        return None;
+    }
+    Some(json!([function, number(key)?, number(value)?]))
 }
 
+/// Parses `r(KEY,VALUE,SESSION,TRANSACTION)`, or the same with `w`.
 fn isovista_access(line: &str) -> Option<Access> {
     let (function, rest) = line.strip_suffix(')')?.split_once('(')?;
     let mut numbers = rest.split(',').map(|text| number(text.trim()));
@@ -199,8 +208,8 @@ fn collect(
         transactions[place].accesses.push(value);
     }
     let events = transactions.into_iter().flat_map(|transaction| {
-        let asked = transaction.accesses.iter().map(|access| match &access[0] {
-            function if function == "r" => json!([function, access[1], null]),
+        let asked = transaction.accesses.iter().map(|access| match &access[FUNCTION] {
+            function if function == "r" => json!([function, access[KEY], null]),
             _ => access.clone(),
         });
         let asked = Value::Array(asked.collect());

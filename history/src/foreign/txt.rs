@@ -67,7 +67,9 @@ pub(super) fn begins_as_operation(line: &str) -> bool {
     let second = next();
     let third = next();
     let is_indented = !line.starts_with(first);
-    if is_type(first) && second.starts_with(':') || is_type(second) && third.starts_with(':') {
+    let has_type_and_function =
+        is_type(first) && second.starts_with(':') || is_type(second) && third.starts_with(':');
+    if has_type_and_function {
         return true;
     }
     let is_numbered = first.starts_with(|first: char| first.is_ascii_digit());
@@ -95,6 +97,7 @@ pub(super) fn is_whole(event: &RawEvent, operation_text: &str, earlier: &[RawEve
 fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
     let Some(number) = event.value.as_i64() else { return false };
     let invocation = earlier.iter().rfind(|other| other.process == event.process);
+    // A completion that repeats its argument is whole.
     if event.kind != Kind::Invoke && invocation.is_some_and(|asked| asked.value == event.value) {
         return true;
     }
@@ -109,10 +112,12 @@ fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
     let is_add =
         |other: &&RawEvent| other.kind == Kind::Invoke && other.f.as_deref() == Some("add");
     let added: u128 = earlier.iter().filter(is_add).map(|add| size(&add.value)).sum();
+    // In a counter, one more digit would multiply the number by ten, which may be more than the counter can hold.
     if added > 0 {
         return number == 0
             || 10 * size(&event.value) > added + values.map(size).max().unwrap_or(0);
     }
+    // Otherwise the number must have occurred before, and no longer value may begin with its digits.
     let digits = number.to_string();
     let mut alike = values.map(value_text).filter(|text| text.starts_with(&digits)).peekable();
     alike.peek().is_some() && alike.all(|text| text == digits)
@@ -120,6 +125,7 @@ fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
 
 /// Parses the operation in `operation_text`, which is a part of the line.
 pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEvent, SyntaxError> {
+    // Each cell is a slice of the line, so its address gives its offset in the input.
     let place = |cell: &str| line.at + (cell.as_ptr() as usize - line.text.as_ptr() as usize);
     let cells = cells(operation_text);
     let (name, typed, f, rest) = match cells[..] {

@@ -94,6 +94,7 @@ impl Unrecognised {
     }
 }
 
+/// Explains a file that has the magic number of a binary format, or looks like UTF-16 without a byte order mark.
 fn binary(start: &[u8]) -> Option<Unrecognised> {
     if let Some((_, problem, advice)) = BINARY.iter().find(|(magic, ..)| start.starts_with(magic)) {
         return Some(Unrecognised::new(*problem, *advice));
@@ -150,6 +151,7 @@ fn json(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
     }
 }
 
+/// Explains a native history that was put into one array, or else was pretty-printed.
 fn reformatted(is_array: bool) -> Unrecognised {
     let (problem, advice, filter) = match is_array {
         true => (

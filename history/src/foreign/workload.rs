@@ -65,11 +65,11 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     // If every read failed, the verdict is unknown for sets and counters alike.
     let every_read_failed = reads().next().is_some() && answers().next().is_none();
     let is_set = lists > numbers || every_read_failed;
-    let writes = |f: &str| {
+    let has_step = |f: &str| {
         let transactions = clients().filter(|event| event.kind == Kind::Invoke);
         transactions.filter_map(|event| event.value.as_array()).flatten().any(|micro| micro[0] == f)
     };
-    let arguments = |f: &str, fits: fn(&Value) -> bool| {
+    let all_arguments = |f: &str, fits: fn(&Value) -> bool| {
         clients()
             .filter(|event| event.kind == Kind::Invoke && event.f == f)
             .all(|event| fits(&event.value))
@@ -85,13 +85,13 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         "pn-counter" => has("add") && has_final_reads && numbers > lists,
         // Every history of a g-counter is also a history of a pn-counter.
         "g-counter" => false,
-        "append" => writes("append") && !writes("w") || arguments("txn", has_only_reads),
-        "rw-register" => writes("w") && !writes("append"),
+        "append" => has_step("append") && !has_step("w") || all_arguments("txn", has_only_reads),
+        "rw-register" => has_step("w") && !has_step("append"),
         "bank" => has("transfer"),
-        "porcupine-kv" => has("append") && arguments("append", Value::is_string),
+        "porcupine-kv" => has("append") && all_arguments("append", Value::is_string),
         "broadcast" => has("broadcast"),
-        "kafka" => has("send") && has("poll") || writes("send") || writes("poll"),
-        "watch" => has("watch") && arguments("watch", |value| value["from"].is_u64()),
+        "kafka" => has("send") && has("poll") || has_step("send") || has_step("poll"),
+        "watch" => has("watch") && all_arguments("watch", |value| value["from"].is_u64()),
         _ => true,
     };
     let mut possible = WORKLOADS

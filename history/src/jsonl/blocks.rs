@@ -104,12 +104,12 @@ impl<R: Read> LineBlocks<R> {
             let (read, failure) = fill(&mut self.input, &mut bytes[length..target]);
             let newline = bytes[length..length + read].iter().rposition(|byte| *byte == b'\n');
             let whole = newline.map(|at| length + at + 1);
-            let short = length + read < target;
+            let is_input_over = length + read < target;
             length += read;
             let rest = whole.unwrap_or(0)..length;
             let end = match failure {
                 Some(error) => Some(InputEnd::Failed(error)),
-                None if short => Some(InputEnd::Input(bytes[rest.clone()].to_vec())),
+                None if is_input_over => Some(InputEnd::Input(bytes[rest.clone()].to_vec())),
                 None if whole.is_none() && length >= longest => Some(InputEnd::LongLine),
                 None if whole.is_none() => continue,
                 None => None,

@@ -184,7 +184,7 @@ fn last_line(end: Option<InputEnd>, line: u64) -> Result<Vec<u8>, HistoryError> 
 /// Reads and processes blocks until there are no more. Each thread runs this function.
 fn process_blocks<R: Read>(shared: &Mutex<SharedInput<R>>) {
     let mut buffer = Vec::new();
-    while let Some((mut block, before, after)) = next(shared, buffer) {
+    while let Some((mut block, before, after)) = claim_block(shared, buffer) {
         let end = block.end.take();
         let parsed = parse_lines(block.lines());
         // If another thread panicked, no state arrives. The scope propagates the panic.
@@ -203,7 +203,11 @@ fn process_blocks<R: Read>(shared: &Mutex<SharedInput<R>>) {
 
 type BlockWithChannels = (Block, Receiver<Box<PairingState>>, SyncSender<Box<PairingState>>);
 
-fn next<R: Read>(shared: &Mutex<SharedInput<R>>, buffer: Vec<u8>) -> Option<BlockWithChannels> {
+/// Takes the next block, with the channels on which the pairing state arrives and is passed on.
+fn claim_block<R: Read>(
+    shared: &Mutex<SharedInput<R>>,
+    buffer: Vec<u8>,
+) -> Option<BlockWithChannels> {
     let mut shared = lock(shared);
     let block = shared.blocks.next(buffer)?;
     let (sender, receiver) = sync_channel(1);
@@ -262,6 +266,7 @@ enum Parsed<'a> {
 /// The events before the first invalid line, and the error of that line as `(column, reason)`.
 type ParsedLines<'a> = (Vec<Parsed<'a>>, Option<(u64, String)>);
 
+/// Parses the lines of a block up to the first invalid one. Serde gets only the lines that `scan` declines.
 fn parse_lines(bytes: &[u8]) -> ParsedLines<'_> {
     // An event takes about a hundred bytes.
     let mut lines = Vec::with_capacity(bytes.len() / 100);

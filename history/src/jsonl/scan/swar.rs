@@ -36,6 +36,7 @@ pub(super) fn plain(bytes: &[u8]) -> usize {
 #[inline]
 pub(super) fn digits(bytes: &[u8]) -> (usize, u64) {
     let word = word(bytes) ^ (u64::from(b'0') * EACH);
+    // Digits are now the bytes 0 to 9. Any other byte has its high bit set before or after the addition.
     let digits = first(word.wrapping_add((0x80 - 10) * EACH) | word);
     if digits == 0 {
         return (0, 0);
@@ -44,9 +45,9 @@ pub(super) fn digits(bytes: &[u8]) -> (usize, u64) {
     // eight.
     let ones = word << (8 * (BYTES - digits));
     let twos = (ones.wrapping_mul(10)).wrapping_add(ones >> 8);
-    const TWO: u64 = 0x0000_00ff_0000_00ff;
-    let early = (twos & TWO).wrapping_mul(100 + (1_000_000 << 32));
-    let late = (twos >> 16 & TWO).wrapping_mul(1 + (10_000 << 32));
+    const BYTES_0_AND_4: u64 = 0x0000_00ff_0000_00ff;
+    let early = (twos & BYTES_0_AND_4).wrapping_mul(100 + (1_000_000 << 32));
+    let late = (twos >> 16 & BYTES_0_AND_4).wrapping_mul(1 + (10_000 << 32));
     (digits, early.wrapping_add(late) >> 32)
 }
 
