@@ -62,6 +62,7 @@ fn check_options(args: &CheckArgs, has_model: bool) -> CheckOptions {
     }
 }
 
+/// Judges one path, prints its full summary, and writes the certificate if one was requested.
 fn check_single(
     path: &Path,
     args: &CheckArgs,
@@ -216,6 +217,7 @@ fn resolve_link(path: &Path) -> PathBuf {
     }
 }
 
+/// Judges a run folder. Saves the verdict only if the run did not finish and its files are undamaged.
 fn judge_and_save(
     path: &Path,
     options: &CheckOptions,
@@ -243,7 +245,7 @@ fn judge_and_save(
             None => return Err(failure),
         }
     }
-    let inside = |file: PathBuf| {
+    let path_if_present = |file: PathBuf| {
         let name = file.file_name()?;
         if !file.is_file() {
             return None;
@@ -251,8 +253,8 @@ fn judge_and_save(
         Some(path.join(name).display().to_string())
     };
     let context = summary::Context {
-        counterexample: inside(folder.counterexample()),
-        report: inside(folder.report()),
+        counterexample: path_if_present(folder.counterexample()),
+        report: path_if_present(folder.report()),
         replay: Some(path.display().to_string()),
         seed: judged.recorded.plan.as_ref().map(|plan| plan.seed.to_string()),
         ..summary::Context::default()

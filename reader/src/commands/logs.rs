@@ -35,6 +35,8 @@ Examples:
   harness logs results/latest --around violation     what led to the failure
   harness logs results/latest --node n1,n3 --from 2s --to 3.5s
   harness logs results/latest --grep '(?i)vote|elect'";
+/// The byte with which a colour sequence begins.
+const ESCAPE: u8 = 0x1b;
 
 /// `harness logs`.
 #[derive(Clone, Debug, clap::Args)]
@@ -110,7 +112,7 @@ impl Filter {
     fn matches(&self, text: &[u8]) -> bool {
         let plain = || without_colours(&String::from_utf8_lossy(text)).into_owned();
         self.pattern.as_ref().is_none_or(|pattern| {
-            if text.contains(&0x1b) {
+            if text.contains(&ESCAPE) {
                 pattern.is_match(plain().as_bytes())
             } else {
                 pattern.is_match(text)
@@ -163,6 +165,7 @@ fn warn(text: &str) {
     terminal::to_stderr(&format!("{label} {}\n", printable(text)));
 }
 
+/// Streams the lines of a log that pass the filter, up to the first line after its range of times.
 fn log_lines<'a>(log: &'a LogFile, filter: &'a Filter) -> Result<Stream<'a>, Failure> {
     let unreadable =
         move |error| Failure::environment(format!("cannot read {}: {error}", log.path.display()));
@@ -219,7 +222,7 @@ fn operations<'a>(
     })
 }
 
-/// Merges streams by time. An error comes at once.
+/// Merges streams by time. An error comes at once, and lines without a time come last.
 fn merge(streams: Vec<Stream<'_>>) -> impl Iterator<Item = Result<OutputLine, Failure>> {
     let mut streams: Vec<_> = streams.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
@@ -243,7 +246,8 @@ fn print(
     let mut has_warned = false;
     for line in lines {
         let line = line?;
-        let is_first_unstamped = line.time.is_none() && !std::mem::replace(&mut has_warned, true);
+        let is_first_unstamped = line.time.is_none() && !has_warned;
+        has_warned |= is_first_unstamped;
         if is_first_unstamped || batch.len() > BATCH_BYTES || written.elapsed() > BATCH_TIME {
             if !terminal::stream_to_stdout(&std::mem::take(&mut batch))? {
                 return Ok(());

@@ -53,6 +53,7 @@ pub fn execute_with(
     Ok(exit)
 }
 
+/// Renders one run or history, and writes the result to its file or to standard output.
 fn export(
     path: &Path,
     args: &ReportArgs,
@@ -126,6 +127,7 @@ fn target(input: &Path, args: &ReportArgs) -> Result<Option<PathBuf>, Failure> {
     Ok(Some(beside.into()))
 }
 
+/// Reads a run or a history. It is judged unless the run has a stored verdict that fits `args`.
 fn load(
     path: &Path,
     args: &ReportArgs,

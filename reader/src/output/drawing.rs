@@ -73,7 +73,7 @@ pub(crate) struct Band {
 }
 
 impl Drawing {
-    /// Lays out the violation of a check that has this number.
+    /// Lays out the violation at index `number` of a check.
     pub(crate) fn new(check: &Check, number: usize, explanation: &Explanation) -> Self {
         let rows = drawn_rows(check, number, explanation);
         let origin = rows.iter().map(|row| span(row).0).min().unwrap_or_default();
@@ -132,6 +132,7 @@ pub(crate) fn drawn_rows<'a>(
     rows.map(|(_, row)| row).collect()
 }
 
+/// Returns an operation's start and end, as places in the file or else as times. An unknown outcome has no end.
 fn span(row: &OperationRow) -> (u64, Option<u64>) {
     let (start, end) = match row.place {
         Some(place) => (place.start, place.end),
@@ -176,6 +177,7 @@ fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
         length = length.max(end);
     }
     gaps.sort_by_key(|(from, to)| std::cmp::Reverse(to - from));
+    // Take out the longest gaps one by one, until the last one taken dwarfs what is left of the axis.
     let mut longest = Vec::new();
     for (from, to) in gaps.into_iter().take(GAPS_LIMIT) {
         longest.push((from, to));

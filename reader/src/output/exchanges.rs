@@ -32,6 +32,7 @@ pub fn attach(
         return;
     }
     let deciding = document.checks.iter_mut().filter(|check| check.verdict == verdict);
+    // A check with a counterexample is preferred.
     let Some(check) = deciding.min_by_key(|check| check.violations.is_empty()) else { return };
     let exchanges = operations(check, history).into_iter().filter_map(|operation| {
         let lines = find(operation.invoked)?.lines().map(str::to_owned).collect();

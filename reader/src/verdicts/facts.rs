@@ -227,7 +227,9 @@ impl<'a> Facts<'a> {
                 continue;
             }
             let is_new_claim = claims.insert(*node);
-            if highest.is_some_and(|(seen, _)| *term <= seen && (seen > 0 || !is_new_claim)) {
+            let is_newer =
+                highest.is_none_or(|(seen, _)| *term > seen || (seen == 0 && is_new_claim));
+            if !is_newer {
                 continue;
             }
             if highest.is_some_and(|(_, leader)| leader != *node) && observation.time >= work {

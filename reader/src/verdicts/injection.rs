@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The reason given for a fault without a receipt.
 const NO_RECEIPT: &str = "it has no receipt: the harness ended first";
+/// The maximum length of a caption, in characters.
+const CAPTION_LIMIT: usize = 90;
 
 /// Combines receipts and nemesis events by id. A fault that never took effect is included as ineffective.
 #[must_use]
@@ -155,7 +157,7 @@ impl Injection {
         let Self { fault, detail, shape, .. } = self;
         let nodes = names(&self.nodes);
         if let Some(form) = self.form {
-            return label(&form.caption(&nodes), 90);
+            return label(&form.caption(&nodes), CAPTION_LIMIT);
         }
         let sides = Vec::from_iter(self.sides().iter().map(|side| names(side)));
         let is_split = *shape != Some(PartitionShape::Bridge);
@@ -175,7 +177,7 @@ impl Injection {
             (_, [few, many]) if is_split => format!("{fault}, with {few} cut off from {many}"),
             _ => format!("{fault} {detail}"),
         };
-        label(text.trim(), 90)
+        label(text.trim(), CAPTION_LIMIT)
     }
 }
 

@@ -61,6 +61,7 @@ fn states(
     let (index, own) = reported.clone().find(|(_, replica)| replica.node == suspect)?;
     let mut replicas =
         Vec::from_iter(reported.filter(|(at, _)| *at == index).map(|(_, replica)| replica));
+    // The suspect's state comes first, and equal states are adjacent.
     replicas.sort_by_key(|replica| (replica.digests != own.digests, replica.digests, replica.node));
     replicas.dedup_by_key(|replica| replica.node);
     // Nodes that agree share a column.

@@ -89,6 +89,7 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
         Some(CheckName::Replicas) => divergence::exhibits(check, sources, &scene),
         _ => return,
     };
+    // A table with one row has only the heads of its columns.
     exhibits.retain(|exhibit| exhibit.table.len() > 1 || !exhibit.lines.is_empty());
     quotes::shorten_paths(&mut exhibits, sources.folder);
     check.facts.insert(FACT.to_owned(), serde_json::json!(exhibits));

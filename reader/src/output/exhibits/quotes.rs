@@ -53,6 +53,7 @@ pub(super) struct LogDigest {
 }
 
 impl LogDigest {
+    /// Groups the lines of each log by their shape, and keeps the groups that occur in `period`.
     pub(super) fn read(folder: &RunFolder, period: &RangeInclusive<Nanos>) -> Self {
         let mut digest = Self { groups: Vec::new(), totals: BTreeMap::new() };
         for log in folder.logs() {

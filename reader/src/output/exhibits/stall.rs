@@ -14,6 +14,7 @@ const OPERATION_ROWS: usize = 8;
 /// How many lines are quoted in addition to the repeating lines.
 const RARE_LINES: usize = 4;
 
+/// Returns the exhibits of a stall, which lasts from `scene.to` to `scene.until`.
 pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> Vec<Exhibit> {
     let stuck = check.failed_nodes();
     let interval = (scene.until.0 - scene.to.0) / INTERVALS;
@@ -32,12 +33,12 @@ pub(super) fn exhibits(check: &Check, sources: &Sources<'_>, scene: &Scene) -> V
     exhibits.push(Exhibit::of_lines("What repeats in that time".to_owned(), repeated));
     let rare =
         LogDigest::read(sources.folder, &(scene.from..=scene.until)).rarest(&stuck, RARE_LINES);
-    let title = format!("The rarest lines since {}", head(&scene.from));
+    let title = format!("The rarest lines since {}", time_label(&scene.from));
     exhibits.push(Exhibit::of_lines(title, rare));
     exhibits
 }
 
-fn head(time: &Nanos) -> String {
+fn time_label(time: &Nanos) -> String {
     format!("{:.1} s", time.as_seconds())
 }
 
@@ -48,7 +49,7 @@ fn statuses(observations: &[Observation], times: &[Nanos]) -> Exhibit {
         (*commit > 0 || Role::named(role) != Some(Role::Running)).then_some(*node)
     });
     let mut table = vec![vec!["node".to_owned()]];
-    table[0].extend(times.iter().map(head).chain(["in the end".to_owned()]));
+    table[0].extend(times.iter().map(time_label).chain(["in the end".to_owned()]));
     for node in BTreeSet::from_iter(reporting) {
         let (cells, mut roles): (Vec<_>, Vec<_>) =
             times.iter().map(|time| status(observations, node, *time).unwrap_or_default()).unzip();
@@ -92,7 +93,7 @@ fn operations(sources: &Sources<'_>, times: &[Nanos]) -> Exhibit {
         *all += 1;
     }
     let mut table = vec![vec!["node".to_owned()]];
-    table[0].extend(times.windows(2).map(|ends| format!("from {}", head(&ends[0]))));
+    table[0].extend(times.windows(2).map(|ends| format!("from {}", time_label(&ends[0]))));
     let mut rows = Vec::from_iter(counts);
     rows.sort_by_key(|(_, intervals)| intervals.iter().any(|(ok, _)| *ok > 0));
     for ((node, function), intervals) in rows.into_iter().take(OPERATION_ROWS) {

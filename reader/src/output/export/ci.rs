@@ -18,6 +18,7 @@ fn cases(page: &Page) -> Vec<TestCase> {
     cases
 }
 
+/// Returns the test for the check at index `number`, with its explanation and the warnings of all checks.
 fn case(page: &Page, number: usize, check: &Check) -> TestCase {
     // Only the workload's check, which comes first, has counterexamples.
     let violation = if number == 0 { page.violations.first() } else { None };

@@ -28,6 +28,7 @@ struct Trace {
 }
 
 impl Trace {
+    /// Adds a slice to a track, and creates the track if it is new.
     fn slice(&mut self, group: Group, track: String, name: &str, span: (u64, u64), args: &Value) {
         let pid = group as u8;
         let next = FIRST_TRACK + self.tracks.len();
@@ -61,6 +62,7 @@ impl Trace {
         }
     }
 
+    /// Puts each fault on the first track that is free at its start.
     fn faults(&mut self, page: &Page) {
         let mut ends: Vec<u64> = Vec::new();
         for fault in &page.faults {

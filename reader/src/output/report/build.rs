@@ -103,6 +103,7 @@ fn end(inputs: &Inputs) -> u64 {
     history.chain(observed).max().unwrap_or_default().max(1)
 }
 
+/// Returns the coverage figures other than the counts of faults.
 fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
     let coverage = &verdict.coverage;
     let mut facts = vec![

@@ -41,6 +41,7 @@ pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
     }
 }
 
+/// Renders the row of one group. `last` is the last map of the run.
 fn group_row(
     GroupHistory { shard, handover, leaders }: &GroupHistory,
     last: Option<&ShardMap>,
@@ -106,10 +107,12 @@ fn counts(page: &Page) -> Markup {
     }
 }
 
+/// Renders how many moments the faults struck, and how that grew. `None` if the nodes reached no moment.
 fn moments(inputs: &Inputs) -> Option<Markup> {
     let moments = inputs.verdict.as_ref()?.moments().filter(|moments| moments.seen > 0)?;
     let never = moments.seen.saturating_sub(moments.struck);
     let named = moments.never_struck.len();
+    // The samples are thinned out from the end, so that the last one is always shown.
     let step = moments.growth.len().div_ceil(GROWTH_ROWS_LIMIT).max(1);
     let growth = html! {
         @for sample in moments.growth.iter().rev().step_by(step).rev() {

@@ -114,6 +114,7 @@ fn levels(LevelTable { title, rows, proof }: LevelTable) -> Markup {
     html! { h3 { (title) } (table(&["result", "promises"], rows)) (paragraphs("note", proof.into_iter())) }
 }
 
+/// Renders a check's message with all its notes.
 fn finding(check: &Check) -> Markup {
     let warnings = check.warnings.iter().map(|warning| format!("Warning: {warning}"));
     let undecided = check.unknown.iter().take(UNDECIDED_LIMIT).map(|unknown| {
@@ -157,6 +158,7 @@ pub(super) fn others(page: &Page) -> Markup {
     }
 }
 
+/// Renders a violation: a place for its drawing, the reasons, and its operations. `number` counts from 0.
 fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
     let Explanation { reasons, circumstances, .. } = &violation.explanation;
     // The first sentences explain the edges of the cycle, and are numbered to match its arrows.

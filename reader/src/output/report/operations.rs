@@ -94,8 +94,9 @@ fn lanes<'a>(
         let Process::Client(process) = operation.process else { continue };
         let (start, end) = clock.span(operation);
         let end = end.unwrap_or(u64::MAX);
-        let life = lives.entry(process).or_insert((start, end));
-        *life = (life.0.min(start), life.1.max(end));
+        let (first, last) = lives.entry(process).or_insert((start, end));
+        *first = start.min(*first);
+        *last = end.max(*last);
     }
     let mut order: Vec<(u64, (u64, u64))> = lives.into_iter().collect();
     order.sort_by_key(|&(process, (start, _))| (start, process));

@@ -46,6 +46,7 @@ fn neighbours(all: &[Operation], proofs: &BTreeSet<u64>) -> impl Iterator<Item =
     places.flat_map(move |place| place.saturating_sub(reach)..all.len().min(place + reach + 1))
 }
 
+/// Returns the positions of the slowest operation in each part of the history, and of the slowest overall.
 fn slowest(all: &[Operation], clock: Clock) -> Vec<usize> {
     let latency = |operation: &Operation| match (&operation.outcome, clock.span(operation)) {
         (Outcome::Ok { .. }, (start, Some(end))) => end - start,
@@ -53,7 +54,8 @@ fn slowest(all: &[Operation], clock: Clock) -> Vec<usize> {
     };
     let mut latencies: Vec<(u64, usize)> = all.iter().map(latency).zip(0..).collect();
     let parts = latencies.chunks(all.len().div_ceil(SLOWEST));
-    let mut places: Vec<usize> = parts.filter_map(|part| Some(part.iter().max()?.1)).collect();
+    let mut places: Vec<usize> =
+        parts.filter_map(|part| part.iter().max()).map(|(_, place)| *place).collect();
     let (_, &mut (bound, _), top) = latencies.select_nth_unstable(all.len() - SLOWEST - 1);
     places.extend(top.iter().filter(|(latency, _)| *latency > bound).map(|(_, place)| place));
     places
@@ -69,9 +71,10 @@ fn groups(all: &[Operation], chosen: &BTreeMap<usize, usize>) -> Vec<Vec<usize>>
             _ if taken.next_if_eq(&place).is_some() => {}
             Outcome::Ok { .. } => ok.push(place),
             Outcome::Fail { error, .. } | Outcome::Info { error, .. } => {
-                let key = (matches!(operation.outcome, Outcome::Info { .. }), error.as_deref());
+                let is_info = matches!(operation.outcome, Outcome::Info { .. });
+                let key = (is_info, error.as_deref());
                 let has_room = others.len() < GROUPS_LIMIT || others.contains_key(&key);
-                others.entry(if has_room { key } else { (key.0, None) }).or_default().push(place);
+                others.entry(if has_room { key } else { (is_info, None) }).or_default().push(place);
             }
         }
     }
@@ -85,6 +88,7 @@ fn groups(all: &[Operation], chosen: &BTreeMap<usize, usize>) -> Vec<Vec<usize>>
 fn spread(group: &[usize], count: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..count).map(move |number| {
         let part = &group[number * group.len() / count..(number + 1) * group.len() / count];
+        // The top 24 bits of a Fibonacci hash serve as a fraction of the part's length.
         let offset = ((number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize;
         (part[(offset * part.len()) >> 24], part.len())
     })

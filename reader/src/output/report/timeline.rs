@@ -97,6 +97,7 @@ fn planned(receipt: &Receipt, when: Trigger) -> String {
     }
 }
 
+/// Returns the bands of the fault with this receipt. A fault may have had an effect without counting as a test.
 fn from_receipt(receipt: &Receipt, observations: &[Observation]) -> Vec<FaultBand> {
     let fault = &injections(std::slice::from_ref(receipt), &[])[0];
     let effective = fault.had_effect(observations);

@@ -30,6 +30,7 @@ pub(super) fn panels(
     numbered.filter_map(|(check, number)| panel(check, number, span)).collect()
 }
 
+/// Prepares the violation at index `number` of a check. Returns `None` if it has no explanation.
 fn panel(
     check: &Check,
     number: usize,

@@ -75,6 +75,7 @@ impl Terminal {
         Self { style, live, quiet, verbose: log::is_verbose(), state: Mutex::default() }
     }
 
+    /// Returns the text for an event, and notes whether it is a live line. `None` if there is nothing to show yet.
     fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
         let (shortest, longest) = PROGRESS_INTERVALS;
         let progress = match event {
@@ -97,22 +98,21 @@ impl Terminal {
             }
             state.last_progress = Some(at);
         }
-        if self.live { status::live(event, at) } else { None }
-            .map(|text| {
-                // The window may have been resized.
-                let style = Style { columns: style::columns(&std::io::stderr()), ..self.style };
-                state.drawn = true;
-                style.live(&text)
-            })
-            .or_else(|| {
-                let line = if self.verbose {
-                    status::line(event, at)
-                } else {
-                    status::brief(event, at, &state.faults)
-                }?;
-                state.drawn = false;
-                Some(self.style.status(&line) + "\n")
-            })
+        if self.live
+            && let Some(text) = status::live(event, at)
+        {
+            // The window may have been resized.
+            let style = Style { columns: style::columns(&std::io::stderr()), ..self.style };
+            state.drawn = true;
+            return Some(style.live(&text));
+        }
+        let line = if self.verbose {
+            status::line(event, at)?
+        } else {
+            status::brief(event, at, &state.faults)?
+        };
+        state.drawn = false;
+        Some(self.style.status(&line) + "\n")
     }
 
     /// Removes the live line, so that further output starts on an empty line.

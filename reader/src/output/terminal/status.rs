@@ -173,6 +173,8 @@ fn pace(WorkProgress { elapsed, total, rate_per_second, .. }: &WorkProgress) -> 
     format!("{:.0} s / {:.0} s   {rate} op/s", elapsed.as_secs_f64(), total.as_secs_f64())
 }
 
+/// Returns the pace, the faults in effect, the latency and the leader.
+///
 /// The faults come first, because a narrow terminal cuts off the end.
 fn progress_text(progress: &WorkProgress) -> String {
     let mut text = pace(progress);

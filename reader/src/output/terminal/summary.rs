@@ -56,6 +56,7 @@ pub fn render(document: &VerdictDocument, context: &Context, style: &Style) -> S
     render_with(document, context, style, log::is_verbose())
 }
 
+/// Renders the summary. The story is first rendered on trial, to see whether it fits on one screen.
 pub(super) fn render_with(
     document: &VerdictDocument,
     context: &Context,
@@ -250,10 +251,13 @@ fn unwritable(error: serde_json::Error) -> Failure {
     Failure::environment(format!("cannot write the verdict: {error}"))
 }
 
+/// Returns the verdict with what was tested. Outcomes that do not fit get a second line, unless it is invalid.
 fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
-    if (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run) {
+    let has_plausible_length =
+        (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run);
+    if has_plausible_length {
         parts.push(short(Duration::from_secs_f64(document.seconds.run)));
     }
     parts.extend(document.tested_classes());

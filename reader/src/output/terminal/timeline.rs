@@ -18,6 +18,7 @@ struct Axis<'a> {
 }
 
 impl Axis<'_> {
+    /// Returns the column of a position. Each gap takes [`GAP_WIDTH`] columns, and the rest of the axis is linear.
     fn column(&self, at: u64) -> usize {
         let Drawing { gaps, length, .. } = self.drawing;
         let hidden: u64 = gaps.iter().map(|(from, to)| to - from).sum();
@@ -67,11 +68,11 @@ impl Axis<'_> {
 /// Draws a counterexample, indented by two columns.
 pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) -> Vec<String> {
     let total = style.width().min(WIDTH_LIMIT) - 4;
-    let callers =
+    let caller_width =
         drawing.bars.iter().map(|bar| width(&style.plain(&bar.caller)) + 2).max().unwrap_or(0);
     let has_axis = drawing.unit != Unit::None;
     let longest_text =
-        drawing.bars.iter().map(|bar| callers + width(&description(bar))).max().unwrap_or(0);
+        drawing.bars.iter().map(|bar| caller_width + width(&description(bar))).max().unwrap_or(0);
     let axis = Axis { drawing, width: axis_width(total, longest_text) };
     let left = if has_axis { total - axis.width } else { total };
     let mut out = Vec::new();
@@ -90,10 +91,10 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     }
     for bar in &drawing.bars {
         let picture = if has_axis { axis.bar(bar) } else { String::new() };
-        out.extend(beside(&bar.caller, callers, &description(bar), &picture));
+        out.extend(beside(&bar.caller, caller_width, &description(bar), &picture));
         if explanation.culprit == Some(bar.index) {
             let objection = style.bad(&format!("✗ {}", explanation.objection));
-            out.push(style.hanging(&" ".repeat(callers + 2), &objection));
+            out.push(style.hanging(&" ".repeat(caller_width + 2), &objection));
         }
     }
     if drawing.omitted > 0 {
@@ -101,7 +102,7 @@ pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) 
     }
     for band in &drawing.bands {
         let picture: String = axis.row(band.start, band.end, '░').into_iter().collect();
-        out.extend(beside("fault", callers.max(7), &band.text, &picture));
+        out.extend(beside("fault", caller_width.max(7), &band.text, &picture));
     }
     out.extend(drawing.mark_legend().map(|legend| style.hanging("  ", &style.dim(legend))));
     out.extend(gap_legend(drawing).map(|legend| style.hanging("  ", &style.dim(&legend))));

@@ -74,6 +74,7 @@ pub(super) fn indented(prefix: &str, lines: &[String], columns: usize) -> String
 
 /// Breaks a command between its words, which are quoted by [`history::shell_word`]. A long word stays whole.
 pub(super) fn command_lines(command: &str, columns: usize) -> Vec<String> {
+    // A space within a quoted word is escaped, or follows `printf`.
     let is_gap =
         |at: &usize| !command[..*at].ends_with('\\') && !command[..*at].ends_with("\"$(printf");
     let ends = command.match_indices(' ').map(|(at, _)| at).filter(is_gap).chain([command.len()]);

@@ -35,10 +35,10 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
         .into_iter()
         .partition(|class| class.iter().any(|fault| fault.command_failure.is_some()));
     let effective: u64 = coverage.faults.values().map(|class| class.effective).sum();
-    let is_short = others.iter().any(|class| (class.len() as u64) < ENOUGH_FAULTS)
-        || coverage.ok_during_faults == 0
-            && coverage.ok_after_heal > 0
-            && (1..ENOUGH_FAULTS).contains(&effective);
+    let has_rare_class = others.iter().any(|class| (class.len() as u64) < ENOUGH_FAULTS);
+    let served_only_after_heal = coverage.ok_during_faults == 0 && coverage.ok_after_heal > 0;
+    let is_short =
+        has_rare_class || served_only_after_heal && (1..ENOUGH_FAULTS).contains(&effective);
     let hints = [
         (!failed.is_empty()).then_some(COMMAND),
         (!idle.is_empty()).then_some(NO_PEERS),
@@ -57,7 +57,8 @@ pub(in crate::verdicts) fn drop_useless_time(
     let is_late =
         checks.iter().any(|check| check.is(CheckName::Recovery) && check.reason().is_some());
     let is_healed = facts.injections.iter().all(|fault| fault.end.is_some());
-    if !is_stalled && !is_late && is_healed && !facts.has_no_work() {
+    let is_more_time_useless = is_stalled || is_late || !is_healed || facts.has_no_work();
+    if !is_more_time_useless {
         return;
     }
     for check in checks {

@@ -166,6 +166,7 @@ impl Contact {
 }
 
 impl Sign {
+    /// Returns each occasion on which the run touched the limit.
     fn contacts(&self, evidence: &Evidence<'_>, check: &Check) -> Vec<Contact> {
         if let Self::Found(find) = self {
             return Vec::from_iter(find(evidence, check));
@@ -190,6 +191,7 @@ pub(in crate::verdicts) fn qualify(check: Check, evidence: &Evidence<'_>) -> Che
 }
 
 impl Rule {
+    /// Makes the check unknown if this rule's limit bears on it. A check that is unknown already gets a warning.
     fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
         let contacts = || self.sign.contacts(evidence, &check).into_iter();
         let message = match self.effect {
@@ -225,6 +227,8 @@ impl Rule {
     }
 }
 
+/// Returns whether a check can fail merely because a node gave up.
+///
 /// A node may give up after a refused call, but must not give wrong answers.
 fn is_of_nodes(check: &Check) -> bool {
     use CheckName::{Assertions, Crashes, Programs, Recovery};
@@ -286,11 +290,14 @@ fn first_crash<'a>(facts: &Facts<'a>) -> Option<Crash<'a>> {
     })
 }
 
+/// Finds a failed rename across devices in the log of the first crash.
+///
 /// The node may have met the error long before it ended.
 fn cross_device_rename(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     Some(Contact::at(Nanos(0), cross_device::advice(first_crash(&evidence.facts)?.log)?))
 }
 
+/// Finds an error in the log of the first crash that a simulated disk may have caused.
 fn logged_refusal(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     let log = first_crash(&evidence.facts)?.log;
     let error = fatal_error::find(log).map(|error| error.message);
@@ -300,6 +307,8 @@ fn logged_refusal(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     evidence.has_simulated_disks.then(|| Contact::at(Nanos(0), text))
 }
 
+/// Finds a clock drift before the first crash that the timers of the crashed node could not follow.
+///
 /// Such a timer can also expire early after the heal, because it may have been set while the clock was ahead.
 fn fixed_timers(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     let Crash { node, time, .. } = first_crash(&evidence.facts)?;
@@ -339,6 +348,8 @@ fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> 
     })
 }
 
+/// Finds an error of the run about missing files.
+///
 /// Runs of earlier releases have this only in their verdict.
 fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
     let lacks =
@@ -379,6 +390,8 @@ fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
     if system.has_limited_wal { logged_wal_removal(evidence, check) } else { None }
 }
 
+/// Finds a log line about a removed WAL segment.
+///
 /// The replica stands still before it asks for the segment, so a line counts until the failed period ends.
 fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
     let logged = first_logged(evidence, |line| line.contains("has already been removed"))?;

@@ -50,6 +50,7 @@ pub(super) fn part(plan: &PlanRecord, conditions: &Conditions<'_>) -> Option<Che
     Some(summary("").fact(FACT, json!({ "tested": tested, "available": available })))
 }
 
+/// Returns a shortfall for each untested class for which the run goes on.
 pub(in crate::verdicts) fn awaited(
     plan: &PlanRecord,
     conditions: &Conditions<'_>,

@@ -77,7 +77,7 @@ impl<'a> Conditions<'a> {
     /// Returns why the run cannot be valid, although each class had an effect.
     pub(super) fn shortfalls(&self) -> Vec<Shortfall> {
         let mut lacks = self.untested_classes();
-        // The user has not asked for any particular class.
+        // If the user has not asked for any particular class, only a shortfall of every class counts.
         if self.plan.is_some_and(|plan| plan.pacing.may_omit)
             && lacks.len() < self.facts.requested.len()
         {
@@ -145,7 +145,8 @@ impl<'a> Conditions<'a> {
         let overlaps = |operation: &Operation| {
             fault.overlaps(operation.invoked, completed(operation).unwrap_or(Nanos(u64::MAX)))
         };
-        Some(match if is_outage { Condition::Survivor } else { Condition::of(class) } {
+        let condition = if is_outage { Condition::Survivor } else { Condition::of(class) };
+        Some(match condition {
             Condition::Survivor if !writes.has_write(Nanos(0), *start) => {
                 format!("no write of the workload was acknowledged before the last {class}{whom}")
             }
@@ -170,7 +171,8 @@ impl<'a> Conditions<'a> {
         let mut last = None;
         for fault in faults {
             let remedy = Remedy::Round(Some(fault.fault.clone()));
-            last = Some(Shortfall { text: self.unmet(fault)?, remedy });
+            let text = self.unmet(fault)?;
+            last = Some(Shortfall { text, remedy });
         }
         last
     }

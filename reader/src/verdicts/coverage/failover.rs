@@ -118,6 +118,7 @@ pub(in crate::verdicts) fn part(
     check
 }
 
+/// Warns of the classes that a pass does not require, because they had no turn or no effect.
 fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
     let [_, omitted] = required_classes(plan, facts.injections, facts.observations);
     let mut unplayed = Vec::new();
@@ -138,6 +139,7 @@ fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
     }
 }
 
+/// Says how to get a partition that outlasts a failover.
 fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
     match failover {
         _ if !plan.pacing.scales_rounds => {

@@ -82,7 +82,9 @@ pub(super) fn coverage_of_faults(
     all.extend(missing.iter().map(|text| (*text).to_owned()));
     let (mut check, coverage) = conclude(facts, coverage, &all, work);
     // The advice is about faults and operations.
-    check.hints.retain(|_| !are_classes_tested);
+    if are_classes_tested {
+        check.hints.clear();
+    }
     (check, coverage)
 }
 
@@ -91,6 +93,8 @@ pub(super) fn shortfalls(facts: &Facts<'_>, conditions: Option<&Conditions<'_>>)
     lacks(facts, &measure(facts, &[]), conditions)
 }
 
+/// Returns the requested classes without an effect, and a lack of answers during faults. If there are neither,
+/// returns the unmet `conditions`.
 fn lacks(
     facts: &Facts<'_>,
     coverage: &Coverage,
@@ -130,6 +134,8 @@ fn failed_command(facts: &Facts<'_>, class: &str) -> Option<String> {
     Some(format!("a command of {class} failed: {failure}"))
 }
 
+/// Returns the sentences that say what is missing.
+///
 /// No fault follows one that could not be healed, so that alone explains what is missing.
 fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
     let Some(Injection { fault, ineffective, .. }) =
@@ -143,6 +149,7 @@ fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
     vec![format!("the faults ended with {article} {fault} that was not healed{why}")]
 }
 
+/// Builds the check: valid if nothing is `missing`, and otherwise unknown.
 fn conclude(
     facts: &Facts<'_>,
     coverage: Coverage,
@@ -200,6 +207,7 @@ pub(super) fn warn_of_one_leader(check: &mut Check, facts: &Facts<'_>) {
     }
 }
 
+/// Adds warnings about nodes that were never killed, the run's notes, and commands of faults that failed.
 fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
     if !facts.has_leaders()
         && let Some(warning) = never_killed(facts)
@@ -236,11 +244,10 @@ pub(super) fn stalled_rounds(
         // Earlier releases did not record the wait. Their last round may only have been too long to fit.
         None => (facts.last_heal(), longest.map(|longest| longest + USUAL_WAIT)),
     };
-    let (Some(usual), [Some(start), Some(since), Some(end)]) =
-        (usual, [facts.phase(Phase::Work), since, facts.phase(Phase::Heal)])
-    else {
-        return None;
-    };
+    let usual = usual?;
+    let since = since?;
+    let start = facts.phase(Phase::Work)?;
+    let end = facts.phase(Phase::Heal)?;
     let is_mostly_idle = time_between(since, end) > time_between(start, since).max(usual);
     // A violation or a signal also ends the work early, but then the run does not settle.
     let has_ended_early =
@@ -273,6 +280,7 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
         counts.insert(class.as_str(), counted.effective);
     }
     for fault in facts.injections.iter().filter(|fault| fault.ineffective.is_none()) {
+        // A fault in a small form is counted under the name of that form instead of its class.
         if let Some(form) = fault.form {
             let class = fault.fault.as_str();
             if let Some(count @ 2..) = counts.remove(class) {
@@ -335,6 +343,7 @@ pub(super) fn reads_across_leader_change(facts: &Facts<'_>, reads: &[&str]) -> u
     across.count() as u64
 }
 
+/// Computes the coverage figures. `reads` names the functions that count as reads.
 fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     let operations = &facts.history.operations;
     let during = ok_operations(operations).filter(|(op, time)| {
@@ -360,6 +369,7 @@ fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     }
 }
 
+/// Counts the faults of each class, and the ok operations that overlapped the effective ones.
 fn by_class(facts: &Facts<'_>) -> BTreeMap<String, FaultCoverage> {
     let mut classes: BTreeMap<String, FaultCoverage> =
         facts.requested.iter().map(|class| (class.clone(), FaultCoverage::default())).collect();

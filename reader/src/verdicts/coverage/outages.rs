@@ -84,14 +84,11 @@ pub(in crate::verdicts) fn note_durability(
 /// Says what would crash all nodes. A plan tells what `powers` allows only by the classes that it has or omits.
 fn never_crashed(plan: Option<&PlanRecord>) -> &'static str {
     let crashes = ["kill", "power-loss"];
-    if crashes
-        .iter()
-        .any(|class| plan.iter().flat_map(|plan| &plan.faults).any(|planned| planned == class))
-    {
+    let planned = plan.map_or(&[][..], |plan| &plan.faults[..]);
+    let omitted = plan.map_or(&[][..], |plan| &plan.omitted[..]);
+    if planned.iter().any(|class| crashes.contains(&class.as_str())) {
         "durability was not tested: the nodes never crashed all at once; a longer `--time` may do that"
-    } else if crashes.iter().all(|class| {
-        plan.iter().flat_map(|plan| &plan.omitted).any(|omitted| omitted.fault == *class)
-    }) {
+    } else if crashes.iter().all(|class| omitted.iter().any(|omitted| omitted.fault == *class)) {
         "durability was not tested: the faults that crash nodes were omitted"
     } else {
         "durability was not tested: the nodes never crashed all at once; where the system's `powers` allow it, `--faults power-loss` or `kill` does that"

@@ -57,6 +57,7 @@ fn missed_bug(bug: &str, mark: Option<&Mark>) -> String {
     format!("the bug {bug} was not caught: {why}; try `--faults all --until-failure`")
 }
 
+/// Returns the code and the text of each state that was not reached, the most valuable first.
 pub(super) fn find(
     plan: &PlanRecord,
     coverage: &Coverage,
@@ -75,6 +76,7 @@ pub(super) fn find(
     gaps.into_iter().filter_map(line).collect()
 }
 
+/// Returns a gap if no follower was seen to fall far behind, or to catch up by a snapshot.
 fn catch_up(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
     let lagged = log.exploration.as_ref().filter(|exploration| exploration.lags > 0);
     let is_reached = coverage.snapshots_installed > Some(0)
@@ -103,6 +105,7 @@ fn has_logged_catch_up(log: &MomentLog) -> bool {
     })
 }
 
+/// Returns a gap if no admin task had an effect, or if the run explored such tasks and struck none.
 fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
     let is_maintenance = |class: &str| {
         let is_own_class = registry::all().iter().all(|fault| fault.name() != class);
@@ -131,6 +134,7 @@ fn maintenance(plan: &PlanRecord, coverage: &Coverage, log: &MomentLog) -> Gap {
     Some(("an admin task, such as a snapshot", remedy))
 }
 
+/// Returns a gap if the nodes used their disks, but never created, renamed or removed a file.
 fn rotation(log: &MomentLog) -> Gap {
     let running =
         || log.catalog.iter().filter(|(_, record)| record.seen > 0).map(|(moment, _)| moment);

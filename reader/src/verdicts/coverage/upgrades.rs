@@ -73,7 +73,8 @@ pub(in crate::verdicts) fn part(
             changes.iter().any(|change| (change.node, change.is_upgraded) == (*node, is_upgraded))
         };
         let left = Vec::from_iter((1..=plan.nodes).map(NodeId).filter(|node| !has_changed(node)));
-        if left.is_empty() || !(is_upgraded || goes_back) {
+        let is_planned = is_upgraded || goes_back;
+        if left.is_empty() || !is_planned {
             continue;
         }
         let names = Vec::from_iter(left.iter().map(NodeId::to_string)).join(" ");
@@ -114,10 +115,11 @@ pub(in crate::verdicts) fn name_in_crashes(
     else {
         return check;
     };
-    let stopped = exits.take_while(|exit| exit.0 < time).filter(|exit| exit.1 == node).last();
+    let earlier = exits.take_while(|(at, ..)| *at < time);
+    let stopped = earlier.filter(|(_, exited, _)| *exited == node).last();
     let has_stopped_it = |receipt: &&Receipt| {
         let during = receipt.injected..=receipt.in_effect.unwrap_or(receipt.injected);
-        receipt.nodes.contains(&node) && stopped.is_some_and(|exit| during.contains(&exit.0))
+        receipt.nodes.contains(&node) && stopped.is_some_and(|(at, ..)| during.contains(&at))
     };
     if let Some(receipt) = upgrades(receipts).find(has_stopped_it) {
         let [old, new] = &upgrade.versions;

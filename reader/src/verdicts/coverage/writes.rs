@@ -68,6 +68,7 @@ impl<'a> WriteTrace<'a> {
         self.exposed.iter().any(|(written, read)| *written <= time && time <= *read)
     }
 
+    /// Records what a successful operation wrote and read. `done` is the time of its answer.
     fn add(
         &mut self,
         operation: &'a Operation,
@@ -101,6 +102,7 @@ impl<'a> WriteTrace<'a> {
             }
             _ if properties.answers == AnswerSource::Transactions => {
                 for step in items {
+                    // A step is `[function, key, value]`.
                     match step[0].as_str() {
                         Some("r") if step[2].is_array() => self.last_whole_read = Some(invoked),
                         Some("r") => self.read((key, &step[1]), &step[2], invoked),

@@ -213,7 +213,8 @@ impl Check {
 
     /// Records what the first failure was, if there is one.
     pub(crate) fn with_symptom(self, symptom: Option<String>) -> Self {
-        symptom.into_iter().fold(self, |check, symptom| check.fact(SYMPTOM, symptom))
+        let Some(symptom) = symptom else { return self };
+        self.fact(SYMPTOM, symptom)
     }
 
     /// Records each different symptom, starting with that of the first failure.
@@ -230,6 +231,7 @@ impl Check {
         }
     }
 
+    /// Stores the first failure under `fact`, and each different one under [`OTHER_FAILURES`].
     fn add_failure(&mut self, fact: &str, failure: Value) {
         let is_first = *self.facts.entry(fact).or_insert(failure.clone()) == failure;
         let others = self.facts.get(OTHER_FAILURES).and_then(Value::as_array);

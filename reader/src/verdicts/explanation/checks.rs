@@ -77,6 +77,7 @@ fn needs_the_end(check: &Check) -> bool {
     }
 }
 
+/// Returns a copy of a check for display: with its title and headline, and without its violations.
 fn row(check: &Check) -> Check {
     let staleness =
         super::levels::staleness(check).map_or(String::new(), |text| format!("; {text}"));

@@ -63,7 +63,8 @@ fn election(violation: &Violation, observations: &[Observation], is_told: bool) 
     let skipped = later.len().saturating_sub(LEADERS_LIMIT);
     let others = if skipped > 0 { "others, then to " } else { "" };
     let later = later[skipped..].join(", then to ");
-    (leaders.len() > 1 + usize::from(is_told))
+    let changes = leaders.len() - 1;
+    (changes > usize::from(is_told))
         .then(|| format!("Meanwhile the leader changed from {old} to {others}{later}."))
 }
 

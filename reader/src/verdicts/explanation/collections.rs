@@ -41,6 +41,7 @@ fn refused(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
     })
 }
 
+/// Recognises an item that was enqueued once and dequeued twice.
 fn repeated(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
     let first = proof.others.iter().find(|other| dequeues(other, item))?;
     let is_unique = proof.others.iter().filter(|other| enqueues(other, item)).count() == 1;
@@ -108,6 +109,7 @@ fn stays(proof: &Proof<'_>, item: &Value) -> bool {
     })
 }
 
+/// Returns the diagnosis of an answer that lacks the item of `added`.
 fn absence(proof: &Proof<'_>, added: &Operation, headline: String) -> Diagnosis {
     let item = shown(&added.input);
     let still = format!("Nothing removed {item} in between, so it must still be there.");

@@ -145,7 +145,8 @@ impl Injection {
     ) -> Option<String> {
         let strike = receipt.strike()?;
         let exits = self.exits(observations).filter(|(exit, ..)| *exit <= time).count();
-        if !self.nodes.contains(&strike.node) || strike.in_restart && exits < 2 {
+        let awaits_second_exit = strike.in_restart && exits < 2;
+        if !self.nodes.contains(&strike.node) || awaits_second_exit {
             return None;
         }
         let what = match self.fault.as_str() {

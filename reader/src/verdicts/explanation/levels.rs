@@ -39,6 +39,8 @@ pub(crate) struct LevelTable {
 }
 
 impl LevelTable {
+    /// Groups the levels of a check by their results. `None` if the check is valid or has no levels.
+    ///
     /// `shown` holds the operations of the counterexample that the reader sees, whose proof is not repeated.
     pub(crate) fn of(check: &Check, shown: &[u64]) -> Option<Self> {
         if check.verdict == Verdict::Valid {

@@ -131,7 +131,8 @@ pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
 /// Returns the first check that has violations, with the explanation of the first one.
 pub(crate) fn first(document: &VerdictDocument) -> Option<(&Check, Explanation)> {
     let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
-    Some((check, explanation(check, 0, &Recording::default()).0))
+    let (explained, _) = explanation(check, 0, &Recording::default());
+    Some((check, explained))
 }
 
 /// Says in one line what went wrong, or why there is no decision.

@@ -305,7 +305,8 @@ impl Origin {
             .filter(|at| writer.is_some_and(|node| named[*at].targets().contains(&node)));
         if let Some(at) = early.min_by_key(|at| named[*at].start).filter(|at| *at > 0) {
             let is_first = self.is_loss && (named[at].is_crash() || !named[0].is_crash());
-            named[usize::from(!is_first)..=at].rotate_right(1);
+            let new_place = usize::from(!is_first);
+            named[new_place..=at].rotate_right(1);
         }
     }
 

@@ -9,6 +9,7 @@ use serde_json::Value;
 /// How many earlier operations are searched for the latest value of a key.
 const SEARCHED: usize = 50_000;
 
+/// Recognises a wrongly refused compare-and-set, a value that no write explains, a conflict or a stale read.
 pub(super) fn diagnose(proof: &Proof<'_>, recording: &Recording<'_>) -> Option<Diagnosis> {
     let Some(seen) = observed(proof.culprit) else { return refusal(proof, recording) };
     let node = proof.node();

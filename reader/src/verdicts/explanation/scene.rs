@@ -96,6 +96,7 @@ fn last_agreement(observations: &[Observation]) -> Option<(Nanos, u64)> {
     agreement
 }
 
+/// Returns the scene of the first counterexample. It ends with the wrong answer, or else with the last one.
 fn of_operations(check: &Check) -> Option<Scene> {
     let violation = check.violations.first()?;
     let rows = violation.operations.iter().filter(|row| row.place.is_none());

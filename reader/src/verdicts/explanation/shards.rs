@@ -46,7 +46,8 @@ pub(in crate::verdicts) fn add_shards(checks: &mut [Check], records: &[ShardReco
 /// Returns the time of the wrong answer, or else that of the last one.
 fn answer_time(violation: &Violation) -> Option<Nanos> {
     let culprit = violation.explanation.as_ref()?.culprit;
-    violation.operations.iter().map(|row| (Some(row.operation) == culprit, row.completed)).max()?.1
+    let rows = violation.operations.iter();
+    rows.max_by_key(|row| (Some(row.operation) == culprit, row.completed))?.completed
 }
 
 /// Returns the group that held a key at a time, and a sentence that also says from which group the key had come.
@@ -67,10 +68,8 @@ fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)
         return Some((holder.shard.group, format!("Key {key} was in {to}.")));
     };
     let end = handover.end.filter(|end| *end <= time);
-    let from = name(
-        groups.iter().find(|group| group.shard.group == handover.source)?,
-        end.unwrap_or(time),
-    );
+    let source = groups.iter().find(|group| group.shard.group == handover.source)?;
+    let from = name(source, end.unwrap_or(time));
     let verb = handover.verb();
     let start = handover.start.as_seconds();
     let sentence = match end.map(|end| end.as_seconds()) {
@@ -82,6 +81,7 @@ fn home(key: &str, groups: &[GroupHistory], time: Nanos) -> Option<(u64, String)
     Some((holder.shard.group, sentence))
 }
 
+/// Describes the handovers and the changes of leader between two times.
 fn sentences(groups: &[GroupHistory], from: Nanos, to: Nanos) -> Vec<String> {
     let mut handovers = Vec::new();
     let mut leaders = Vec::new();

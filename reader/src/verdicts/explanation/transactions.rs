@@ -4,6 +4,8 @@ use super::proof::Diagnosis;
 use crate::verdicts::document::Violation;
 use workloads::AnomalySummary;
 
+/// Converts the workload's summary of an anomaly into a diagnosis.
+///
 /// A cycle lacks a summary if it comes from the verdict of an earlier release.
 pub(super) fn diagnose(
     violation: &Violation,

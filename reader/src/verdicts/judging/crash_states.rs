@@ -72,6 +72,7 @@ pub(in crate::verdicts) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
 }
 
 /// Returns the check, or the reasons why no state was judged.
+/// `has_own_model` says that the history is judged by the consistency model of the run's plan.
 fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
     let mut started = 0_u64;
     let mut read = 0_u64;
@@ -149,6 +150,7 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     Ok(check)
 }
 
+/// Adds the violation of a failed crash state to the check, with the simulated power loss as its fault.
 fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateFailure) {
     let promise = explanation::promise(check, None);
     check.violations.push(violation(folder, state, failure, promise));

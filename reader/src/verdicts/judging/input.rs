@@ -121,7 +121,8 @@ pub(super) fn open_plain<'a>(
     }
     let mut input =
         Input::open(path, limits).ok().filter(|input| history::is_plain(&input.beginning))?;
-    Some((limits.options.format.or_else(|| detect(path, &mut input).ok())?, input))
+    let format = limits.options.format.or_else(|| detect(path, &mut input).ok())?;
+    Some((format, input))
 }
 
 /// Returns the line number of the event at `index`, or `None` if the file cannot be read again within the limits.
@@ -147,6 +148,7 @@ fn read_rest(
                 format!("{} is larger than {} GiB", name(path), FOREIGN_LIMIT_BYTES >> 30);
             return Err(Failure::usage(format!("{problem}, the limit for this format")));
         }
+        // Every window of the maximum length must contain a newline.
         while has_lines && let Some(window) = bytes[line_start..].get(..LONGEST_LINE_BYTES as usize)
         {
             let newline = window.iter().rposition(|byte| *byte == b'\n');
@@ -200,8 +202,8 @@ pub(super) fn override_with(history: &mut History, options: &CheckOptions) {
     }
     if options.cas_fail_observes {
         for operation in &mut history.operations {
-            if let (true, Outcome::Fail { error, .. }) =
-                (operation.f.as_str() == "cas", &mut operation.outcome)
+            if operation.f.as_str() == "cas"
+                && let Outcome::Fail { error, .. } = &mut operation.outcome
             {
                 *error = Some(Name::from(workloads::MISMATCH));
             }

@@ -201,6 +201,7 @@ fn is_marked(step: &Value) -> bool {
 
 /// Reorders simultaneous events so that invocations come first, preserving the order within each process.
 fn invocations_first(events: &mut [Event]) {
+    // A process's last event may move to the end, and its first event to the front, without changing its order.
     let mut last = BTreeSet::new();
     let closing = events
         .iter()

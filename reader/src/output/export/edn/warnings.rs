@@ -27,7 +27,7 @@ pub(super) fn warnings(layout: &Layout<'_>) -> Vec<String> {
         ));
     }
     if layout.is_register {
-        warnings.extend(of_registers(layout));
+        warnings.extend(register_warnings(layout));
     } else if !header.initial.is_null() || !header.initial_values.is_empty() {
         warnings.push("EDN has no initial value: give it to other checkers yourself".to_owned());
     }
@@ -59,7 +59,8 @@ fn has_own_notation(layout: &Layout<'_>) -> bool {
     }
 }
 
-fn of_registers(layout: &Layout<'_>) -> Vec<String> {
+/// Returns the warnings about initial values, reads of nil and failed compare-and-sets.
+fn register_warnings(layout: &Layout<'_>) -> Vec<String> {
     let count = |is: fn(&Event) -> bool| layout.events.iter().filter(|event| is(event)).count();
     let mut warnings = Vec::new();
     if !layout.initial_writes().is_empty() {

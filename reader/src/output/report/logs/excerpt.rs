@@ -28,6 +28,8 @@ const EVENT_BYTES: usize = 80_000;
 const OPEN_LINES: usize = 60;
 /// A shape that one log has more often than this in the window is routine.
 const ROUTINE_COUNT: u64 = 6;
+/// The allowance for the markup around each row.
+const ROW_MARKUP_BYTES: usize = 130;
 
 /// What the page shows of the logs.
 #[derive(Debug, Default)]
@@ -153,9 +155,9 @@ impl Excerpt {
 
 /// Takes the size of a row with this text from the budget. Returns false if the budget is too small.
 fn spend(budget: &mut usize, text: &str) -> bool {
-    // Markup surrounds each row, and some characters grow to six bytes.
+    // An escaped character grows by up to five bytes.
     let growing = text.bytes().filter(|byte| b"<>&\"\\[".contains(byte)).count();
-    let rest = budget.checked_sub(130 + text.len() + 5 * growing);
+    let rest = budget.checked_sub(ROW_MARKUP_BYTES + text.len() + 5 * growing);
     *budget = rest.unwrap_or(*budget);
     rest.is_some()
 }
@@ -182,6 +184,7 @@ fn choose<'a>(
     rows
 }
 
+/// Returns lines from all over the run, within the budget and in the order of time.
 fn sample(scans: &[(String, LogScan)]) -> Vec<LogRow> {
     let mut rows = Vec::new();
     let mut budget = SAMPLE_BYTES;
@@ -241,7 +244,7 @@ fn window_lines(
     for (done, (name, scan)) in scans.iter().enumerate() {
         let is_concerned =
             scene.nodes.is_empty() || scene.nodes.iter().any(|node| node.to_string() == *name);
-        // Each shape offers its first line, and then those nearest to the failure.
+        // Each shape offers its first line and its last by the scene's end, then those nearest to the failure.
         let mut lines = scan.window();
         let mut ends = BTreeMap::new();
         for ShapedLine { line, shape } in &lines {
@@ -260,8 +263,8 @@ fn window_lines(
             let count =
                 |scan: &LogScan| scan.shapes.get(&shaped.shape).copied().unwrap_or_default();
             let all: Vec<ShapeCount> = scans.iter().map(|(_, scan)| count(scan)).collect();
-            if shaped.shape != BINARY && (count(scan).in_window <= ROUTINE_COUNT || is_end(shaped))
-            {
+            let is_routine = count(scan).in_window > ROUTINE_COUNT && !is_end(shaped);
+            if shaped.shape != BINARY && !is_routine {
                 let is_unusual = if error_message(&row.text).is_some() {
                     all.iter().all(|count| count.before_window == 0)
                 } else {

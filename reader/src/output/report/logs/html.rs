@@ -34,6 +34,7 @@ impl Excerpt {
         }
     }
 
+    /// Renders the lines and events around the failure, with the routine ones folded.
     fn around(&self, scene: &Scene) -> Markup {
         let window = super::window(scene);
         let logged: u64 = self.logs.iter().map(|log| log.window_lines).sum();

@@ -68,6 +68,7 @@ impl LogScan {
         Ok(scan)
     }
 
+    /// Counts a line that has a stamp, and keeps it in each selection that it belongs to.
     fn add(&mut self, line: &LogLine, time: Nanos, scene: Option<&Scene>) {
         let shape = shape(&line.bytes);
         let kept = || ShapedLine { line: line.clone(), shape };
@@ -94,6 +95,7 @@ impl LogScan {
                 push_bounded(&mut self.window_lasts, kept(), KEPT_LINES);
             }
         }
+        // The length of the log is unknown, so the even sample is halved whenever it is full.
         if self.stamped_lines.trailing_zeros() >= self.halvings {
             self.spread.push(kept());
             if self.spread.len() == 2 * KEPT_LINES {

@@ -54,7 +54,9 @@ pub(crate) fn shape(line: &[u8]) -> u64 {
     let mut at = 0;
     let length = line.len();
     while at <= length && words < SHAPE_WORDS {
+        // An imagined space after the line ends its last word.
         match if at < length { line[at] } else { b' ' } {
+            // These are control characters that text does not use, and bytes that UTF-8 never has.
             0..=8 | 14..=26 | 0xf8.. => return BINARY,
             0x1b => is_colour = true,
             byte if is_colour => is_colour = matches!(byte, b'[' | b';' | b'0'..=b'9'),

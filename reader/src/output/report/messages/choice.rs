@@ -14,6 +14,8 @@ const REPEATS: usize = 3;
 /// How many values of a message are kept besides those of the proof.
 const VALUES: usize = 16;
 const TEXT_CHARACTERS: usize = 140;
+/// A routine message is ranked as if it were this many times farther from the anchors.
+const ROUTINE_PENALTY: u64 = 4;
 
 /// Returns how far a time is from the nearest of the sorted `anchors`.
 pub(super) fn distance(anchors: &[u64], time: u64) -> u64 {
@@ -35,15 +37,21 @@ pub(super) fn shorten(content: &mut Content, proof: &[String]) {
 
 /// Keeps the beginning of a long text, and the place at which it has `value`.
 fn shorten_text(text: &str, value: Option<&String>) -> String {
-    let found =
-        records::messages::numbers(text).filter(|number| Some(*number) == value.map(|v| &**v));
+    /// How many bytes before the value are kept at most, apart from a split character.
+    const LEAD_BYTES: usize = 30;
+    /// A value beyond this offset may be lost if the text is simply cut.
+    const LAST_SAFE_OFFSET: usize = TEXT_CHARACTERS - 20;
+    const HALF: usize = TEXT_CHARACTERS / 2;
+    let value = value.map(String::as_str);
+    let found = records::messages::numbers(text).filter(|number| Some(*number) == value);
     let place = found.last().map(|number| number.as_ptr().addr() - text.as_ptr().addr());
-    match place.filter(|place| *place > TEXT_CHARACTERS - 20) {
+    match place.filter(|place| *place > LAST_SAFE_OFFSET) {
         Some(place) => {
-            let start = (0..=place - 30).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+            let start =
+                (0..=place - LEAD_BYTES).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
             let start = text[start..place].find(' ').map_or(start, |space| start + space);
-            let beginning = |text: &str| label(&text.chars().take(70).collect::<String>(), 70);
-            let rest = if text[start..].chars().nth(70).is_some() { " …" } else { "" };
+            let beginning = |text: &str| label(&text.chars().take(HALF).collect::<String>(), HALF);
+            let rest = if text[start..].chars().nth(HALF).is_some() { " …" } else { "" };
             format!("{} …{}{rest}", beginning(text), beginning(&text[start..]))
         }
         None => label(text, TEXT_CHARACTERS),
@@ -73,18 +81,18 @@ pub(super) fn choose(messages: Vec<Message>, proof: &[String], anchors: &[u64]) 
     let mut seen: HashMap<(&str, u16, u16, bool), usize> = HashMap::new();
     let mut order = Vec::new();
     for (at, Message { from, to, content, fate, sent, .. }) in messages.iter().enumerate() {
-        let mut is_new = false;
+        let mut has_proof_value = false;
         for value in content.values.iter().filter(|value| proof.contains(value)) {
             let count = seen.entry((value, *from, *to, *fate == Fate::Delivered)).or_default();
             *count += 1;
-            is_new |= *count <= REPEATS;
+            has_proof_value |= *count <= REPEATS;
         }
         let far = distance(anchors, sent.0);
         let rank = match content.weight {
-            _ if is_new => (0, far),
+            _ if has_proof_value => (0, far),
             Weight::Notable => (1, far),
             Weight::Ordinary => (2, far),
-            Weight::Routine => (2, far.saturating_mul(4)),
+            Weight::Routine => (2, far.saturating_mul(ROUTINE_PENALTY)),
         };
         order.push((rank, at));
     }

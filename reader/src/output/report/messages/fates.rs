@@ -62,9 +62,9 @@ impl Records {
             ends.sort_by_key(|(_, time)| *time);
             let mut earliest = vec![None; equal.len()];
             let mut next = 0;
-            for end in &ends {
-                if equal.get(next).is_some_and(|at| sent[*at].time <= end.1) {
-                    earliest[next] = Some(*end);
+            for &(fate, ended) in &ends {
+                if equal.get(next).is_some_and(|at| sent[*at].time <= ended) {
+                    earliest[next] = Some((fate, ended));
                     next += 1;
                 }
             }

@@ -23,8 +23,10 @@ const LONGEST_STALL: u64 = 5_000 * MILLISECOND;
 const SEARCH: u64 = 10_000 * MILLISECOND;
 /// A message that arrived sooner was sent after its link was released, and before the receipt says so.
 const SHORTEST_HOLD: u64 = 5 * MILLISECOND;
-/// How many messages, and how many bytes of them, are decoded.
-const DECODED: (usize, usize) = (60_000, 16 << 20);
+/// How many messages are decoded.
+const MAX_DECODED: usize = 60_000;
+/// How many bytes of messages are decoded.
+const MAX_DECODED_BYTES: usize = 16 << 20;
 /// How many values are followed by default.
 const FOLLOWED: usize = 3;
 
@@ -148,7 +150,8 @@ pub(super) fn values_in(text: &str) -> impl Iterator<Item = &str> {
     numbers(text).filter(move |number| !before(number).ends_with("key "))
 }
 
-/// Returns the window and its messages. `gaps` are the periods for which a node lacks records, which end at `end`.
+/// Returns the window and its messages. `gaps` are the periods for which a node lacks records, as
+/// `(node, from, to)`. All records end at `end`.
 pub(super) fn cut(
     records: Records,
     gaps: &[(u16, u64, u64)],
@@ -206,11 +209,13 @@ fn reach(sent: &[SentMessage], anchors: &[u64]) -> u64 {
         .collect();
     sizes.sort_unstable();
     let mut bytes = 0;
-    let first_beyond = sizes.into_iter().enumerate().find(|(count, (_, size))| {
+    for (count, (distance, size)) in sizes.into_iter().enumerate() {
         bytes += size;
-        *count >= DECODED.0 || bytes > DECODED.1
-    });
-    first_beyond.map_or(u64::MAX, |(_, (distance, _))| distance)
+        if count >= MAX_DECODED || bytes > MAX_DECODED_BYTES {
+            return distance;
+        }
+    }
+    u64::MAX
 }
 
 /// Says how long the receiver's record shows that a message did not arrive.
@@ -223,6 +228,7 @@ fn absence(sent: &SentMessage, gaps: &[(u16, u64, u64)], end: u64) -> (Fate, u64
     (Fate::Missing, until)
 }
 
+/// Returns sentences about the gaps in the records, and about how many messages were kept.
 fn notes(focus: &Focus, gaps: &[(u16, u64, u64)], total: usize, kept: usize) -> Vec<String> {
     let seconds = |time: u64| format!("{:.3} s", time as f64 / 1e9);
     let mut notes = Vec::new();
