@@ -20,11 +20,10 @@ pub(super) fn check_claim(
     let nodes = kind.nodes.len();
     let budget = &kind.budget;
     for entry in &schedule.entries {
-        let checked = registry::by_name(&entry.fault).map(|fault| {
-            super::kinds::check_only_kind(fault, kind)
-                .and_then(|()| fault.check(entry, nodes, budget))
-        });
-        checked.transpose().map_err(|why| format!("entry {}: {why}", entry.id))?;
+        let Some(fault) = registry::by_name(&entry.fault) else { continue };
+        super::kinds::check_only_kind(fault, kind)
+            .and_then(|()| fault.check(entry, nodes, budget))
+            .map_err(|why| format!("entry {}: {why}", entry.id))?;
     }
     if is_round && budget.survives_outage(nodes) { Ok(()) } else { check(schedule, nodes, budget) }
 }

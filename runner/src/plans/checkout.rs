@@ -29,6 +29,7 @@ impl Plan {
         if let Some(upgrade) = &mut record.upgrade {
             words.extend(upgrade.program.iter_mut().chain(upgrade.variables.values_mut()));
         }
+        // A path may also be the value in a word such as `NAME=PATH`.
         for word in words {
             let parts = word.split('=').map(|part| moved(Path::new(part)).display().to_string());
             *word = Vec::from_iter(parts).join("=");

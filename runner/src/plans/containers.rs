@@ -21,6 +21,7 @@ impl Plan {
     }
 }
 
+/// Returns a warning if the compose file or an image has changed.
 fn changes(before: &ProjectRecord, now: &ProjectRecord) -> Option<String> {
     let mut changed = Vec::new();
     if before.sha256 != now.sha256 {

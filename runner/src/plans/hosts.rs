@@ -50,6 +50,7 @@ impl Machines {
         Ok(Self { unused, ..Self::survey(&HostSetup { hosts, selection, has_shards }, system)? })
     }
 
+    /// Checks that this system can run on hosts, and asks each host what it offers.
     fn survey(setup: &HostSetup, system: &dyn System) -> Result<Self, Failure> {
         let nodes = &system.profile().nodes;
         let name = system.name();
@@ -110,8 +111,8 @@ impl Machines {
         let mut warnings = Vec::new();
         for (host, HostFacts { version, warning, .. }) in &self.hosts {
             warnings.extend(warning.iter().map(|warning| format!("on {host}, {warning}")));
-            if let Some((own, usual)) =
-                version.as_ref().zip(facts.version.as_ref()).filter(|(a, b)| a != b)
+            if let (Some(own), Some(usual)) = (version, &facts.version)
+                && own != usual
             {
                 warnings.push(format!("{host} has the version {own}, but {first} has {usual}"));
             }
@@ -137,6 +138,7 @@ impl Machines {
         USUAL_ATTEMPT * self.factor(USUAL_ATTEMPT, &ATTEMPT)
     }
 
+    /// Returns the factor by which `usual` must grow to cover the `needed` round trips.
     /// The factor is whole, so that near hosts and small changes of the round trip leave the plan as it is.
     fn factor(&self, usual: Duration, needed: &RoundTrips) -> u32 {
         let round_trip = self.farthest().map_or(Duration::ZERO, |(_, round_trip)| round_trip);
@@ -175,10 +177,9 @@ impl Machines {
             return Ok(());
         }
         for (host, facts) in &self.hosts {
-            facts
-                .obstacles
-                .get(fault.name())
-                .map_or(Ok(()), |why| Err(format!("on the host {host}: {why}")))?;
+            if let Some(why) = facts.obstacles.get(fault.name()) {
+                return Err(format!("on the host {host}: {why}"));
+            }
         }
         if self.hosts.is_empty() {
             fault.check_prerequisites()?;

@@ -68,6 +68,7 @@ pub(super) fn packets() -> &'static Result<(), NamespaceError> {
     &PROBED
 }
 
+/// Returns why the nodes must share this machine's network, if they must. Fails if they cannot do that either.
 fn check_networks(name: &str, addressing: &Addressing) -> Result<Option<String>, Failure> {
     let Addressing::OneAddress { unshared, .. } = addressing else { return Ok(None) };
     let Err(error) = packets() else { return Ok(None) };
@@ -79,10 +80,8 @@ fn check_networks(name: &str, addressing: &Addressing) -> Result<Option<String>,
         Ok(()) => Ok(Some(error.reason())),
         Err(why) => {
             let needs = netns::NEEDS;
-            let apart = "need";
-            let together = "nor can they share the network of this machine";
             Err(Failure::usage(format!(
-                "the nodes of system `{name}` {apart} {needs}: {error}; {together}: {why}"
+                "the nodes of system `{name}` need {needs}: {error}; nor can they share the network of this machine: {why}"
             ))
             .hint("`--system reference` needs none"))
         }

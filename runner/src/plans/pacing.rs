@@ -15,6 +15,7 @@ impl super::Plan {
     /// How long a run without `--time` may go on.
     pub const LONGEST_EXTENSION: Duration = Duration::from_secs(120);
 
+    /// Returns the pacing in the form that the nemesis takes.
     pub fn playback(&self) -> Playback {
         let pacing = self.pacing;
         let mut playback = Playback::default();
@@ -38,8 +39,9 @@ impl super::Plan {
 
     /// Plans at least this much time, unless the user has given the exact time.
     pub(super) fn make_room(&mut self, time: Duration) {
+        const LONGEST_RUN: Duration = Duration::from_secs(24 * 3_600);
         if self.pacing.min_time.is_some() {
-            self.time = self.time.max(time.min(Duration::from_secs(24 * 3_600)));
+            self.time = self.time.max(time.min(LONGEST_RUN));
         }
     }
 }

@@ -157,6 +157,7 @@ impl Plan {
         })
     }
 
+    /// Returns why an entry needs shards that the cluster lacks, or cannot be played with shards.
     fn why_unfit(&self, entry: &Entry) -> Option<&'static str> {
         if self.shards.is_none() {
             return entry.how.get("from").map(|_| "`from` needs `--shards`");

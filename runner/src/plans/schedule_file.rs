@@ -161,6 +161,7 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
     })
 }
 
+/// Checks an entry and fills in its defaults. `number` is its position in the file, counted from 1.
 fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
     let trigger = trigger(&written)?;
     let aim = aim(&written)?;
@@ -200,6 +201,7 @@ fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
     Ok(entry)
 }
 
+/// Returns the moment for which an entry waits, if it names one.
 fn aim(written: &FileEntry) -> Result<Option<Aim>, String> {
     let within = written.within.as_ref().map(|text| time("within", text)).transpose()?;
     let Some(moment) = &written.moment else {
@@ -214,6 +216,7 @@ fn aim(written: &FileEntry) -> Result<Option<Aim>, String> {
     Ok(Some(aim))
 }
 
+/// Returns when an entry begins: `at` a fixed time, or `on` an event.
 fn trigger(written: &FileEntry) -> Result<Trigger, String> {
     let given = |name: &str, text: &Option<String>, otherwise: Duration| {
         text.as_ref().map_or(Ok(otherwise), |text| time(name, text))

@@ -14,6 +14,7 @@ pub fn schedule_text(entries: &[Entry]) -> String {
     format!("entry = [\n{lines}]\n")
 }
 
+/// Formats an entry as an inline table.
 fn line(entry: &Entry) -> String {
     let (on, from, after, until) = match entry.trigger {
         Trigger::At { time } => ("healthy", None, time, None),
@@ -22,6 +23,7 @@ fn line(entry: &Entry) -> String {
         }
     };
     let aim = entry.aim();
+    // An entry stores its aim in `how`, but the file has separate keys for it.
     let mut plain = entry.clone();
     plain.set_aim(None);
     let fields = [

@@ -61,7 +61,8 @@ impl Subject {
         let known = self.loaded.as_ref().filter(|(asked, kind, system)| {
             // A plan names the default isolation level too.
             let isolation = system.profile().clients.isolation;
-            (*kind == client || client == ClientKind::Unused)
+            let has_needed_client = *kind == client || client == ClientKind::Unused;
+            has_needed_client
                 && (*asked == selection || Selection { isolation, ..asked.clone() } == selection)
         });
         if let Some(system) = self.system.as_ref().or(known.map(|(.., system)| system)) {

@@ -63,7 +63,9 @@ pub(super) fn find_workload(
                 let message = format!("system `{}` has only operations of its own", system.name());
                 return Err(Failure::usage(message).hint("name their model with `--model PATH`"));
             }
-            supported.extend(supported.is_empty().then_some(PROGRAMS));
+            if supported.is_empty() {
+                supported.push(PROGRAMS);
+            }
             Err(Failure::usage(format!(
                 "system `{}` does not support workload `{name}`; it supports: {}",
                 system.name(),

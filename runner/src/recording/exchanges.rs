@@ -71,6 +71,7 @@ impl ExchangeLog {
         self.0.lock().by_invocation.get(&invoked).cloned()
     }
 
+    /// Keeps the text of an operation, and drops the oldest texts beyond `LOG_LIMIT_BYTES`.
     fn insert(&self, invoked: Nanos, text: String) {
         if text.is_empty() {
             return;

@@ -44,7 +44,7 @@ impl ResourceMeter {
             });
             let total_kib: u64 = processes.iter().copied().filter_map(memory_kib).sum();
             series.length = now - series.first;
-            series.memory_mib.push(total_kib >> 10);
+            series.memory_mib.push(total_kib / 1024);
             series.descriptors.push(processes.into_iter().map(descriptors).sum());
         }
     }
@@ -68,7 +68,8 @@ impl ResourceMeter {
 /// Returns the resident memory of a process, without mapped files.
 fn memory_kib(pid: i32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    status.split_once("RssAnon:")?.1.split_whitespace().next()?.parse().ok()
+    let (_, rest) = status.split_once("RssAnon:")?;
+    rest.split_whitespace().next()?.parse().ok()
 }
 
 fn descriptors(pid: i32) -> u64 {

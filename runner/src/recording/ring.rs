@@ -19,6 +19,13 @@ const VARIABLE: &str = "HARNESS_MESSAGES";
 /// How many bytes of a message are kept.
 const CONTENT_BYTES: usize = 16 << 10;
 
+/// Where the header of a segment counts the sent messages.
+const SENT_COUNT_FIELD: std::ops::Range<usize> = 0..8;
+/// Where the header of a segment says that the ring could not be continued.
+const BROKEN_FLAG_OFFSET: usize = 8;
+/// The size of the length that begins a record. A length of zero follows the last record.
+const LENGTH_BYTES: usize = 4;
+
 const SIZE: Size = Size { segment_bytes: 1 << 20, kept: 32 };
 
 #[derive(Clone, Copy, Debug)]
@@ -118,26 +125,27 @@ impl Ring {
         Ok(Self { folder, size, number, segment, used })
     }
 
+    /// Writes a record. Once a new segment could not be created, sent messages are only counted.
     fn append(&mut self, Record { step, from, id, time, content }: Record<'_>) {
         let sent = sent_count(&self.segment) + u64::from(step == Step::Sent);
-        self.segment[..8].copy_from_slice(&sent.to_le_bytes());
+        self.segment[SENT_COUNT_FIELD].copy_from_slice(&sent.to_le_bytes());
         let length = RECORD_HEADER + content.len();
-        let is_full = self.used + length + 4 > self.size.segment_bytes;
+        let is_full = self.used + length + LENGTH_BYTES > self.size.segment_bytes;
         if is_broken(&self.segment) || (is_full && self.turn().is_err()) {
-            self.segment[8] = 1;
+            self.segment[BROKEN_FLAG_OFFSET] = 1;
             return;
         }
-        let place = &mut self.segment[self.used..self.used + length + 4];
+        let place = &mut self.segment[self.used..self.used + length + LENGTH_BYTES];
         place[4] = step as u8;
         place[5..7].copy_from_slice(&from.to_le_bytes());
         place[7..9].copy_from_slice(&id.to.to_le_bytes());
         place[9..17].copy_from_slice(&time.to_le_bytes());
         place[17..25].copy_from_slice(&id.fingerprint.to_le_bytes());
         place[RECORD_HEADER..length].copy_from_slice(content);
-        place[length..].copy_from_slice(&[0; 4]);
+        place[length..].copy_from_slice(&[0; LENGTH_BYTES]);
         // The length comes last, so that a killed process leaves no half record.
         compiler_fence(Ordering::Release);
-        place[..4].copy_from_slice(&(length as u32).to_le_bytes());
+        place[..LENGTH_BYTES].copy_from_slice(&(length as u32).to_le_bytes());
         self.used += length;
     }
 
@@ -148,12 +156,13 @@ impl Ring {
         // The segment gets its name only when it is complete.
         let fresh = self.folder.join("next");
         let mut segment = map(&fresh, self.size)?;
-        segment[..8].copy_from_slice(&self.segment[..8]);
+        segment[SENT_COUNT_FIELD].copy_from_slice(&self.segment[SENT_COUNT_FIELD]);
         let folder = Confined::entry(&self.folder);
         folder.join("next").rename(&folder.join(next.to_string()))?;
         self.number = next;
         self.segment = segment;
         self.used = SEGMENT_HEADER;
+        // The first `kept` segments are never removed.
         if next >= 2 * kept {
             folder.join((next - kept).to_string()).remove()?;
         }

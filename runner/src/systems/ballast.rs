@@ -72,6 +72,7 @@ impl Spending {
         Ballast { value, cold_keys: first..self.cold_keys }
     }
 
+    /// Returns `bytes` random letters, unless the budget is spent or the next value is not due yet.
     fn take_value(&mut self, bytes: u16) -> Option<String> {
         let now = Instant::now();
         let cost = u32::from(bytes) + OVERHEAD_BYTES;

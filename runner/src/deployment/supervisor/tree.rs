@@ -42,6 +42,7 @@ impl NodeMarks {
         roots.into_iter().flat_map(|root| faults::clock::process_tree(root.as_raw())).collect()
     }
 
+    /// Returns whether a process is in the node's network namespace or has its variable.
     fn are_on(&self, pid: Pid) -> bool {
         if self.network.is_some() && inode(format!("/proc/{pid}/ns/net")) == self.network {
             return true;

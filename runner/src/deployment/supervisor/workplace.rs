@@ -53,6 +53,7 @@ fn reveal(needed: &[PathBuf], account: &Account) -> io::Result<()> {
     paths.sort();
     paths.dedup();
     IdMaps::new().enter()?;
+    // The folders are opened first, because the mounts below hide them.
     let folders = paths.iter().map(File::open).collect::<io::Result<Vec<File>>>()?;
     let mask = umask(Mode::from_bits_truncate(0o022));
     for (path, folder) in paths.iter().zip(folders) {

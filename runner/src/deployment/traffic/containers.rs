@@ -134,6 +134,7 @@ pub fn add_uplinks(namespace: &Path, devices: &[String]) -> Result<(), String> {
 }
 
 impl Helper<'_> {
+    /// Creates the uplinks by running `harness uplinks` in a container.
     fn add(&self, uplinks: &packets::Uplinks) -> Result<(), String> {
         let maps = std::fs::read_to_string("/proc/self/maps").map_err(|error| error.to_string())?;
         let program = self.program.canonicalize().map_err(|error| error.to_string())?;
@@ -152,6 +153,7 @@ fn helper_arguments(program: &str, switch: &str, image: &str, maps: &str) -> Vec
     let libraries: BTreeSet<(&str, &str)> =
         files.filter(|(_, name)| name.contains(".so")).collect();
     let folders: BTreeSet<&str> = libraries.iter().map(|(folder, _)| *folder).collect();
+    // In the container, each folder of libraries is named after its position in the sorted set.
     let inside = |folder: &str| format!("{LIBRARIES}/{}", folders.range(..folder).count());
     let mut command = Vec::new();
     if let Some((folder, loader)) = libraries.iter().find(|(_, name)| name.starts_with("ld-")) {

@@ -87,11 +87,11 @@ impl FixedNetwork {
                 "another program that listens at all addresses of this machine may be in the way";
             DeployError::Shared(format!("{error}; {why}"))
         })?;
-        let of = |&node: &NodeId| {
+        let addresses_of = |&node: &NodeId| {
             let ports = settings.system.profile().nodes.ports(node);
             Some((node, fixed_addresses([block.own(node)?, block.known(node)?], &ports)))
         };
-        let addresses: Option<_> = nodes.iter().map(of).collect();
+        let addresses: Option<_> = nodes.iter().map(addresses_of).collect();
         let addresses = addresses.ok_or_else(|| refused(io::ErrorKind::InvalidInput.into()))?;
         let probe = |_, to| ForwardTarget::on_loopback(to, Arc::new(TcpSocket::new_v4));
         let forwarders = Forwarders::open(Vec::new(), &addresses, probe).map_err(refused)?;

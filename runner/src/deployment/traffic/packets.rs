@@ -75,16 +75,14 @@ impl PacketTraffic {
         let hosts = [hosts, &[CLIENTS]].concat();
         let forwarders =
             open_ways(namespaces, &addresses, &hosts, profile).map_err(|error| failed(&error))?;
-        let client_proxies = (!profile.clients.is_program).then(|| {
-            let hub = faults::Proxies::start_for_clients(namespaces);
+        let client_proxies = if profile.clients.is_program {
+            None
+        } else {
+            let hub = faults::Proxies::start_for_clients(namespaces)
+                .map_err(|error| DeployError::Hub(error.to_string()))?;
             let nodes: Vec<NodeId> = addresses.keys().copied().collect();
-            Proxies::new(
-                hub.map_err(|error| DeployError::Hub(error.to_string()))?,
-                &nodes,
-                settings,
-            )
-        });
-        let client_proxies = client_proxies.transpose()?;
+            Some(Proxies::new(hub, &nodes, settings)?)
+        };
         Ok(Self { client_proxies, forwarders, network, addresses, ask_listening: None })
     }
 }
@@ -250,9 +248,10 @@ impl Network for PacketTraffic {
 /// Says which addresses outside the test's network were called in vain. Lookups of names are left out, because most
 /// servers make some and do without the answer.
 pub fn outside_advice(totals: &PacketTotals) -> Option<String> {
+    const MAX_SHOWN: usize = 3;
     const DNS: u16 = 53;
     let called = totals.outside.iter().filter(|at| at.port() != DNS);
-    let called: Vec<String> = called.take(3).map(SocketAddrV4::to_string).collect();
+    let called: Vec<String> = called.take(MAX_SHOWN).map(SocketAddrV4::to_string).collect();
     (!called.is_empty()).then(|| {
         format!(
             "calls to {} were refused, because they would leave the test's network; `reach` in a system file allows them, except from containers",

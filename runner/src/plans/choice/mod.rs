@@ -36,9 +36,10 @@ const SNAPSHOT_FACTORS: [u64; 3] = [1, 6, 30];
 /// Returns the default of `--faults`. A single server has no links to cut, so it is killed and paused if it allows that.
 pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
     let is_single = nodes == 1 && system.fault_budget(nodes).down > 0;
-    match [Capability::Kill, Capability::Pause]
-        .map(|capability| is_single && system.profile().faults.capabilities.contains(&capability))
-    {
+    let allows = |capability: Capability| {
+        is_single && system.profile().faults.capabilities.contains(&capability)
+    };
+    match [allows(Capability::Kill), allows(Capability::Pause)] {
         [true, true] => "kill,pause",
         [true, false] => "kill",
         [false, true] => "pause",

@@ -27,6 +27,7 @@ pub(in crate::plans) fn draw(
     choices.iter().filter(|choice| !is_given(choice, request)).filter_map(word).collect()
 }
 
+/// Returns whether the user has set this setting: after `--`, in `--upgrade-to`, or with `--snapshot-every`.
 fn is_given(choice: &Choice, request: &Request) -> bool {
     if choice.is_snapshot_interval && request.snapshot_every.is_some() {
         return true;

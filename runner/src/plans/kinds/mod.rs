@@ -45,9 +45,14 @@ pub(super) fn admit_any(
     kinds: &[NodeKind],
     all: &[KindProfile],
 ) -> Result<(), String> {
-    let each =
-        kinds.iter().map(|kind| admit(fault, kind).and(check_clients(fault.name(), kind, all)));
-    each.reduce(|first, next| first.or_else(|why| next.or(Err(why)))).unwrap_or(Ok(()))
+    let mut first_refusal = None;
+    for kind in kinds {
+        match admit(fault, kind).and(check_clients(fault.name(), kind, all)) {
+            Ok(()) => return Ok(()),
+            Err(why) => first_refusal = first_refusal.or(Some(why)),
+        }
+    }
+    first_refusal.map_or(Ok(()), Err)
 }
 
 /// Checks that a class that cuts off clients is aimed at a kind that has some.
@@ -115,6 +120,7 @@ fn schedule_of_kind(
     Ok(Schedule { entries })
 }
 
+/// Rewrites an entry for a cluster of only this kind. Refuses to isolate a majority beyond the kind's budget.
 fn localize(entry: &Entry, kind: &NodeKind) -> Result<Entry, String> {
     let chosen = entry.target.size(kind.nodes.len());
     let nodes = kind.nodes.len();

@@ -43,10 +43,15 @@ impl Plan {
     /// Checks that the programs can be run, and limits how many run at a time.
     pub(super) fn admit_programs(&mut self) -> Result<(), Failure> {
         let Programs { workload, check, .. } = self.anchored_programs();
-        workload
-            .filter(|path| !path.is_dir())
-            .map_or(Ok(()), |path| runnable("--workload", &path))?;
-        check.map_or(Ok(()), |path| runnable("--check", &path))?;
+        // A folder is a test template.
+        if let Some(path) = workload
+            && !path.is_dir()
+        {
+            runnable("--workload", &path)?;
+        }
+        if let Some(path) = check {
+            runnable("--check", &path)?;
+        }
         if !self.has_only_programs() {
             return Ok(());
         }

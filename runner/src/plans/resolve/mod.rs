@@ -162,9 +162,10 @@ impl Plan {
         system: &dyn System,
         is_fast: bool,
     ) -> Result<(), Failure> {
-        self.record
-            .faults
-            .retain(|class| self.record.upgrade.is_none() || class != faults::Upgrade.name());
+        if self.record.upgrade.is_some() {
+            // `draw_upgrade` plans these steps, so the class gets no rounds.
+            self.record.faults.retain(|class| class != faults::Upgrade.name());
+        }
         match &request.schedule {
             Some(path) => self.load_schedule(path)?,
             None => {
@@ -261,15 +262,17 @@ impl Plan {
         let workload = under_model(self.load_workload(system)?, self.consistency.as_deref());
         // The file that describes the system may have changed since the plan was written.
         let asked = self.functions(workload);
-        let there = find_operations(workload, system, None);
-        if !there.is_empty() {
-            self.operations = there.into_iter().filter(|f| asked.contains(&f.as_str())).collect();
+        let supported = find_operations(workload, system, None);
+        if !supported.is_empty() {
+            self.operations =
+                supported.into_iter().filter(|f| asked.contains(&f.as_str())).collect();
         }
         self.admit_programs()?;
         self.check_layers()?;
         system.own_classes().sync_scope(|| self.check_schedule())
     }
 
+    /// Checks that every fault of the schedule and the rounds is well formed, can take effect, and fits the budget.
     fn check_schedule(&self) -> Result<(), Failure> {
         let system = &**self.system();
         let machines = self.machines()?;
@@ -299,8 +302,9 @@ impl Plan {
             }
         }
         for (place, schedule) in self.schedules().enumerate() {
+            let is_round = place > 0;
             let check =
-                |part: &Schedule, kind: &NodeKind| budget::check_claim(part, kind, place > 0);
+                |part: &Schedule, kind: &NodeKind| budget::check_claim(part, kind, is_round);
             kinds::check_each(schedule, &kinds, check).map_err(Failure::usage)?;
         }
         self.check_shares()
@@ -323,6 +327,7 @@ fn find_recovery_limit(system: &dyn System, timing: Timing, machines: &Machines)
     system.profile().faults.recovery.limit(timing.election) + growth
 }
 
+/// Returns the heartbeat interval and the election timeout: those of the request, or else the system's defaults.
 fn find_timing(
     request: &Request,
     system: &dyn System,
@@ -371,6 +376,7 @@ fn find_pre_vote(request: &Request, system: &dyn System) -> Result<Option<bool>,
     }
 }
 
+/// Looks up a seeded bug, and checks that the workload can show it.
 fn find_bug(
     name: &str,
     system: &dyn System,

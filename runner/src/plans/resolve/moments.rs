@@ -84,7 +84,9 @@ pub(super) fn check(schedule: &Schedule) -> Result<(), String> {
     for (entry, aim) in aimed {
         let is_crash =
             [faults::Kill.name(), faults::PowerLoss.name()].contains(&entry.fault.as_str());
-        if aim.in_restart && !(is_crash && entry.target.size(usize::MAX) == 1) {
+        // The target must be a single node however large the cluster is.
+        let crashes_one_node = || is_crash && entry.target.size(usize::MAX) == 1;
+        if aim.in_restart && !crashes_one_node() {
             return Err(format!(
                 "entry {}: `in_restart` is for a kill or a power-loss of one node",
                 entry.id

@@ -104,8 +104,12 @@ fn of_containers(
 
 /// Returns the name of an image without its tag and digest.
 fn repository(image: &str) -> &str {
-    let name = image.rfind('/').map_or(0, |slash| slash + 1);
-    &image[..image[name..].find([':', '@']).map_or(image.len(), |end| name + end)]
+    // A colon before the last slash belongs to the port of a registry.
+    let name_start = image.rfind('/').map_or(0, |slash| slash + 1);
+    match image[name_start..].find([':', '@']) {
+        Some(name_length) => &image[..name_start + name_length],
+        None => image,
+    }
 }
 
 fn survives_outage(kind: &NodeKind) -> bool {
@@ -146,7 +150,8 @@ impl Plan {
         };
         // A script may read a variable that no command names. Then no kind is known to change.
         let changed = self.kinds.iter().map(|profile| &profile.kind).find(|kind| changes(kind));
-        if chosen.is_empty() || changed.is_some() && !chosen.iter().any(changes) {
+        let misses_every_change = changed.is_some() && !chosen.iter().any(changes);
+        if chosen.is_empty() || misses_every_change {
             let why = match changed {
                 Some(kind) => {
                     format!("the kind `{}` would change, but is not restarted", kind.name)

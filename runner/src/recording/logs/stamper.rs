@@ -28,6 +28,7 @@ impl Stamper {
         skipped: Vec<PathBuf>,
         now: impl Fn() -> Nanos + Send + 'static,
     ) -> io::Result<Self> {
+        // Gives each new log an index, and returns the paths to watch.
         let search = move |indexes: &mut BTreeMap<PathBuf, Index>| {
             for log in folder.logs().into_iter().filter(|log| !skipped.contains(&log.path)) {
                 indexes.entry(log.path.clone()).or_insert_with(|| Index::new(log));
@@ -103,7 +104,8 @@ impl Index {
         }
         // The clock is read after the length, so that the stamp is not early.
         let time = now();
-        self.is_behind = !is_last && self.stamps >= INITIAL_STAMPS + time.0 / NANOS_PER_STAMP;
+        let allowed_stamps = INITIAL_STAMPS + time.0 / NANOS_PER_STAMP;
+        self.is_behind = !is_last && self.stamps >= allowed_stamps;
         if !self.is_behind {
             self.length = length;
             self.stamps += 1;
@@ -112,6 +114,7 @@ impl Index {
         }
     }
 
+    /// Appends a stamp. The first call creates the index with its header.
     fn write(&mut self, time: Nanos) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,

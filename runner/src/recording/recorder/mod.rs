@@ -120,6 +120,7 @@ pub struct OpenOperation {
 }
 
 impl OpenOperation {
+    /// Describes the completed operation for the state machine that follows the recovery.
     fn attempt<'a>(
         &'a self,
         completion: &'a Completion,
@@ -381,10 +382,12 @@ impl Recorder {
     /// When the line cannot be written.
     pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
         let mut state = self.lock();
-        match (faults::registry::needs(f, faults::Capability::Message), value["phase"] == "start") {
-            (true, true) => state.message_faults_started += 1,
-            (true, false) => state.message_faults_ended += 1,
-            _ => {}
+        if faults::registry::needs(f, faults::Capability::Message) {
+            if value["phase"] == "start" {
+                state.message_faults_started += 1;
+            } else {
+                state.message_faults_ended += 1;
+            }
         }
         state.record(
             &self.clock,

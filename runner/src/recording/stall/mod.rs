@@ -166,8 +166,10 @@ impl CpuTicks {
             return None;
         }
         let ticks: Vec<u64> = fields.take(8).map_while(|field| field.parse().ok()).collect();
-        let at = |place: usize| ticks.get(place).copied();
-        Some(Self { total: ticks.iter().sum(), idle: at(3)? + at(4)?, steal: at(7)? })
+        let [_user, _nice, _system, idle, iowait, _irq, _softirq, steal] = ticks[..] else {
+            return None;
+        };
+        Some(Self { total: ticks.iter().sum(), idle: idle + iowait, steal })
     }
 
     fn since(self, earlier: Self) -> Self {

@@ -72,12 +72,15 @@ impl WaitMeter {
     }
 }
 
-/// Returns the threads of a process, each with the second field of its `schedstat`.
+/// Returns the threads of a process, each with the nanoseconds that it has waited for a processor.
 fn thread_waits(pid: i32) -> Vec<(i32, u64)> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let read = |thread: fs::DirEntry| {
         let text = read_to_string(thread.path().join("schedstat")).ok()?;
-        Some((thread.file_name().to_str()?.parse().ok()?, text.split(' ').nth(1)?.parse().ok()?))
+        let id = thread.file_name().to_str()?.parse().ok()?;
+        // The wait is the second field.
+        let wait_nanos = text.split(' ').nth(1)?.parse().ok()?;
+        Some((id, wait_nanos))
     };
     threads.filter_map(read).collect()
 }
@@ -85,9 +88,11 @@ fn thread_waits(pid: i32) -> Vec<(i32, u64)> {
 /// Returns for how long some task of the machine has waited for a disk since the boot.
 fn disk_wait() -> Option<Duration> {
     let text = read_to_string("/proc/pressure/io").ok()?;
-    text.lines().next()?.rsplit_once("total=")?.1.parse().ok().map(Duration::from_micros)
+    let (_, micros) = text.lines().next()?.rsplit_once("total=")?;
+    micros.parse().ok().map(Duration::from_micros)
 }
 
+/// Returns whether a thread is in an uninterruptible sleep, as during disk I/O.
 fn is_blocked(thread: i32) -> bool {
     let text = read_to_string(format!("/proc/{thread}/stat")).unwrap_or_default();
     text.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('D'))

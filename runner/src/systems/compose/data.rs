@@ -40,6 +40,7 @@ pub(super) fn protect(
         let writable = binds(service)
             .filter(|(path, mount)| !mount.is_read_only && socket_or_disk(path).is_none());
         let writable = Vec::from_iter(writable.map(|(path, Mount { target, label, .. })| {
+            // Compose 1 replaces a mount only by one whose target is spelled alike.
             let end = if is_legacy && inputs.has_final_slash(name, target) { "/" } else { "" };
             let target = format!("{target}{end}");
             ProtectedMount { source: path.clone(), target, label: label.clone() }
@@ -98,6 +99,7 @@ impl<'a> Storage<'a> {
     /// `folders` has the data folder of each service for which it is known. Otherwise any writable mount may hold data.
     pub(super) fn new(project: &'a Project, folders: &BTreeMap<String, String>) -> Self {
         let mut mounts = Vec::new();
+        // The replicas of a service have the same mounts.
         for node in project.nodes.values().filter(|node| node.replica == 1) {
             let name = node.service.as_str();
             let service = &project.services[&node.service];

@@ -64,8 +64,8 @@ pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
     if info["OperatingSystem"] == "Docker Desktop" {
         return Err(elsewhere("Docker Desktop runs its engine in a virtual machine".to_owned()));
     }
-    match kernel.zip(text(&info["KernelVersion"])) {
-        Some((own, other)) if own.trim() != other => {
+    match (kernel, text(&info["KernelVersion"])) {
+        (Some(own), Some(other)) if own.trim() != other => {
             Err(elsewhere(format!("the Docker engine runs on another kernel ({other})")))
         }
         _ => Ok(version),
@@ -117,6 +117,7 @@ pub(super) fn fetch(
                 None | Some("missing" | "if_not_present") => is_missing && is_built(name) == builds,
                 Some("never") => is_missing && builds && is_built(name),
                 Some("build") => builds,
+                // A policy such as `always` pulls in any case, and builds only what is missing.
                 Some(_) => !builds || is_missing && is_built(name),
             }
         };

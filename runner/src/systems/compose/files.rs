@@ -167,13 +167,13 @@ impl Inputs {
 
     /// Returns the file and line of each key. A later file overrides an earlier one.
     pub(super) fn lines(&self) -> BTreeMap<Vec<String>, String> {
-        let of = |(path, file): &(PathBuf, Document)| {
+        let lines_of_file = |(path, file): &(PathBuf, Document)| {
             let lines = file.lines.iter();
             Vec::from_iter(
                 lines.map(|(key, line)| (key.clone(), format!("{}:{line}", path.display()))),
             )
         };
-        self.files.iter().flat_map(of).collect()
+        self.files.iter().flat_map(lines_of_file).collect()
     }
 
     /// Returns the values that must not appear in a run folder.
@@ -190,7 +190,8 @@ impl Inputs {
 
     /// Returns the `version` of the first file.
     pub(super) fn file_version(&self) -> Option<String> {
-        yaml::text(&self.files[0].1.value["version"])
+        let (_, first_file) = &self.files[0];
+        yaml::text(&first_file.value["version"])
     }
 
     /// Returns the name that Compose 1 gives the project, which it does not print.
@@ -214,7 +215,8 @@ impl Inputs {
     }
 
     fn folder(&self) -> PathBuf {
-        let folder = absolute(&self.files[0].0).with_file_name("");
+        let (first_path, _) = &self.files[0];
+        let folder = absolute(first_path).with_file_name("");
         folder.canonicalize().unwrap_or(folder)
     }
 

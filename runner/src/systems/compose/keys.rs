@@ -35,6 +35,9 @@ const BUILT_IN: [&str; 11] = [
     "powers",
 ];
 
+/// The line of a key that the harness has added. It sorts after the user's keys.
+const NO_LINE: usize = usize::MAX;
+
 /// The keys, each with its line and value.
 #[derive(Debug, Default)]
 pub(super) struct Keys(BTreeMap<String, (usize, Value)>);
@@ -72,12 +75,13 @@ impl Keys {
 
     /// Sets a key, unless the user has.
     pub(super) fn set_default(&mut self, key: &str, value: Value) {
-        self.0.entry(key.to_owned()).or_insert((usize::MAX, value));
+        self.0.entry(key.to_owned()).or_insert((NO_LINE, value));
     }
 
     /// Sets a key, and keeps its line.
     pub(super) fn replace(&mut self, key: &str, value: Value) {
-        self.0.entry(key.to_owned()).or_insert((usize::MAX, Value::Null)).1 = value;
+        let (_, stored) = self.0.entry(key.to_owned()).or_insert((NO_LINE, Value::Null));
+        *stored = value;
     }
 
     /// Returns whether a further kind of node has a port for clients.
@@ -131,13 +135,13 @@ impl Keys {
         Ok(())
     }
 
-    /// Returns the text of a system file.
+    /// Returns the text of a system file. Blank lines keep each key on its original line, which errors name.
     pub(super) fn to_toml(&self) -> String {
         let mut keys: Vec<_> = self.0.iter().collect();
         keys.sort_by_key(|(_, (line, _))| *line);
         let mut lines = Vec::new();
         for (key, (line, value)) in keys {
-            if *line != usize::MAX {
+            if *line != NO_LINE {
                 lines.resize(lines.len().max(line.saturating_sub(1)), String::new());
             }
             lines.push(format!("{} = {}", json!(key), inline(value)));

@@ -88,6 +88,7 @@ pub(super) fn in_order(mut services: Vec<&ServiceConfig>) -> Vec<&ServiceConfig>
     services
 }
 
+/// Returns why a service cannot be a node, or `None` if it can.
 fn obstacle(node: &ServiceConfig, client: Option<&str>) -> Option<&'static str> {
     let service = &node.service;
     [
@@ -188,7 +189,7 @@ pub(super) fn jobs(
     let is_job = |config: &&ServiceConfig| {
         let has_role =
             client == Some(&config.name) || nodes.iter().any(|node| node.name == config.name);
-        role(config, services) == Role::Job && !(has_role || config.service.has_health_check)
+        role(config, services) == Role::Job && !has_role && !config.service.has_health_check
     };
     services.iter().filter(is_job).map(|job| job.name.clone()).collect()
 }
@@ -204,9 +205,10 @@ fn is_workload(config: &ServiceConfig) -> bool {
     let is_named =
         has_word(config, |word| DRIVER_WORDS.contains(&word) && !word.starts_with("cli"));
     let is_proxy = is_proxy(config) || has_word(config, |word| word == "balancer");
-    is_named && !(is_proxy || is_idle(config) || config.service.is_one_shot)
+    is_named && !is_proxy && !is_idle(config) && !config.service.is_one_shot
 }
 
+/// Returns whether a service only keeps its container alive.
 fn is_idle(config: &ServiceConfig) -> bool {
     let programs = config.programs();
     programs.len() == 1 && (programs.contains("sleep") || programs.contains("tail"))
@@ -230,10 +232,13 @@ fn role(config: &ServiceConfig, services: &[ServiceConfig]) -> Role {
     if is_idle(config) {
         Role::Companion
     } else if may_be_job && !awaited.iter().any(|sibling| shares_program(config, sibling)) {
+        // It waits for the servers, and runs another program of their image.
         Role::Job
     } else if !is_known && is_marked(config) && has_servers {
+        // A driver or a proxy that comes in the image of the servers.
         Role::Companion
     } else if may_be_job && count(&awaited) > 1 && is_only_caller(config, &siblings) {
+        // It waits for a cluster, and runs the servers' program with another subcommand.
         Role::Job
     } else if only_waits(config)
         && !siblings.iter().any(|sibling| sibling.programs() == config.programs())

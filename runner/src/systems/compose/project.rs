@@ -49,11 +49,11 @@ impl Project {
 
     /// Returns the node of each host name and fixed address. Replicas share their names, so they are left out.
     pub(crate) fn node_hosts(&self) -> BTreeMap<String, NodeId> {
-        let of = |(node, Container { service: name, .. }): (&NodeId, &Container)| {
+        let hosts_of_node = |(node, Container { service: name, .. }): (&NodeId, &Container)| {
             let service = self.services.get(name).filter(|service| service.replicas == 1)?;
             Some(Vec::from_iter(service.hosts(name).map(|host| (host, *node))))
         };
-        self.nodes.iter().filter_map(of).flatten().collect()
+        self.nodes.iter().filter_map(hosts_of_node).flatten().collect()
     }
 
     /// Records the ID of a container that was just created, so that commands can run in it.

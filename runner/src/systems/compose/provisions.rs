@@ -40,9 +40,9 @@ pub(super) fn read(resolved: &Value, project: &mut Project) -> Result<(), Failur
                 Ok(Some(_)) if keys["read_only"] == true => {
                     Some(Err(refuse("nothing can be copied into a `read_only` container".into())))
                 }
-                content => {
-                    content.map(|content| Some(grant.file(content?))).map_err(refuse).transpose()
-                }
+                Ok(Some(content)) => Some(Ok(grant.file(content))),
+                Ok(None) => None,
+                Err(why) => Some(Err(refuse(why))),
             }
         });
         all.push(Provisions {
@@ -72,6 +72,7 @@ struct Grant<'a> {
     source: &'a Value,
 }
 
+/// Returns the secrets and configs that a service uses.
 fn grants<'a>(resolved: &'a Value, service: &'a str) -> impl Iterator<Item = Grant<'a>> {
     GRANTS.into_iter().flat_map(move |(key, folder)| {
         items(&resolved["services"][service][key]).filter_map(move |entry| {
@@ -156,6 +157,7 @@ fn variables(compose: &Compose, names: &[String]) -> Result<BTreeMap<String, Str
     Ok(set.collect())
 }
 
+/// Reads the entry of a hook. Its own variables override the `inherited` ones.
 fn hook(entry: &Value, inherited: &Value) -> Hook {
     let variables = entries(inherited).chain(entries(&entry["environment"]));
     let variables = variables.filter_map(|(name, value)| Some((name.clone(), text(value)?)));

@@ -62,6 +62,7 @@ pub(super) fn is_external(keys: &Value) -> bool {
     keys["external"] == true || keys["external"].is_object()
 }
 
+/// Reads a network. Refuses one whose packets the harness cannot carry.
 fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failure> {
     let refuse = |inner: &str, what: &str, remedy: &str| {
         let why = format!("the network `{key}` {what}, so the harness cannot carry its packets");
@@ -82,6 +83,7 @@ fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failur
     })
 }
 
+/// Reads the `keys` of a service. `all` is the whole resolved file.
 fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<Service, Failure> {
     let mode = text(&keys["network_mode"]);
     let shares_network_of = mode.as_deref().and_then(|mode| mode.strip_prefix("service:"));
@@ -154,6 +156,8 @@ fn implied_dependencies(keys: &Value) -> impl Iterator<Item = (String, Condition
         .map(|entry| (entry.split(':').next().unwrap_or_default().to_owned(), Condition::Started))
 }
 
+/// Returns the machine's path of an entry of `devices`, if it may be written to. The short form of an entry is
+/// `SOURCE[:TARGET][:PERMISSIONS]`.
 fn writable_device(entry: &Value) -> Option<PathBuf> {
     let (source, permissions) = match entry.as_str() {
         Some(short) => {
@@ -187,6 +191,8 @@ fn dependency((service, keys): (&String, &Value)) -> (String, Condition) {
     (service.clone(), condition)
 }
 
+/// Reads an entry of a service's `volumes`: a mapping, or `[SOURCE:]TARGET[:MODES]`. `volumes` has the named volumes
+/// of the file.
 fn mount(entry: &Value, volumes: &Value) -> Mount {
     let (source, target, is_read_only) = match entry.as_str() {
         Some(short) => match short.splitn(3, ':').collect::<Vec<_>>()[..] {

@@ -61,25 +61,30 @@ fn read_variables(
     let mut known = inherited.clone();
     let texts = files.iter().filter_map(|path| read_file(path));
     for (name, value) in texts.flat_map(|text| parse_variables(&text)) {
-        let unescaped = value.replace("$$", "\0");
-        let mut parts = unescaped.split('$');
-        let mut expanded = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            let end =
-                part.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(part.len());
-            let braced = part.strip_prefix('{').and_then(|part| part.split_once('}'));
-            let (inner, rest) = braced.unwrap_or(part.split_at(end));
-            let (variable, default) = inner.split_once([':', '-']).unwrap_or((inner, ""));
-            let default = default.trim_start_matches('-');
-            let inserted =
-                if expanded.len() <= VALUE_LIMIT_BYTES { known.get(variable) } else { None };
-            expanded.extend([inserted.map_or(default, String::as_str), rest]);
-        }
-        let expanded = expanded.replace('\0', "$");
+        let expanded = expand(&value, &known);
         known.entry(name.clone()).or_insert_with(|| expanded.clone());
         variables.extend([(name.clone(), value), (name, expanded)]);
     }
     variables
+}
+
+/// Replaces `$NAME`, `${NAME}` and `${NAME:-DEFAULT}` in a value by the `known` variables.
+fn expand(value: &str, known: &BTreeMap<String, String>) -> String {
+    // `$$` is a literal dollar sign. A zero byte stands in for it while the value is split.
+    let unescaped = value.replace("$$", "\0");
+    let mut parts = unescaped.split('$');
+    let mut expanded = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let end = part.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(part.len());
+        let braced = part.strip_prefix('{').and_then(|part| part.split_once('}'));
+        let (inner, rest) = braced.unwrap_or(part.split_at(end));
+        let (variable, default) = inner.split_once([':', '-']).unwrap_or((inner, ""));
+        let default = default.trim_start_matches('-');
+        // Variables that repeat earlier ones could otherwise grow exponentially.
+        let inserted = if expanded.len() <= VALUE_LIMIT_BYTES { known.get(variable) } else { None };
+        expanded.extend([inserted.map_or(default, String::as_str), rest]);
+    }
+    expanded.replace('\0', "$")
 }
 
 /// Returns the words by which the project names its hosts and images.
@@ -112,9 +117,10 @@ fn parse_variables(mut text: &str) -> Vec<(String, String)> {
             let name = name.split_whitespace().last().unwrap_or_default();
             let value = value.trim_start();
             let plain = value.split(" #").next().unwrap_or_default();
-            let value = match unquote(&text[line.len() - value.len()..]) {
+            let value_start = line.len() - value.len();
+            let value = match unquote(&text[value_start..]) {
                 Some((value, after)) => {
-                    rest = after.split_once('\n').unwrap_or_default().1;
+                    (_, rest) = after.split_once('\n').unwrap_or_default();
                     value
                 }
                 None => plain.to_owned(),

@@ -27,8 +27,9 @@ pub(crate) struct Recognizer {
 
 impl Recognizer {
     pub(crate) fn knows(&self, service: &ServiceConfig) -> bool {
+        let (image, _) = service.image_parts();
         service.programs().contains(self.program)
-            || self.images.contains(&service.image_parts().0) && !service.has_own_program
+            || self.images.contains(&image) && !service.has_own_program
     }
 }
 
@@ -65,6 +66,7 @@ pub(crate) struct ServiceConfig {
 }
 
 impl ServiceConfig {
+    /// Merges the keys of a service in the `resolved` file with the defaults of its `image`.
     pub(super) fn new(name: &str, service: &Service, resolved: &Value, image: &Value) -> Self {
         let keys = &resolved["services"][name];
         let defaults = &image["Config"];
@@ -214,6 +216,7 @@ fn tcp_port(entry: &Value) -> Option<u16> {
     if entry["protocol"] == "udp" { None } else { port }
 }
 
+/// Returns the machine's path of each secret and bind mount, by its path in the container.
 fn files(service: &Service, keys: &Value, resolved: &Value) -> BTreeMap<PathBuf, PathBuf> {
     let secrets = items(&keys["secrets"]).filter_map(|secret| {
         let name = text(&secret["source"])?;

@@ -137,6 +137,7 @@ pub(super) fn adapt(
     Ok((name, adapter))
 }
 
+/// Makes each replica of the chosen services a node, numbered from n1.
 fn number_nodes(project: &mut Project, chosen: &[ServiceConfig]) {
     let mut names = Vec::new();
     for ServiceConfig { name, service, .. } in chosen {
@@ -158,8 +159,9 @@ pub(super) fn only_port(chosen: &[ServiceConfig]) -> Option<u16> {
 
 /// Returns a name as that of a system or of a kind of node.
 pub(super) fn plain_name(name: &str) -> String {
+    const MAX_CHARACTERS: usize = 40;
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    name.chars().map(plain).take(40).collect()
+    name.chars().map(plain).take(MAX_CHARACTERS).collect()
 }
 
 /// Returns the image's tag if it is a release of the built-in system, or else the image.

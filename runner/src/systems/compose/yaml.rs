@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 const MAX_DEPTH: usize = 64;
 /// How many values a document may have. Aliases can multiply them.
 const MAX_VALUES: usize = 1_000_000;
+/// The parser's anchor ID for a value without an anchor.
+const NO_ANCHOR: usize = 0;
 
 /// The first document of a text.
 #[derive(Debug, Default)]
@@ -51,6 +53,7 @@ impl<'a> Reader<'a> {
         event.map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))
     }
 
+    /// Reads the value that begins with `event`, and remembers it if it has an anchor.
     fn value(&mut self, event: Event<'a>, span: Span) -> Result<Value, String> {
         let before = self.count;
         let line = span.start.line();
@@ -64,12 +67,13 @@ impl<'a> Reader<'a> {
             Event::SequenceStart(anchor, _) => (self.list()?, anchor),
             Event::MappingStart(anchor, _) => (self.mapping()?, anchor),
             Event::Alias(anchor) if self.anchors.contains_key(&anchor) => {
-                self.count += self.anchors[&anchor].1;
-                (self.anchors[&anchor].0.clone(), 0)
+                let (anchored, count) = &self.anchors[&anchor];
+                self.count += count;
+                (anchored.clone(), NO_ANCHOR)
             }
             _ => return Err(format!("line {line}: expected a value")),
         };
-        if anchor != 0 {
+        if anchor != NO_ANCHOR {
             self.anchors.insert(anchor, (value.clone(), self.count - before));
         }
         Ok(value)
@@ -79,7 +83,8 @@ impl<'a> Reader<'a> {
     fn member(&mut self, key: String, at: Span, next: (Event<'a>, Span)) -> Result<Value, String> {
         self.path.push(key);
         self.lines.insert(self.path.clone(), at.start.line());
-        let value = self.value(next.0, next.1);
+        let (event, span) = next;
+        let value = self.value(event, span);
         self.path.pop();
         value
     }
@@ -89,7 +94,7 @@ impl<'a> Reader<'a> {
         loop {
             match self.next()? {
                 (Event::SequenceEnd, _) => return Ok(items.into()),
-                next => items.push(self.member(items.len().to_string(), next.1, next)?),
+                (event, at) => items.push(self.member(items.len().to_string(), at, (event, at))?),
             }
         }
     }
@@ -118,6 +123,7 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Converts a scalar without quotes. A number such as `007` stays a text, so that it keeps its digits.
 fn plain(text: &str) -> Value {
     match text {
         "" | "~" | "null" => Value::Null,

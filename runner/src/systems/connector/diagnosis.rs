@@ -23,6 +23,7 @@ impl Connector {
             return self.expects_tls(address).await.then(|| ONLY_TLS.to_owned());
         }
         let error = match timeout(ANSWER_LIMIT, self.connect(address)).await {
+            // After a handshake, only a failed read shows a cause. Data or silence shows none.
             Ok(Ok(mut stream)) => timeout(ALERT_LIMIT, stream.read_u8()).await.ok()?.err()?,
             Ok(Err(error)) => error,
             Err(late) => late.into(),
@@ -61,6 +62,7 @@ fn tls_error(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
+/// Returns the cause and the remedy of a TLS error, if it points to a mistake in the settings.
 fn explain(error: &Error) -> Option<String> {
     Some(match error {
         Error::InvalidMessage(_) => NO_TLS.to_owned(),
@@ -77,6 +79,7 @@ fn explain(error: &Error) -> Option<String> {
     })
 }
 
+/// Says what is wrong with a certificate, as the rest of a sentence about it.
 fn flaw(error: &CertificateError) -> String {
     match error {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {

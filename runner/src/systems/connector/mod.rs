@@ -64,7 +64,7 @@ impl Connector {
         }
     }
 
-    /// A mistake in the settings is an error of the kind `InvalidInput`.
+    /// Opens a connection with TLS. A mistake in the settings is an error of the kind `InvalidInput`.
     async fn handshake(&self, address: SocketAddr, settings: TlsSettings) -> io::Result<Stream> {
         let mistake = |why: &str| io::Error::new(ErrorKind::InvalidInput, why);
         let mut config = settings.load().map_err(|why| mistake(&why))?;

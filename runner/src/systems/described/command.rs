@@ -141,6 +141,7 @@ impl Command {
             Self::Line(line) => {
                 let end = if line.contains("$@") { "" } else { " \"$@\"" };
                 let line = format!("{}{end}", line.trim_end());
+                // The word after the line becomes `$0`, so that `more` becomes `$@`.
                 ["/bin/sh", "-c", &line, "sh"].map(str::to_owned).into()
             }
             Self::Words(words) => words.iter().flat_map(|word| values.fill_word(word)).collect(),

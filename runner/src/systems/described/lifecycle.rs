@@ -332,7 +332,8 @@ impl Lifecycle {
     pub(crate) fn kind_uses(&self, kind: &str, name: &str) -> bool {
         let kinds = &self.description.kinds;
         kinds.iter().filter(|candidate| candidate.name == kind).any(|kind| {
-            let environment = kind.environment.values().chain(kinds[0].environment.values());
+            let environment =
+                kind.environment.values().chain(self.description.main().environment.values());
             let mut texts = kind.files.iter().map(|file| &file.text).chain(environment);
             texts.any(|text| template::names(text).contains(&name))
                 || kind.node_commands().any(|command| command.uses(name))
@@ -341,12 +342,12 @@ impl Lifecycle {
 
     /// Returns how long the commands and the new preparation of one fault may take for one node.
     pub(crate) fn longest_fault_commands(&self) -> Duration {
-        let of = |fault: &OwnFault| {
+        let longest_time = |fault: &OwnFault| {
             let prepare =
                 if fault.class.deletes_data() { self.start_limit() } else { Duration::ZERO };
             fault.commands.iter().map(|_| fault.limit).sum::<Duration>() + prepare
         };
-        self.description.own_faults.iter().map(of).max().unwrap_or_default()
+        self.description.own_faults.iter().map(longest_time).max().unwrap_or_default()
     }
 
     /// Returns how long a command of a fault may take. `None` if there is nothing to do. Even without a command, a heal
@@ -447,11 +448,12 @@ impl Lifecycle {
         Program { command: self.fill(command, values), host: spec.host.clone(), folder }
     }
 
+    /// Fills in a command, with `more` words at its end. A command for a container is wrapped in `docker exec`.
     fn fill_with(&self, command: &Command, values: &Values, more: &[String]) -> NodeCommand {
         let environment = &mut self.description.main().environment.clone();
         let kind = values.node().map(|node| self.description.kind_of(node));
         environment.extend(kind.into_iter().flat_map(|kind| kind.environment.clone()));
-        if let Some((project, service)) = self.project.as_ref().zip(command.service()) {
+        if let (Some(project), Some(service)) = (&self.project, command.service()) {
             let own = if service == OWN_CONTAINER { values.node() } else { None };
             let own = own.and_then(|node| project.nodes.get(&node)).cloned();
             let container = own.unwrap_or(Container { service: service.to_owned(), replica: 1 });

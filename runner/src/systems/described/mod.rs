@@ -256,7 +256,9 @@ impl DescribedSystem {
             protocol.has_roles() && main.probe.is_none() && main.ports.client.is_some();
         nodes.may_have_replicas = nodes.is_main_probe_built_in;
         nodes.has_leaders |= nodes.is_main_probe_built_in && !self.profile.is_leaderless;
-        nodes.kinds.iter_mut().take(1).for_each(|main| main.has_probe = nodes.has_leaders);
+        if let Some(main_kind) = nodes.kinds.first_mut() {
+            main_kind.has_probe = nodes.has_leaders;
+        }
         self.protocol = Some(protocol);
         Ok(())
     }
@@ -406,6 +408,7 @@ impl System for DescribedSystem {
     }
 }
 
+/// Builds the profile of the system that a file describes.
 fn profile(file: &Description) -> Profile {
     let unshared = (!file.shareable).then(|| {
         format!("the file of system `{}` does not say `shared_network = true`", file.name)

@@ -62,6 +62,8 @@ pub fn command_bound_to_thread(program: PathBuf) -> Command {
     command_with_subreaper(&NodeCommand { program, args: Vec::new(), env: Vec::new() }.into())
 }
 
+/// Like [`command_with_subreaper`]. With `success`, the command may leave processes behind, and that descriptor gets
+/// a byte once the command has succeeded.
 fn command_reporting_to(program: &Program, success: Option<RawFd>) -> Command {
     let command = &program.command;
     let host = program.host.clone();
@@ -162,12 +164,14 @@ pub(super) fn run_lasting(
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
     let (wanted, is_wanted) = mpsc::channel::<()>();
+    // The thread reports at most twice, at the success and at the end, so it never blocks.
     let (report, reported) = mpsc::sync_channel(2);
     let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
         let has_succeeded = Cell::new(false);
         let output = capture(&program, Some(theirs.as_raw_fd()), &|output| {
+            let succeeds_now = (&ours).read_exact(&mut [0]).is_ok();
             // The output is complete one read after the success.
-            if has_succeeded.replace((&ours).read_exact(&mut [0]).is_ok()) {
+            if has_succeeded.replace(succeeds_now) {
                 let stdout = output.stdout.clone();
                 let stderr = output.stderr.clone();
                 let ending = Ending::Exited(ExitStatus::default());
@@ -292,6 +296,8 @@ fn with_quote(message: String, printed: &str) -> String {
     }
 }
 
+/// Runs a command until it ends or `is_over`, which sees the output so far, returns true. `success` is as for
+/// [`command_reporting_to`].
 fn capture(
     program: &Program,
     success: Option<RawFd>,

@@ -86,8 +86,10 @@ pub(super) struct Ready {
 /// Parses the line `ready`. Returns `None` for any other line.
 pub(super) fn ready(line: &str) -> Option<Ready> {
     // Every answer passes here, so most lines are not parsed.
-    let value: Value =
-        serde_json::from_str(Some(line).filter(|line| line.contains("ready"))?).ok()?;
+    if !line.contains("ready") {
+        return None;
+    }
+    let value: Value = serde_json::from_str(line).ok()?;
     (value["type"] == "ready").then(|| Ready { reuse: value["reuse"] == true })
 }
 

@@ -111,6 +111,7 @@ impl Names<'_> {
         self.check_with(text, &[])
     }
 
+    /// Like [`Self::check`], and also accepts the names in `listed`, which the text of a list may use.
     fn check_with(self, text: &str, listed: &[&str]) -> Result<(), String> {
         pieces(text).into_iter().try_for_each(|piece| match piece {
             Piece::Name(name) if !self.has(name) && !listed.contains(&name) => {
@@ -158,6 +159,7 @@ impl Names<'_> {
             || self.scope >= Scope::Cluster && addressed_node(name).is_some()
     }
 
+    /// Returns the error for an unknown placeholder. Unless it resembles a known one, the error says how to escape it.
     fn unknown(self, name: &str) -> String {
         let names: Vec<&str> = self.known().collect();
         let mut known: Vec<String> = names.iter().map(|name| format!("{{{name}}}")).collect();
@@ -195,14 +197,14 @@ pub(super) fn addressed_node(name: &str) -> Option<NodeId> {
 
 /// Returns the names of all placeholders in a text, including those in lists.
 pub(super) fn names(text: &str) -> Vec<&str> {
-    let of = |piece| match piece {
+    let names_in = |piece| match piece {
         Piece::Text(_) => Vec::new(),
         // In released files, this is an escaped text.
         Piece::Doubled(name) if is_certificate(name) => Vec::new(),
         Piece::Name(name) | Piece::Doubled(name) => vec![name],
         Piece::List(list) => names(list.item),
     };
-    pieces(text).into_iter().flat_map(of).collect()
+    pieces(text).into_iter().flat_map(names_in).collect()
 }
 
 /// Splits a text into placeholders and what lies between them.
@@ -229,14 +231,17 @@ pub(super) fn pieces(text: &str) -> Vec<Piece<'_>> {
 /// Parses the placeholder at the start of `text`, and returns it with its length.
 fn placeholder(text: &str) -> Option<(Piece<'_>, usize)> {
     if let Some(name) = name_at(text) {
-        return Some((Piece::Name(name), name.len() + 2));
+        return Some((Piece::Name(name), name.len() + "{}".len()));
     }
-    if let Some(name) = name_at(&text[1..]).filter(|name| text[name.len() + 3..].starts_with('}')) {
-        return Some((Piece::Doubled(name), name.len() + 4));
+    if let Some(name) = name_at(&text[1..])
+        && text["{{".len() + name.len()..].starts_with("}}")
+    {
+        return Some((Piece::Doubled(name), name.len() + "{{}}".len()));
     }
     list_at(text)
 }
 
+/// Returns the name if `text` begins with `{name}`.
 fn name_at(text: &str) -> Option<&str> {
     let rest = text.strip_prefix('{')?;
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '_' | ':');
@@ -244,17 +249,20 @@ fn name_at(text: &str) -> Option<&str> {
     (!name.is_empty() && rest.starts_with('}')).then_some(name)
 }
 
+/// Parses `{FORM.KIND(SEPARATOR):ITEM}` at the start of `text`, and returns it with its length. The kind and the
+/// separator are optional.
 fn list_at(text: &str) -> Option<(Piece<'_>, usize)> {
     let (head, rest) = text[1..].split_at(text[1..].find([':', '(', '{'])?);
     let (form, kind) = head.split_once('.').map_or((head, None), |(form, kind)| (form, Some(kind)));
     let (separator, rest) = match (form, rest.strip_prefix('(')) {
         ("all" | "peers", Some(rest)) => {
-            rest.split_once("):").map(|(kind, rest)| (Some(kind), rest))?
+            rest.split_once("):").map(|(separator, rest)| (Some(separator), rest))?
         }
         ("all" | "peers", None) => (Some(","), rest.strip_prefix(':')?),
         ("each" | "each_peer", _) => (None, rest.strip_prefix(':')?),
         _ => return None,
     };
+    // The item has braces of its own, so it ends at the brace that matches the opening one.
     let mut depth = 1;
     let end = rest.find(|c| {
         depth += i32::from(c == '{') - i32::from(c == '}');

@@ -109,9 +109,10 @@ impl Values {
     /// Returns the address for a node that is not in the cluster. Nothing listens there.
     fn unused_address(&self, node: NodeId) -> Option<IpAddr> {
         let IpAddr::V4(any) = self.addresses.values().next()? else { return None };
-        let [a, b, beside, _] = any.octets();
-        let [c, d] = node.0.to_be_bytes();
-        Some(Ipv4Addr::new(a, b, if c == 0 { beside } else { c }, d).into())
+        let [first, second, usual_third, _] = any.octets();
+        let [number_high, number_low] = node.0.to_be_bytes();
+        let third = if number_high == 0 { usual_third } else { number_high };
+        Some(Ipv4Addr::new(first, second, third, number_low).into())
     }
 
     /// Returns the node that the text belongs to.

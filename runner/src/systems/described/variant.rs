@@ -46,10 +46,12 @@ impl Variant {
     }
 }
 
+/// Returns the error for a `word` that sets the undeclared variable `name`.
 fn unknown(name: &str, word: &str, declared: &BTreeMap<String, String>) -> Failure {
     let names: Vec<&str> = declared.keys().map(String::as_str).collect();
     let defaults: Vec<String> =
         declared.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    // The hint quotes the defaults, so the secrets among them must be masked.
     arguments::find(&defaults).make_known();
     let known = match defaults.is_empty() {
         true => "the file has no `[variables]`".to_owned(),

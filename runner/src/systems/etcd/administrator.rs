@@ -73,6 +73,7 @@ pub(super) struct EtcdAdministrator {
 }
 
 impl EtcdAdministrator {
+    /// Returns the node and the life of a listed member, from its address and its name.
     fn member(&self, listed: &ListedMember) -> Option<Member> {
         let node = listed.peer_urls.iter().find_map(|url| node_at(url))?;
         let life = match listed.name.split_once(LIFE) {
@@ -107,6 +108,7 @@ impl EtcdAdministrator {
         })
     }
 
+    /// Asks the leader for one step of a membership change.
     async fn request(&self, mut stub: Stub, change: Change) -> Result<(), Status> {
         if let Change::Add { member, address } = change {
             self.added.lock().insert(member.node, member.life);

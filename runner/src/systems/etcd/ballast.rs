@@ -16,6 +16,7 @@ pub(super) fn fits(arguments: &[String]) -> bool {
     !arguments.iter().any(|argument| LIMITS.iter().any(|limit| argument.contains(limit)))
 }
 
+/// Returns the writes that store the ballast.
 /// A value is stored under its first letter. So values replace each other, and a compaction frees their pages.
 pub(super) fn steps(ballast: Ballast) -> Vec<RequestOp> {
     let put = |name: &str, value: &str| {

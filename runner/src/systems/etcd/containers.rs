@@ -21,6 +21,7 @@ fn setting(node: &ServiceConfig, name: &str) -> Option<String> {
     flag.or_else(|| node.variable(&variable))
 }
 
+/// Reads the client port, the host names, the timing and the data folders of the members from their services.
 fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> {
     let ports = nodes.iter().map(client_port).collect::<Result<BTreeSet<u16>, _>>()?;
     let [port] = Vec::from_iter(ports)[..] else {
@@ -48,6 +49,7 @@ fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> 
     Ok(Adapter { system: Box::new(system), port, data, timing: Some(timing) })
 }
 
+/// Returns the port on which a member accepts clients from outside its container, without TLS or a login.
 fn client_port(node: &ServiceConfig) -> Result<u16, String> {
     let name = &node.name;
     if node.variable("ETCD_ROOT_PASSWORD").is_some() {
@@ -68,6 +70,7 @@ fn client_port(node: &ServiceConfig) -> Result<u16, String> {
     }
 }
 
+/// Checks that the members form one cluster.
 /// Separate clusters hold different data, so a history of them all would look wrong.
 fn check_one_cluster(nodes: &[ServiceConfig]) -> Result<(), String> {
     let mut lists: Vec<BTreeSet<String>> = Vec::new();
@@ -76,6 +79,7 @@ fn check_one_cluster(nodes: &[ServiceConfig]) -> Result<(), String> {
             lists.push(members.split(',').map(str::to_owned).collect());
         }
     }
+    // A bare program or a script may get its cluster from somewhere that the file does not show.
     let is_alone = |node: &ServiceConfig| {
         node.words.len() > 1
             && node.words.iter().all(|word| !word.ends_with(".sh"))

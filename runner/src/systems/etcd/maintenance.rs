@@ -46,6 +46,7 @@ async fn back_up(mut stub: Stub, mut random: Random) -> Result<String, Status> {
 /// Compacts up to any revision after the last compaction. All members delete in the background, after the answer.
 async fn compact(mut stub: Stub, mut random: Random) -> Result<String, Status> {
     let oldest = stub.hash_kv(HashKvRequest {}).await?.compact_revision.max(0) + 1;
+    // Any key will do, because only the revision in the header is needed.
     let read = stub.range(RangeRequest { key: vec![0], range_end: Vec::new() }).await?;
     let newest = read.header.map_or(0, |header| header.revision);
     let kept = random.extreme(u64::try_from(newest - oldest).unwrap_or(0));
@@ -58,6 +59,7 @@ async fn compact(mut stub: Stub, mut random: Random) -> Result<String, Status> {
 /// Returns the thresholds that this version accepts. Without a version, returns those that all versions accept.
 pub(super) fn thresholds(version: Option<&str>) -> Vec<Choice> {
     let numbers = version.unwrap_or_default().split('.').map_while(|part| part.parse::<u32>().ok());
+    // Each version accepts the first `count` flags below.
     let (prefix, count) = match Vec::from_iter(numbers)[..] {
         [3, 6..=u32::MAX, _] => ("--", 3),
         [3, 5, 14..=u32::MAX] => ("--experimental-", 3),

@@ -201,7 +201,8 @@ impl System for Etcd {
     fn fault_budget(&self, nodes: u16) -> Budget {
         let majority = Budget::majority(usize::from(nodes));
         // A single member serves again after its restart.
-        Budget { down: majority.down.max((nodes == 1).into()), damaged: 0, ..majority }
+        let least_down = usize::from(nodes == 1);
+        Budget { down: majority.down.max(least_down), damaged: 0, ..majority }
     }
 }
 

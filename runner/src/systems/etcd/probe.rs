@@ -71,9 +71,8 @@ pub(super) fn node_at(url: &str) -> Option<NodeId> {
     let address = url.strip_prefix("http://").or(url.strip_prefix("https://"))?;
     let address = *address.parse::<SocketAddrV4>().ok()?.ip();
     let [_, _, high, low] = address.octets();
-    let apart = NodeId(u16::from_be_bytes([high, low]));
-    let apart = Some(apart).filter(|node| netns::address(*node) == address);
-    apart.or_else(|| proxy::node_at(address))
+    let node = NodeId(u16::from_be_bytes([high, low]));
+    if netns::address(node) == address { Some(node) } else { proxy::node_at(address) }
 }
 
 /// Reads the status of one member. The connection is reused until a request fails.

@@ -78,6 +78,7 @@ async fn log_in(
     let read = api::RangeRequest { key: b"login".to_vec(), range_end: Vec::new() };
     let admitted = match &protocol.login {
         Some(login) => api::within(LOGIN_LIMIT, login.renew(&mut stub)).await.map(drop),
+        // Without a login, a read shows whether the cluster demands one.
         None => match api::within(LOGIN_LIMIT, stub.range(read)).await {
             Err(why) if why == NO_USER => Err(why),
             _ => Ok(()),

@@ -62,6 +62,7 @@ pub(super) async fn at(
 ) -> Result<ReplicaState, Status> {
     // Ballast is large, so it is read only at the end, and only if etcd's own hash cannot cover it.
     let range_end = if limit == MOST_KEYS { vec![0] } else { ballast::PREFIX.to_vec() };
+    // A single zero byte leaves that end of the range open.
     let request = LocalRangeRequest {
         key: vec![0],
         range_end,
@@ -74,6 +75,7 @@ pub(super) async fn at(
     Ok(digest(revision.unsigned_abs(), &read.keys, limit))
 }
 
+/// Digests the sorted `keys` that a read of at most `limit` keys has returned.
 /// Each digest has a name that says which keys it covers, because only digests of one name are compared.
 fn digest(index: u64, keys: &[StoredKey], limit: usize) -> ReplicaState {
     let hash = |keys: &[StoredKey]| {

@@ -49,6 +49,7 @@ fn fields(body: &serde_json::Map<String, Value>) -> Vec<String> {
     shown.map(|(name, value)| format!("{name} {}", words(value))).collect()
 }
 
+/// Formats a value without quotes. The type of an object comes first.
 fn words(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -64,6 +65,7 @@ fn words(value: &Value) -> String {
     }
 }
 
+/// Collects the numbers in a value, except those of [`BOOKKEEPING`] fields.
 fn collect_values(value: &Value, values: &mut Vec<String>) {
     match value {
         Value::Number(number) => values.extend(numbers(&number.to_string()).map(str::to_owned)),
@@ -71,7 +73,9 @@ fn collect_values(value: &Value, values: &mut Vec<String>) {
         Value::Object(fields) => {
             for (name, field) in fields {
                 let name = name.to_lowercase();
-                if !(field.is_number() && BOOKKEEPING.iter().any(|part| name.contains(part))) {
+                let is_bookkeeping =
+                    field.is_number() && BOOKKEEPING.iter().any(|part| name.contains(part));
+                if !is_bookkeeping {
                     collect_values(field, values);
                 }
             }

@@ -204,7 +204,9 @@ impl Connection {
         Ok(answer)
     }
 
+    /// Sends a query, and adds the server's messages to `answer` until the server is ready for the next one.
     async fn send_and_receive(&mut self, statement: &str, answer: &mut Answer) -> io::Result<()> {
+        const IDLE: u8 = b'I';
         let mut request = BytesMut::new();
         frontend::query(statement, &mut request)?;
         self.stream.write_all(&request).await?;
@@ -212,7 +214,7 @@ impl Connection {
         loop {
             while let Some(message) = Message::parse(&mut self.received)? {
                 if let Message::ReadyForQuery(ready) = message {
-                    self.is_in_transaction = ready.status() != b'I';
+                    self.is_in_transaction = ready.status() != IDLE;
                     return Ok(());
                 }
                 answer.add(message)?;

@@ -18,6 +18,7 @@ pub(super) const RECOGNIZER: Recognizer = Recognizer {
 
 const PORT: u16 = 5432;
 
+/// Moves the only primary to the front of `nodes`, and reads the port, the login and the data folders.
 fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, String> {
     let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
     let is_alone = nodes.len() == 1;
@@ -31,7 +32,7 @@ fn adapt(nodes: &mut [ServiceConfig], selection: &Selection) -> Result<Adapter, 
         ));
     }
     let primary = &nodes[0];
-    let port = port_of(&nodes[0]);
+    let port = port_of(primary);
     if nodes.iter().any(|node| port_of(node) != port) {
         return Err("the servers listen on different ports".to_owned());
     }
@@ -74,6 +75,7 @@ fn port_of(node: &ServiceConfig) -> u16 {
     given.flatten().find_map(|port| port.parse().ok()).unwrap_or(PORT)
 }
 
+/// Guesses whether a service is a replica: by its name, its settings, or because it waits for one of the `nodes`.
 fn is_replica(node: &ServiceConfig, nodes: &[String]) -> bool {
     let is_marked =
         |text: &str| ["replica", "standby", "slave"].iter().any(|mark| text.contains(mark));

@@ -120,6 +120,7 @@ impl Postgres {
 
     /// Returns the value of `max_connections`, which the arguments may set.
     fn max_connections(&self) -> usize {
+        // `-N 50`, `-N50` and `--max-connections=50` all become `max_connections=50`. The last one counts.
         let words = self.arguments.join(" ").replace("-N ", "-N").replace("-N", "max_connections=");
         let words = words.replace('-', "_");
         let given = words.rsplit_once("max_connections=");

@@ -167,6 +167,7 @@ fn search_due(
     again
 }
 
+/// Answers a request, and adds its result and its response time to the statistics.
 fn reply(request: Request, seen: SearchResult, stats: &Mutex<LookupStats>) {
     let took = u32::try_from(request.since.elapsed().as_micros()).unwrap_or(u32::MAX);
     let mut stats = stats.lock();
@@ -177,7 +178,8 @@ fn reply(request: Request, seen: SearchResult, stats: &Mutex<LookupStats>) {
         _ => (&mut found.unknown, None),
     };
     *counter += 1;
-    let place = (found.found + found.gone + found.unknown - 1) as usize % MAX_TIMES;
+    let answers = found.found + found.gone + found.unknown;
+    let place = (answers - 1) as usize % MAX_TIMES;
     match stats.times.get_mut(place) {
         Some(oldest) => *oldest = took,
         None => stats.times.push(took),
@@ -206,6 +208,7 @@ struct SocketSearch {
 }
 
 impl SocketSearch {
+    /// Looks up the caller of each connection. Lists the processes again if a socket has no known holder.
     fn search(&mut self, calls: &[AcceptedConnection]) -> Vec<SearchResult> {
         let inodes: Vec<Result<Option<u64>, SearchResult>> = calls
             .iter()
@@ -280,6 +283,7 @@ pub fn check_caller_search() -> Result<(), String> {
     find_self(from, to)
 }
 
+/// Checks that the kernel and `/proc` agree that this process holds the connection.
 fn find_self(from: SocketAddrV4, to: SocketAddrV4) -> Result<(), String> {
     let asked = SockDiag::open().and_then(|mut sock_diag| sock_diag.inode(from, to));
     let asked = asked.map_err(|error| {

@@ -91,6 +91,7 @@ impl SockDiag {
     }
 }
 
+/// Encodes a netlink header and a `struct inet_diag_req_v2` that asks for one TCP connection.
 fn request(sequence: u32, local: SocketAddrV4, remote: SocketAddrV4) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + REQUEST_BYTES);
     let length = (HEADER_BYTES + REQUEST_BYTES) as u32;
@@ -170,10 +171,14 @@ fn parse_socket(body: &[u8]) -> Option<SocketReply> {
             _ => None,
         }
     };
-    let ends = [(8, 4), (24, 6)];
-    let [local, remote] = ends.map(|(ip, p)| Some(SocketAddr::new(address(ip)?, port(p)?)));
+    const LOCAL_PORT_OFFSET: usize = 4;
+    const REMOTE_PORT_OFFSET: usize = 6;
+    const LOCAL_ADDRESS_OFFSET: usize = 8;
+    const REMOTE_ADDRESS_OFFSET: usize = 24;
+    let local = SocketAddr::new(address(LOCAL_ADDRESS_OFFSET)?, port(LOCAL_PORT_OFFSET)?);
+    let remote = SocketAddr::new(address(REMOTE_ADDRESS_OFFSET)?, port(REMOTE_PORT_OFFSET)?);
     let inode = body.get(INODE_OFFSET..INODE_OFFSET + 4)?.try_into().ok()?;
-    Some(SocketReply { ends: [local?, remote?], inode: u32::from_ne_bytes(inode).into() })
+    Some(SocketReply { ends: [local, remote], inode: u32::from_ne_bytes(inode).into() })
 }
 
 fn invalid(what: &str) -> io::Error {

@@ -196,7 +196,8 @@ impl Process {
 
     /// Describes how a process ended that has closed its standard output.
     pub(super) async fn describe_end(&self) -> String {
-        self.end(Instant::now() + END_LIMIT).await.1
+        let (_, how) = self.end(Instant::now() + END_LIMIT).await;
+        how
     }
 
     /// Waits for the process to end, and returns whether it succeeded and how it ended. Its subreaper exits with the

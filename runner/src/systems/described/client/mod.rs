@@ -175,6 +175,7 @@ impl ChildClient {
         Finding { node: self.pinned.or(self.answered), what, text, stderr_lines, is_late: false }
     }
 
+    /// Sends an operation to the process and waits for its answer. A process that breaks the protocol is ended.
     async fn perform<R: Request>(
         &mut self,
         operation: &R,
@@ -184,10 +185,12 @@ impl ChildClient {
         // Wait for at most half of the time. If the process is not ready by then, a later operation
         // can still use it.
         let soon = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
-        let ready = timeout_at(soon, self.await_ready()).await;
-        let Some(mut conversation) =
-            ready.ok().transpose()?.and_then(|()| self.conversation.take())
-        else {
+        let ready = match timeout_at(soon, self.await_ready()).await {
+            Ok(Ok(())) => self.conversation.take(),
+            Ok(Err(error)) => return Err(error),
+            Err(_) => None,
+        };
+        let Some(mut conversation) = ready else {
             return Err(ClientError::definite(NOT_READY, "it is not ready yet"));
         };
         conversation.asked += 1;

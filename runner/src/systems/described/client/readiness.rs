@@ -100,13 +100,15 @@ impl ChildClient {
         let has_read = conversation.process.has_read();
         let is_starting = conversation.process.started.elapsed() < START_LIMIT;
         if let Some(since) = conversation.late_since {
-            return match since.elapsed() < LATE_LIMIT || !has_read && is_starting {
+            let may_be_loading = !has_read && is_starting;
+            return match since.elapsed() < LATE_LIMIT || may_be_loading {
                 true => Readiness::Waiting,
                 false => Readiness::Spent,
             };
         }
         let lacks_line = !conversation.has_said_ready && self.notes.has_ready_line();
-        if conversation.asked > 0 || has_read && !lacks_line {
+        let has_started = has_read && !lacks_line;
+        if conversation.asked > 0 || has_started {
             Readiness::Ready
         } else if is_starting {
             Readiness::Waiting

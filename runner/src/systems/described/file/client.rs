@@ -58,6 +58,8 @@ impl ClientKey {
         is_protocol.then(|| Self::new(text, place, "client", written.get_ref(), value))
     }
 
+    /// Builds a key with all keys within it. `written` and `value` are the same value, with and without its offsets in
+    /// `text`.
     fn new(
         text: &str,
         (path, offset): (String, usize),

@@ -72,6 +72,7 @@ impl ClockClaim {
                 self.clock_skew = value.to_owned().try_into().map_err(wrong)?
             }
             Some(("clock_drift_ppm", value)) => {
+                // A text that is no number gets the error of a number out of range.
                 self.clock_drift_ppm =
                     value.parse::<i64>().unwrap_or(-1).try_into().map_err(wrong)?;
             }

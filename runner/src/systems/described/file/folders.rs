@@ -75,7 +75,9 @@ impl Folders {
         for folder in VOLATILE_FOLDERS {
             let (existing, others): (Vec<_>, Vec<_>) = (named_entries(&all, folder))
                 .partition(|entry| entry.is_dir() && entry != Path::new(folder));
-            own.extend(others.is_empty().then_some(folder));
+            if others.is_empty() {
+                own.push(folder);
+            }
             needed.extend(existing);
         }
         (self.own.clone().unwrap_or(own), needed)
@@ -105,7 +107,10 @@ fn named_entries(text: &str, folder: &str) -> impl Iterator<Item = PathBuf> {
 fn script(word: &str, here: &Path) -> Option<String> {
     let here = here.to_str()?;
     let path = word.replace(['"', '\''], "").replace("{here}", here).replace("$HARNESS_HERE", here);
-    let file = std::fs::File::open(Some(Path::new(&path)).filter(|path| path.is_file())?).ok()?;
+    if !Path::new(&path).is_file() {
+        return None;
+    }
+    let file = std::fs::File::open(path).ok()?;
     std::io::read_to_string(file.take(SCRIPT_LIMIT_BYTES)).ok()
 }
 

@@ -112,6 +112,7 @@ fn check_misplaced(file: &DeTable<'_>) -> Result<(), FileError> {
                 }
                 // The user chooses the names in these tables.
                 "environment" | "needs" => !value.is_str() || is_missing(word) && word != "client",
+                // `client` is also the name of a port, but a port is never a list.
                 "ports" => word != "client" || value.is_array() && is_missing(word),
                 "node" => !["start", "restart", "prepare", "variables"].contains(&word),
                 _ => false,
@@ -150,7 +151,8 @@ fn explain(text: &str, error: &Error) -> FileError {
     // The error belongs to the last key that begins before it. The parts of a table may be spread over the file.
     let starts = table.get_ref().iter().filter_map(|(word, value)| {
         let own = Some(word.span().start).filter(|start| *start <= at);
-        Some((own.max(last_start(value.get_ref(), value.span().start, at))?, word.get_ref()))
+        let within_value = last_start(value.get_ref(), value.span().start, at);
+        own.max(within_value).map(|start| (start, word.get_ref()))
     });
     match starts.max().and_then(|(_, word)| Some((word, example(word)?))) {
         Some((word, example)) => (at, format!("`{word}`: {why}; write it like {example}")),
@@ -163,6 +165,7 @@ fn explain(text: &str, error: &Error) -> FileError {
 fn unfinished_value(text: &str, at: usize) -> Option<String> {
     let starts = text.get(..at)?.rmatch_indices('\n').map(|(end, _)| end + 1).chain([0]);
     let mut starts = starts.take(MAX_VALUE_LINES).enumerate();
+    // The value begins in the nearest line before which the file is valid.
     let (lines_above, start) = starts.find(|(_, start)| DeTable::parse(&text[..*start]).is_ok())?;
     if lines_above == 0 {
         return None;

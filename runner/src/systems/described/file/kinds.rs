@@ -35,6 +35,8 @@ const OWN_KEYS: [&str; 15] = [
 ];
 /// The number of nodes of a kind, if there are several kinds.
 const USUAL_COUNT: u16 = 3;
+/// The maximum number of nodes of all kinds together.
+const MAX_TOTAL: u16 = 9;
 
 /// What the file says about one kind of node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,6 +137,7 @@ struct PortsTable {
 pub(super) struct Tables(Vec<(Spanned<String>, KindTable)>);
 
 impl Tables {
+    /// Reads the main kind, and then the other kinds in the order of the file.
     pub(super) fn read(text: &str) -> Result<Self, FileError> {
         let File { name, main_kind, kind } = keys::read(text)?;
         check_keys(text)?;
@@ -159,6 +162,7 @@ impl Tables {
         self.0.iter().map(|(name, _)| name.get_ref().clone()).collect()
     }
 
+    /// Checks each kind, and then what concerns them all: the number of nodes, a port for clients, and the start order.
     pub(super) fn parse(self, reader: &mut CommandReader<'_>) -> Result<Vec<KindKeys>, FileError> {
         let is_alone = self.0.len() == 1;
         let (_, main_table) = &self.0[0];
@@ -172,8 +176,9 @@ impl Tables {
             if !is_alone {
                 total += *kind.count.get_or_insert(USUAL_COUNT);
             }
-            if total > 9 {
-                let why = format!("{place}that makes {total} nodes in all, and the limit is 9");
+            if total > MAX_TOTAL {
+                let why =
+                    format!("{place}that makes {total} nodes in all, and the limit is {MAX_TOTAL}");
                 return Err((name.span().start, why));
             }
             kinds.push(kind);
@@ -207,6 +212,7 @@ fn check_keys(text: &str) -> Result<(), FileError> {
     Ok(())
 }
 
+/// Checks the table of one kind, and fills in its defaults.
 fn kind(
     name: &Spanned<String>,
     table: KindTable,
@@ -239,6 +245,7 @@ fn kind(
     })
 }
 
+/// Checks the key `ports`. Without `peers`, the peers use the port for clients.
 fn ports(value: Spanned<PortsTable>) -> Result<Ports, FileError> {
     let start = value.span().start;
     let PortsTable { peers, client } = value.into_inner();

@@ -131,7 +131,8 @@ fn choice((name, value): (String, Spanned<toml::Value>)) -> Result<Choice, FileE
     let listed = value.get_ref().as_array().filter(|values| !values.is_empty());
     let values = listed.map_or(std::slice::from_ref(value.get_ref()), Vec::as_slice).iter();
     let texts = values.map(|alternative| {
-        Ok(variable((name.clone(), Spanned::new(value.span(), alternative.clone())))?.1)
+        let alternative = Spanned::new(value.span(), alternative.clone());
+        variable((name.clone(), alternative)).map(|(_, text)| text)
     });
     Ok(Choice::new(&name, &texts.collect::<Result<Vec<String>, FileError>>()?))
 }
@@ -169,6 +170,7 @@ pub(crate) fn is_variable_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
 }
 
+/// Checks the name of a variable, and returns it with its value as text.
 fn variable((name, value): (String, Spanned<toml::Value>)) -> Result<(String, String), FileError> {
     let start = value.span().start;
     let wrong = |why: &str| Err((start, format!("`variables`: `{name}` {why}")));
@@ -205,6 +207,7 @@ pub(super) fn ready(
     }
 }
 
+/// Checks an entry of `files`: its path, and the placeholders in its text.
 pub(super) fn file_template(
     name: &str,
     text: Spanned<String>,
@@ -229,6 +232,7 @@ pub(super) fn file_template(
     Ok(FileTemplate { is_data: in_data.is_some(), path: path.into(), text })
 }
 
+/// Checks a table such as `[node.n1]`. It may set only the `declared` variables.
 fn node(
     name: &Spanned<String>,
     table: NodeTable,

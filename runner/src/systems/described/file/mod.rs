@@ -192,7 +192,8 @@ impl Description {
         self.kinds.len() > 1
             || self.main().wants_folders()
             || keys.setup.is_some()
-            || !(keys.variables.is_empty() && keys.nodes.is_empty())
+            || !keys.variables.is_empty()
+            || !keys.nodes.is_empty()
     }
 
     /// Returns the commands that run beside the harness.
@@ -238,6 +239,7 @@ impl Description {
         }
     }
 
+    /// Checks that the kinds have `total` nodes together, and that none claims to lose more nodes than it has.
     fn check_kinds(&self, total: u16) -> Result<(), String> {
         if self.count() != Some(total) {
             return Err(format!(
@@ -354,6 +356,7 @@ pub(in crate::systems) fn parse(
     describe(file, here, text, client).map_err(locate)
 }
 
+/// Checks the general keys in `file`, and lets each topic's module read its own keys from `text`.
 fn describe(
     file: File,
     here: &Path,
@@ -495,6 +498,7 @@ impl<'a> CommandReader<'a> {
     }
 }
 
+/// Checks the names and values under the key `environment`.
 fn environment(
     variables: BTreeMap<String, Spanned<String>>,
 ) -> Result<BTreeMap<String, String>, FileError> {
@@ -523,6 +527,7 @@ fn class(name: Spanned<String>) -> Result<String, FileError> {
     Ok(name)
 }
 
+/// Parses the key `powers`.
 fn capabilities(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Capability>, FileError> {
     let Some(names) = names else { return Ok(DEFAULT_CAPABILITIES.to_vec()) };
     let parse_word = |word: &Spanned<String>| {

@@ -35,6 +35,7 @@ pub(super) fn parse(text: &str) -> Result<Network, FileError> {
     Ok(Network { reach })
 }
 
+/// Parses one entry of `reach`.
 fn outside_port(value: &Spanned<String>) -> Result<SocketAddrV4, FileError> {
     let text = value.get_ref();
     let wrong = |why: &str| (value.span().start, format!("`reach`: `{text}` {why}"));

@@ -57,6 +57,7 @@ struct Table {
     limit: Option<Spanned<String>>,
 }
 
+/// Parses the tables below `faults`. Their commands may also use `{peer}` and `{injected}`.
 pub(super) fn parse(
     text: &str,
     kinds: &[KindKeys],
@@ -71,6 +72,7 @@ pub(super) fn parse(
     faults
 }
 
+/// Checks the table `[faults.NAME]`, and collects its commands.
 fn fault(
     name: &Spanned<String>,
     table: Table,
@@ -107,6 +109,7 @@ fn fault(
     Ok(OwnFault { class, commands, limit: limit.unwrap_or(COMMAND_LIMIT) })
 }
 
+/// Checks the name and the settings of a fault, and creates its class. It hits the main kind unless it names another.
 fn class(name: &str, table: &Table, kinds: &[KindKeys]) -> Result<&'static OwnClass, String> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if !name.starts_with(|c: char| c.is_ascii_lowercase())

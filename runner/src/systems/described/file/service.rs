@@ -49,6 +49,7 @@ pub(super) fn check_order(kinds: &[KindKeys]) -> Result<(), FileError> {
         return Err((name.span().start, why));
     }
     let mut started = Vec::new();
+    // Each pass starts at least one more kind, unless the rest wait for each other.
     for _ in kinds {
         let can_start =
             |kind: &&KindKeys| kind.start_after.iter().all(|name| is_among(name, &started));

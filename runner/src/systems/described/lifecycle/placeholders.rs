@@ -69,6 +69,7 @@ impl Lifecycle {
         self.with_certificates(values, &node_work_folder(&spec.data), Scope::Node)
     }
 
+    /// Returns the values of the file. A node's variables override the defaults, and the command line overrides both.
     fn values_with(&self, node: Option<&NodeKeys>) -> Values {
         let Variant { bin, variables, args } = &self.variant;
         let kinds = self.description.numbered_kinds();

@@ -169,10 +169,12 @@ impl ProbeRun {
         self.last.lock().set(Err(failure));
     }
 
+    /// Records the answers of a process until it ends, falls silent, or is no longer wanted.
     async fn read(&mut self, process: &mut Process, program: &Program) -> Result<(), String> {
         let start_time = self.last.lock().start_time;
         let mut limit = start_time.map_or(START_LIMIT, |time| SILENCE_LIMIT + 2 * time);
         let mut heard = Instant::now();
+        // The first answer is held back for a tick, because it does not count if the command then fails.
         let mut first = None;
         // A power loss leaves the command behind in the old network of its node.
         let network_inode = || {
@@ -186,6 +188,7 @@ impl ProbeRun {
                 Ok(Reply::Line(line)) => {
                     if let Some(answer) = self.add(&line)? {
                         let has_role = answer.as_ref().is_ok_and(|new| new.role != Role::Candidate);
+                        // Further lines without a settled role count as silence, so that the command is restarted.
                         if has_role || self.objects == 1 {
                             heard = Instant::now();
                         }

@@ -149,6 +149,7 @@ impl<T: Transport> RoutingClient<T> {
         }
     }
 
+    /// Sends an operation to the node in charge, and converts the reply to its result.
     async fn perform<R: Request>(
         &mut self,
         operation: &R,
@@ -251,6 +252,7 @@ impl<T: Transport> RoutingClient<T> {
     async fn ask(&mut self, node: NodeId, call: &Call<'_>, end: Instant) -> Reply {
         self.asked = Some(node);
         let limit = || end.min(Instant::now() + call.limit);
+        // The node counts as lost until it has answered.
         let was_lost = !self.lost.insert(node);
         let late = "no answer in time";
         let opened = timeout_at(limit(), self.connection(node, call, was_lost)).await;
@@ -272,6 +274,7 @@ impl<T: Transport> RoutingClient<T> {
         }
     }
 
+    /// Returns the idle connection to a node if it is still open, or else a new one, with the time of its opening.
     async fn connection(
         &mut self,
         node: NodeId,

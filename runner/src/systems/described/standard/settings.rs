@@ -136,6 +136,7 @@ impl ProtocolSettings<'_> {
         text.parse().map(Some).map_err(|_| key.wrong("expected a whole number, such as 1"))
     }
 
+    /// Fills in the variables. A text with any other placeholder is returned unchanged.
     fn fill(&self, text: &str) -> String {
         let fill = |piece| match piece {
             Piece::Text(text) => Some(text.to_owned()),

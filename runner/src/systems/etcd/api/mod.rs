@@ -266,6 +266,7 @@ impl Stub {
     {
         exchanges::sent(|| readable(&request));
         let (open_side, end) = mpsc::channel(1);
+        // This stream yields nothing, and ends when `open_side` is dropped.
         let silence = ReceiverStream::new(end).filter_map(|()| None);
         let requests = self.signed(tokio_stream::once(request).chain(silence)).await?;
         self.grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;

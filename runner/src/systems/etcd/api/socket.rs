@@ -34,8 +34,9 @@ impl Service<Uri> for Dialer {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let connector = self.0.clone();
-        let address = self.1;
+        let Self(connector, address) = self;
+        let connector = connector.clone();
+        let address = *address;
         Box::pin(async move {
             let (reader, socket) = tokio::io::split(connector.connect(address).await?);
             let writer = CallWriter { socket, held: Vec::new(), pinged: None };
@@ -55,7 +56,10 @@ pub(super) struct CallWriter<W> {
 
 /// Returns whether `bytes` are one small frame with all headers of a request whose body follows.
 fn is_headers(bytes: &[u8]) -> bool {
-    matches!(bytes, [0, 0, length, 1, 4, _, _, _, _, rest @ ..] if rest.len() == usize::from(*length))
+    const HEADERS: u8 = 1;
+    const END_HEADERS: u8 = 4;
+    // A frame begins with three bytes of length, its type, its flags and four bytes of stream ID.
+    matches!(bytes, [0, 0, length, HEADERS, END_HEADERS, _, _, _, _, rest @ ..] if rest.len() == usize::from(*length))
 }
 
 impl<W: AsyncWrite + Unpin> AsyncWrite for CallWriter<W> {
@@ -81,6 +85,7 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for CallWriter<W> {
             let written = ready!(Pin::new(&mut *socket).poll_write_vectored(context, &parts))?;
             let of_held = written.min(held.len());
             held.drain(..of_held);
+            // If only held bytes went out, write again: the caller would take a count of 0 for a closed socket.
             if written == 0 || written > of_held {
                 return Poll::Ready(Ok(written - of_held));
             }

@@ -109,6 +109,7 @@ impl EtcdClient {
         let (pinned, target) = match settings.route {
             Route::Leader => (false, settings.first % nodes.len().max(1)),
             Route::Node(node) => {
+                // An unknown node gets an index past the end, so that every attempt fails.
                 (true, nodes.iter().position(|(known, _)| *known == node).unwrap_or(nodes.len()))
             }
         };
@@ -180,7 +181,7 @@ impl EtcdClient {
             };
             let indefinite = error.row.class == ErrorClass::Indefinite;
             let retries = repeat == Repeat::Always || (self.retries_writes && !indefinite);
-            let over = error.row.next == Next::Stop || !retries;
+            let is_last_attempt = error.row.next == Next::Stop || !retries;
             let is_timeout = error.row == TIMEOUT;
             self.select_next(is_timeout);
             // Keep the error to report if no attempt succeeds: the last indefinite one, or else the
@@ -190,7 +191,7 @@ impl EtcdClient {
             {
                 worst = Some(error);
             }
-            if over {
+            if is_last_attempt {
                 break;
             }
             if !is_timeout {
@@ -319,6 +320,7 @@ fn final_error(worst: Option<AttemptError>) -> ClientError {
     }
 }
 
+/// Makes one attempt of a key-value operation. A write with `ballast` becomes a transaction.
 async fn send(
     mut stub: Stub,
     operation: &KvOperation,

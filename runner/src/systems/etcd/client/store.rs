@@ -15,9 +15,11 @@ use workloads::{
 
 /// The key that is written to confirm a renewal.
 const RENEWAL_KEY: &str = "renewal";
+/// The lease ID of a key without a lease.
+const NO_LEASE: u64 = 0;
 
 impl EtcdClient {
-    /// Executes a transaction. Attaches the written keys to `lease`, unless `lease` is 0.
+    /// Executes a transaction. Attaches the written keys to `lease`, unless it is [`NO_LEASE`].
     async fn txn(
         &mut self,
         guards: Vec<Guard>,
@@ -63,7 +65,7 @@ impl Store for EtcdClient {
         guards: Vec<Guard>,
         steps: Vec<StoreStep>,
     ) -> StoreFuture<'_, Option<Committed>> {
-        Box::pin(self.txn(guards, steps, 0))
+        Box::pin(self.txn(guards, steps, NO_LEASE))
     }
 
     fn range(&mut self, prefix: String) -> StoreFuture<'_, Vec<StoreEntry>> {
@@ -110,7 +112,7 @@ impl Store for EtcdClient {
 
     fn release(&mut self, lock: String, token: u64) -> StoreFuture<'_, bool> {
         let guards = vec![Guard::CreatedAt(lock.clone(), token)];
-        let released = self.txn(guards, vec![StoreStep::Delete(lock)], 0);
+        let released = self.txn(guards, vec![StoreStep::Delete(lock)], NO_LEASE);
         Box::pin(async { Ok(released.await?.is_some()) })
     }
 
@@ -120,6 +122,7 @@ impl Store for EtcdClient {
             let prefix = prefix.as_str();
             let wait = self.attempt / 3;
             let send = |node, mut stub| {
+                // Only the first attempt may continue the stream of the last call.
                 let open = open.take().filter(|open| open.is_at(node, prefix, from));
                 async move {
                     let mut open = match open {

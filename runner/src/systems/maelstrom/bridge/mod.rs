@@ -118,6 +118,7 @@ fn bridge_failure(what: &str, error: &std::io::Error) -> Failure {
     Failure::environment(format!("the bridge cannot {what}: {error}"))
 }
 
+/// Starts the program and carries its messages, until SIGTERM arrives or the program ends.
 async fn run(args: &Args) -> Result<Exit, Failure> {
     let ready = args.ready_fd.map(take_descriptor).transpose()?;
     let mut terminate =

@@ -58,7 +58,7 @@ impl Queue {
 
     /// Like [`push`](Self::push), for a line that may be a recorded message.
     pub(super) fn push_traced(&self, line: Vec<u8>, trace: Trace) {
-        let (now, dropped) = {
+        let (newly_dropped, total_to_log) = {
             let mut state = self.state.lock();
             state.bytes += line.len();
             state.lines.push_back((line, trace));
@@ -77,9 +77,9 @@ impl Queue {
             let grown = before.checked_ilog2() != state.dropped.checked_ilog2();
             (state.dropped - before, grown.then_some(state.dropped))
         };
-        self.log.dropped(now);
+        self.log.dropped(newly_dropped);
         self.filled.notify_one();
-        if let Some(dropped) = dropped {
+        if let Some(dropped) = total_to_log {
             let name = &self.name;
             self.log.write_line(&format!(
                 "the queue is full for {name}: {dropped} messages dropped so far"

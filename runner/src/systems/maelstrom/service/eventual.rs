@@ -27,6 +27,7 @@ struct Replica {
 }
 
 impl Eventual {
+    /// Merges the state of the replica `from` into the replica `to`.
     fn replicate(&mut self, from: usize, to: usize, size: &mut StoreSize) {
         if from == to {
             return;
@@ -63,6 +64,7 @@ impl Store for Eventual {
         self.replicate(from, to, size);
         let replica = &mut self.replicas[draw()];
         let held = replica.values.get(request.key()).map(|(_, value)| value);
+        // As in Maelstrom, a `cas` never creates a key here.
         let effect = match request {
             Request::Cas { key, from, to, .. } => {
                 let key = key.clone();

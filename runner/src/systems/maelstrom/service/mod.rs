@@ -77,9 +77,11 @@ impl Services {
         Some(json!({"src": service, "dest": node, "body": answer}).to_string().into_bytes())
     }
 
+    /// Returns the body of a service's answer, or `None` if there is no such service.
     fn perform(&mut self, node: &str, service: &str, body: &Value) -> Option<Value> {
+        const NOT_SUPPORTED: u64 = 10;
         let kind = body["type"].as_str().unwrap_or_default();
-        let unknown = || error(10, &format!("{service} does not know {kind}"));
+        let unknown = || error(NOT_SUPPORTED, &format!("{service} does not know {kind}"));
         if service == "lin-tso" {
             return Some(if kind == "ts" { self.next_timestamp() } else { unknown() });
         }

@@ -9,6 +9,11 @@
 use super::{MAX_STORE_BYTES, error};
 use serde_json::{Value, json};
 
+/// Maelstrom's error codes.
+const TEMPORARILY_UNAVAILABLE: u64 = 11;
+const KEY_DOES_NOT_EXIST: u64 = 20;
+const PRECONDITION_FAILED: u64 = 22;
+
 /// Returns a random number below its argument.
 pub(super) type RandomBelow<'a> = &'a mut dyn FnMut(u64) -> u64;
 
@@ -68,7 +73,7 @@ pub(super) fn entry_bytes(key: &str, value: &Value) -> usize {
 
 /// Returns the answer to a request that would make the stores exceed their size limit.
 pub(super) fn full_error() -> Value {
-    error(11, "the services of this run hold no more")
+    error(TEMPORARILY_UNAVAILABLE, "the services of this run hold no more")
 }
 
 /// One request.
@@ -127,7 +132,7 @@ impl Request {
     /// Returns the effect of the request if `held` is the current value of its key.
     pub(super) fn effect(&self, held: Option<&Value>) -> Effect {
         let answer = |kind: &str| json!({"type": kind});
-        let missing = || error(20, "key does not exist");
+        let missing = || error(KEY_DOES_NOT_EXIST, "key does not exist");
         match (self, held) {
             (Self::Read { .. }, Some(held)) => {
                 Effect { put: None, answer: json!({"type": "read_ok", "value": held}) }
@@ -140,7 +145,7 @@ impl Request {
             }
             (Self::Cas { from, .. }, Some(held)) => {
                 let text = format!("current value {held} is not {from}");
-                Effect { put: None, answer: error(22, &text) }
+                Effect { put: None, answer: error(PRECONDITION_FAILED, &text) }
             }
             (Self::Cas { to, create: true, .. }, None) => {
                 Effect { put: Some(to.clone()), answer: answer("cas_ok") }

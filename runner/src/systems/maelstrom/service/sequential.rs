@@ -77,6 +77,7 @@ impl Store for Sequential {
             self.last_used.insert(node.to_owned(), state);
             return effect.answer;
         }
+        // An old state cannot change, so the request is executed again on the newest one.
         let held = self.at(self.newest, request.key());
         let effect = request.effect(held);
         if let Some(value) = effect.put.filter(|value| held != Some(value))

@@ -40,6 +40,7 @@ impl Session {
     async fn begin(&mut self, isolation: Isolation, writes: bool) -> Result<bool, SqlError> {
         let isolation = match self.role {
             Role::Leader => isolation,
+            // A replica refuses serializable transactions.
             _ => isolation.min(Isolation::RepeatableRead),
         };
         Ok(self.sql.begin(isolation, writes).await? == self.role)
@@ -90,6 +91,7 @@ impl PostgresClient {
         if let Route::Node(node) = self.settings.route { Some(node) } else { None }
     }
 
+    /// Runs and commits a transaction by `end`. Keeps its session for the next one if that is safe.
     async fn perform(
         &mut self,
         transaction: &Transaction,

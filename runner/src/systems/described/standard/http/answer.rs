@@ -30,6 +30,7 @@ struct Condition {
 }
 
 impl Condition {
+    /// Parses a status, or a table with a status and what the body must hold.
     fn parse(key: &ClientKey) -> Result<Self, String> {
         let status = |key: &ClientKey| {
             let number = key.value.as_u64().and_then(|number| u16::try_from(number).ok());
@@ -60,7 +61,7 @@ impl Condition {
         keys.iter().map(Self::parse).collect()
     }
 
-    /// Returns `None` if the body does not show whether the condition holds.
+    /// Returns whether the condition holds for an answer, or `None` if the body does not show that.
     fn holds(&self, answer: &Answer) -> Option<bool> {
         if self.status != answer.status {
             return Some(false);
@@ -68,6 +69,7 @@ impl Condition {
         if let Some(part) = &self.contains
             && !answer.text.as_ref()?.contains(part)
         {
+            // The text may be in a part of the body that was cut off.
             return answer.is_whole.then_some(false);
         }
         let Some((pointer, expected)) = &self.field else { return Some(true) };

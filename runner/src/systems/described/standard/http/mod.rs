@@ -90,6 +90,7 @@ fn workloads(
     let has_own_operations = described.iter().any(|f| !KV_OPERATIONS.contains(f));
     match missing_operation(workloads, described) {
         None => Ok(workloads.to_vec()),
+        // Such a file describes the operations of a model, and needs no built-in workload.
         Some(_) if listed.is_none() && has_own_operations => Ok(Vec::new()),
         Some(f) => Err(table.wrong(&format!(
             "there is no `{f}`; write it like {f} = {{ method = \"…\", path = \"/kv/{{key}}\" }}"
@@ -178,7 +179,8 @@ impl Operations {
         if call.f == "read" || call.workload == ExternalModel::NAME {
             return None;
         }
-        self.by_name.get("read")?.0.fill(call, &Version::new()).ok()
+        let (template, _) = self.by_name.get("read")?;
+        template.fill(call, &Version::new()).ok()
     }
 }
 

@@ -84,6 +84,7 @@ enum Part {
 struct Template(Vec<Part>);
 
 impl Template {
+    /// Parses the text under `key`, which belongs to the table `operation`. `escape` holds at the start of the text.
     fn parse(
         key: &ClientKey,
         mut escape: Escape,
@@ -178,6 +179,7 @@ pub(super) struct RequestTemplate {
 }
 
 impl RequestTemplate {
+    /// Reads the method, path, body and headers of an operation. Its own headers override the general ones.
     pub(super) fn parse(
         table: &ClientKey,
         settings: &ProtocolSettings<'_>,
@@ -248,6 +250,7 @@ impl RequestTemplate {
             ("value", value) => Some(value.clone()),
             ("from", Value::Array(pair)) => pair.first().cloned(),
             ("to", Value::Array(pair)) => pair.get(1).cloned(),
+            // A placeholder such as `{0}` is an item of a list.
             (_, value) => value.get(name.parse::<usize>().ok()?).cloned(),
         };
         let mut request = Request::builder().method(&self.method).uri(self.path.fill(&field)?);

@@ -199,6 +199,7 @@ impl Commands {
             is_role_forbidden: false,
         };
         let known = self.servers.lock().queries.get(&address).copied();
+        // Begin with the query that worked before. If none did, all are skipped.
         let first = known.unwrap_or(Some(RoleQuery::Role));
         for query in RoleQuery::ALL.into_iter().skip_while(|query| Some(*query) != first) {
             if let Ok(answers) = session.connection.ask_unrecorded(&[query.command()]).await {
@@ -217,7 +218,9 @@ impl Commands {
             drop(session.connection);
             session.connection = self.greet(address).await?;
         }
-        if self.servers.lock().queries.entry(address).or_default().is_some() {
+        // A server that is new here is recorded as one without a query.
+        let has_named_role = self.servers.lock().queries.entry(address).or_default().is_some();
+        if has_named_role {
             return Err("the server no longer names its role".to_owned());
         }
         Ok(session)
@@ -351,6 +354,7 @@ fn reply(f: &str, role: &ServerRole, answer: &Frame) -> Reply {
         let mut words = error.split(' ');
         let code = words.next().unwrap_or_default().to_ascii_lowercase();
         return match (code.as_str(), REFUSALS.iter().find(|known| **known == code)) {
+            // These errors have the form `MOVED SLOT HOST:PORT`.
             ("moved" | "ask", _) => redirect(words.nth(1), code == "ask"),
             ("readonly", _) => redirect(master, false),
             (_, Some(code)) => Reply::Error(ClientError::definite(code, error)),

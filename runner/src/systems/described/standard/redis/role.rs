@@ -4,6 +4,13 @@ use super::wire::{Command, command};
 use crate::systems::{NodeStatus, Role};
 use redis_protocol::resp2::types::{OwnedFrame as Frame, Resp2Frame};
 
+/// Positions in the answer to `ROLE`: `[role, offset, replicas]` from a master, and `[role, host, port, link, offset]`
+/// from a replica.
+const MASTER_OFFSET_FIELD: usize = 1;
+const MASTER_HOST_FIELD: usize = 1;
+const LINK_FIELD: usize = 3;
+const REPLICA_OFFSET_FIELD: usize = 4;
+
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum ServerRole {
     Master,
@@ -34,11 +41,15 @@ impl RoleQuery {
     pub(super) fn status(self, role: &ServerRole, answer: &Frame) -> NodeStatus {
         let (link, offset) = match (self, answer) {
             (Self::Role, Frame::Array(fields)) => {
-                let offset = match fields.get(if *role == ServerRole::Master { 1 } else { 4 }) {
+                let offset_field = match role {
+                    ServerRole::Master => MASTER_OFFSET_FIELD,
+                    ServerRole::Replica(_) => REPLICA_OFFSET_FIELD,
+                };
+                let offset = match fields.get(offset_field) {
                     Some(Frame::Integer(offset)) => u64::try_from(*offset).ok(),
                     _ => None,
                 };
-                (fields.get(3).and_then(Frame::as_str), offset)
+                (fields.get(LINK_FIELD).and_then(Frame::as_str), offset)
             }
             _ => {
                 let text = answer.as_str().unwrap_or_default();
@@ -59,7 +70,7 @@ impl RoleQuery {
     pub(super) fn read(self, answer: &Frame) -> Option<ServerRole> {
         let (name, master) = match (self, answer) {
             (Self::Role, Frame::Array(fields)) => {
-                (fields.first()?.as_str()?, fields.get(1).and_then(Frame::as_str))
+                (fields.first()?.as_str()?, fields.get(MASTER_HOST_FIELD).and_then(Frame::as_str))
             }
             (Self::Info, Frame::BulkString(_)) => {
                 let text = answer.as_str()?;

@@ -36,6 +36,7 @@ impl Connection {
         Ok(Self { stream, input: Vec::new() })
     }
 
+    /// Returns whether an idle connection has neither ended nor received anything. Does not wait.
     pub(super) fn is_open(&mut self) -> bool {
         pin!(self.stream.read_u8()).poll(&mut Context::from_waker(Waker::noop())).is_pending()
     }
@@ -70,8 +71,10 @@ impl Connection {
         if self.input.is_empty() { Ok(answers) } else { Err("an answer too many".to_owned()) }
     }
 
+    /// Reads the next answer.
     async fn read(&mut self) -> Result<Frame, String> {
         loop {
+            // A line that begins with `*` opens a list.
             let lists = self.input.windows(2).filter(|pair| *pair == b"\n*").count();
             if self.input.len() > ANSWER_LIMIT_BYTES || lists > MAX_LISTS {
                 return Err("the answer is too large".to_owned());

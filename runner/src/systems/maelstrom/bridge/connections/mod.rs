@@ -136,6 +136,7 @@ pub(super) async fn serve_clients(listener: TcpListener, router: Arc<Router>) {
     accept(listener, move |stream| serve(stream, Arc::clone(&router))).await;
 }
 
+/// Greets a client, and carries its requests and their answers until the connection ends.
 async fn serve(stream: TcpStream, router: Arc<Router>) {
     let (number, answers) = router.add_client();
     let (reading, mut writing) = stream.into_split();

@@ -26,6 +26,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+/// The `msg_id` of the `init` message.
+const INIT_MESSAGE_ID: u64 = 1;
+
 /// The router of one node's messages.
 #[derive(Debug)]
 pub(super) struct Router {
@@ -97,7 +100,8 @@ impl Router {
     pub(super) fn send_init(&self) {
         let own = node_name(self.own);
         let all = self.node_names();
-        let body = json!({"type": "init", "msg_id": 1, "node_id": own, "node_ids": all});
+        let body =
+            json!({"type": "init", "msg_id": INIT_MESSAGE_ID, "node_id": own, "node_ids": all});
         self.tell_node(INITIATOR, &body.to_string());
     }
 
@@ -205,6 +209,7 @@ impl Router {
         self.log.broken("its last line has no newline", line);
     }
 
+    /// Passes a line of the node on to its receiver. The error says how the line breaks the protocol.
     fn route(&self, line: &[u8]) -> Result<(), String> {
         let message = Message::parse(line)?;
         let src = addressee(&message.src, self.nodes);
@@ -312,9 +317,11 @@ impl Router {
 /// The node's answer if it is not `init_ok`, as a sentence fragment.
 pub(super) fn parse_init_answer(answer: &[u8]) -> Option<Result<(), String>> {
     let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
-    (answer["in_reply_to"].as_u64() == Some(1)).then(|| match answer["type"].as_str() {
-        Some("init_ok") => Ok(()),
-        _ => Err(format!("it answered `init` with {answer}")),
+    (answer["in_reply_to"].as_u64() == Some(INIT_MESSAGE_ID)).then(|| {
+        match answer["type"].as_str() {
+            Some("init_ok") => Ok(()),
+            _ => Err(format!("it answered `init` with {answer}")),
+        }
     })
 }
 
