@@ -249,6 +249,7 @@ impl Namespaces {
         self.open(host, Resource::Datagram)
     }
 
+    /// Asks the holder for one descriptor from the namespace of `host`.
     fn open(&self, host: NodeId, resource: Resource) -> io::Result<OwnedFd> {
         let index = self.namespace(host).ok_or(io::ErrorKind::NotFound)?.index;
         self.holder.open(index, resource, 1)?.pop().ok_or_else(|| io::ErrorKind::InvalidData.into())
@@ -274,6 +275,7 @@ impl Namespaces {
     /// Returns whether a UDP socket in the namespace of `node` is bound to this port.
     #[must_use]
     pub fn has_udp_port(&self, node: NodeId, port: u16) -> bool {
+        // The second column of a table is the local address, which ends with the port in hexadecimal.
         let suffix = format!(":{port:04X}");
         let is_bound =
             |line: &str| line.split_whitespace().nth(1).is_some_and(|at| at.ends_with(&suffix));

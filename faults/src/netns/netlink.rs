@@ -72,6 +72,7 @@ impl Netlink {
         prefix: u8,
     ) -> nix::Result<()> {
         let scope = if prefix == 32 { libc::RT_SCOPE_HOST } else { libc::RT_SCOPE_UNIVERSE };
+        // An `ifaddrmsg`: family, prefix length, flags, scope and device.
         let mut body = vec![libc::AF_INET as u8, prefix, 0, scope];
         body.extend(device.to_ne_bytes());
         body.extend(attribute(libc::IFA_LOCAL, &address.octets()));
@@ -85,6 +86,7 @@ impl Netlink {
 
     /// Sends all packets without another route through this device.
     pub(crate) fn add_default_route(&self, device: u32) -> nix::Result<()> {
+        // An `rtmsg`: family, two prefix lengths and type of service; table, origin, scope and type; flags.
         let mut body = vec![libc::AF_INET as u8, 0, 0, 0];
         body.extend([
             libc::RT_TABLE_MAIN,
@@ -146,6 +148,7 @@ impl Netlink {
         send(self.0.as_raw_fd(), &[&header.concat(), body].concat(), MsgFlags::empty())?;
         let mut answer = [0_u8; 128];
         let bytes = recv(self.0.as_raw_fd(), &mut answer, MsgFlags::MSG_DONTWAIT)?;
+        // The header of the reply is followed by 0, or by a negated error number.
         let error = answer[..bytes].get(HEADER_BYTES..HEADER_BYTES + 4);
         let error: [u8; 4] = error.and_then(|error| error.try_into().ok()).ok_or(Errno::EPROTO)?;
         match i32::from_ne_bytes(error) {
@@ -172,6 +175,7 @@ fn link_header(device: u32, flags: libc::c_int) -> Vec<u8> {
     [[0; 4], device.to_ne_bytes(), flags.to_ne_bytes(), flags.to_ne_bytes()].concat()
 }
 
+/// Returns an `rtattr`: two bytes each of length and kind, then the value, padded to four bytes.
 fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let length = (4 + value.len()) as u16;
     let mut bytes = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), value].concat();

@@ -174,12 +174,13 @@ impl LinkRule {
             heal: self.heals().max(other.heals()),
             pace: self.pace.and(other.pace),
             flap: match (self.holds(), other.holds()) {
-                (true, true) => self.flap.and_then(|flap| other.flap.map(|_| flap)),
+                (true, true) => other.flap.and(self.flap),
                 (true, false) => self.flap,
                 (false, _) => other.flap,
             },
             accept: self.accept.max(other.accept),
         };
+        // Without random delays, the seed serves only the hold, so it comes from the rule that holds.
         if both.pace.is_plain() {
             both.pace.seed = seed;
         }

@@ -86,6 +86,7 @@ impl Pace {
         }
     }
 
+    /// Draws how long data waits for its retransmission. Zero if it is not lost.
     fn stall(&self, random: &mut Random) -> Duration {
         let percent = u64::from(self.stall_percent);
         if !random.chance(percent) {
@@ -102,6 +103,7 @@ impl Pace {
         if self.is_plain() || other.is_plain() {
             return if self.is_plain() { other } else { self };
         }
+        // A limit of 0 means no limit.
         let narrower = |a: u64, b: u64| if a == 0 || b == 0 { a.max(b) } else { a.min(b) };
         let slice = narrower(self.slice_bytes.into(), other.slice_bytes.into());
         Self {

@@ -151,6 +151,7 @@ fn both_ways(left: &[NodeId], right: &[NodeId]) -> BTreeSet<Link> {
     links
 }
 
+/// Fills the side of the `chosen` nodes up to `small` nodes at random, and separates it from the others.
 fn halves(
     chosen: &[NodeId],
     mut rest: Vec<NodeId>,
@@ -228,6 +229,7 @@ pub(crate) fn splits(nodes: usize, count: usize, random: &mut Random) -> Vec<Vec
         };
         return (0..count).map(|_| drawn()).collect();
     }
+    // Each bit pattern stands for one subset of the nodes.
     let sides = (1_usize..1 << nodes).map(|bits| {
         (0..nodes).filter(|place| bits >> place & 1 == 1).map(named).collect::<Vec<_>>()
     });
@@ -236,6 +238,7 @@ pub(crate) fn splits(nodes: usize, count: usize, random: &mut Random) -> Vec<Vec
     sides
 }
 
+/// Separates two random halves. The first chosen node belongs to neither, and keeps all its links.
 fn bridge(chosen: &[NodeId], nodes: &[NodeId], random: &mut Random) -> BTreeSet<Link> {
     let bridge = chosen.first();
     let mut left: Vec<NodeId> = nodes.iter().copied().filter(|node| Some(node) != bridge).collect();

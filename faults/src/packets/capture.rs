@@ -21,6 +21,10 @@ const SECTION: u32 = 0x0a0d_0d0a;
 const INTERFACE: u32 = 1;
 const NAMES: u32 = 4;
 const PACKET: u32 = 6;
+/// The codes of a packet's comment, of an interface's name, and of the record that names an IPv4 address.
+const COMMENT_OPTION: u32 = 1;
+const NAME_OPTION: u32 = 2;
+const IPV4_RECORD: u32 = 1;
 /// The link type of packets that begin with their IP header.
 const RAW_IP: u32 = 101;
 
@@ -57,11 +61,13 @@ impl Capture {
         Ok(Self { blocks, writer, origin, room_bytes, totals: CaptureTotals::default() })
     }
 
+    /// Queues the IPv4 packet of a frame for the file, unless the file or the queue is full.
     pub(super) fn add(&mut self, now: Instant, frame: &[u8], fate: Fate) {
         if self.totals.full.is_some() {
             return;
         }
         let Some(packet) = frame::ip_packet(frame) else { return };
+        // The interface is an index into `INTERFACES`.
         let (interface, comment) = match fate {
             Fate::Delivered => (0, None),
             Fate::Released(since) => {
@@ -70,11 +76,12 @@ impl Capture {
             Fate::Dropped(why) => (2, Some(format!("dropped: {why}"))),
             Fate::Forged => (3, None),
         };
-        let micros = (self.origin.1 + now.saturating_duration_since(self.origin.0)).as_micros();
+        let (start, start_since_epoch) = self.origin;
+        let micros = (start_since_epoch + now.saturating_duration_since(start)).as_micros();
         let length = packet.len() as u32;
         let mut body = words(&[interface, (micros >> 32) as u32, micros as u32, length, length]);
         body.extend(packet);
-        let block = block(PACKET, body, comment.map(|text| (1, text.into_bytes())));
+        let block = block(PACKET, body, comment.map(|text| (COMMENT_OPTION, text.into_bytes())));
         let size = block.len();
         if size > self.room_bytes {
             self.totals.full = Some(now);
@@ -107,10 +114,10 @@ fn write(file: File, queue: &Receiver<Vec<u8>>) -> io::Result<()> {
 fn head(table: &Table) -> Vec<u8> {
     // The byte order, version 1.0, and an unknown length.
     let section = block(SECTION, words(&[0x1a2b_3c4d, 1, u32::MAX, u32::MAX]), None);
-    let interfaces =
-        INTERFACES.map(|name| block(INTERFACE, words(&[RAW_IP, 0]), Some((2, name.into()))));
+    let interfaces = INTERFACES
+        .map(|name| block(INTERFACE, words(&[RAW_IP, 0]), Some((NAME_OPTION, name.into()))));
     let names = table.interfaces.iter().map(|(address, interface)| {
-        (1, [&address.octets()[..], host_name(interface.host).as_bytes(), &[0]].concat())
+        (IPV4_RECORD, [&address.octets()[..], host_name(interface.host).as_bytes(), &[0]].concat())
     });
     [section, interfaces.concat(), block(NAMES, Vec::new(), names)].concat()
 }
@@ -130,8 +137,10 @@ fn block(
         pad(&mut body);
     }
     if body.len() > plain {
+        // An empty option ends the list.
         body.extend([0; 4]);
     }
+    // The length includes the three words around the body.
     let length = body.len() as u32 + 12;
     [words(&[kind, length]), body, words(&[length])].concat()
 }

@@ -10,6 +10,9 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 /// The maximum number of tracked connections. Further ones are carried, but cannot be reset.
 const MAX_TRACKED: usize = 65_536;
 
+/// A full table is swept once in this many calls.
+const SWEEP_PERIOD: u64 = 1024;
+
 /// One TCP connection.
 #[derive(Debug)]
 pub(super) struct Connection {
@@ -35,7 +38,8 @@ struct End {
 impl Connection {
     /// Returns whether the connection uses this link, in either direction.
     pub(super) fn uses(&self, link: Link) -> bool {
-        let own = Link::new(self.ends[0].host, self.ends[1].host);
+        let [caller, callee] = &self.ends;
+        let own = Link::new(caller.host, callee.host);
         own == link || own == link.reversed()
     }
 
@@ -54,7 +58,8 @@ impl Connection {
     }
 
     fn sender(&mut self, packet: &Packet) -> &mut End {
-        &mut self.ends[usize::from(self.ends[0].address != packet.source)]
+        let [caller, callee] = &mut self.ends;
+        if caller.address == packet.source { caller } else { callee }
     }
 
     fn is_established(&self) -> bool {
@@ -122,6 +127,7 @@ impl Connections {
         open
     }
 
+    /// Begins to track the connection of a call, unless the call is repeated or the table is full.
     fn open(&mut self, link: Link, call: &Packet, first_sequence: u32) {
         let known = self.tracked.get(&key(call));
         if known.is_some_and(|known| known.first_sequence == first_sequence && !known.is_reset) {
@@ -129,7 +135,7 @@ impl Connections {
         }
         // The sweep takes long, so a table that stays full is swept only now and then.
         self.last_id += 1;
-        if self.tracked.len() >= MAX_TRACKED && self.last_id.is_multiple_of(1024) {
+        if self.tracked.len() >= MAX_TRACKED && self.last_id.is_multiple_of(SWEEP_PERIOD) {
             self.tracked.retain(|_, connection| connection.is_established());
         }
         if self.tracked.len() >= MAX_TRACKED {

@@ -47,20 +47,22 @@ pub(super) fn reconnect(
     }
 }
 
+/// Creates the veth pair of a host, and gives the host its addresses and its default route.
 fn connect_host(
     namespaces: &Namespaces,
     table: &Table,
     host: NodeId,
 ) -> Result<(), NamespaceError> {
     let switch = namespaces.netlink(SWITCH)?;
-    let inside = handle(namespaces, SWITCH)?;
+    let switch_handle = handle(namespaces, SWITCH)?;
     let mtu = if table.spread.is_some() { trunk::MTU } else { MTU };
     let own = namespaces.netlink(host)?;
-    let far = handle(namespaces, host)?;
+    let host_handle = handle(namespaces, host)?;
     let port = Port::Host(host);
-    let [inside, far] = [&inside, &far].map(|handle| handle.descriptors().1);
-    let near = Device { index: index(port), name: &name(port), mtu, namespace: inside };
-    let far = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu, namespace: far };
+    let (_, switch_namespace) = switch_handle.descriptors();
+    let (_, host_namespace) = host_handle.descriptors();
+    let near = Device { index: index(port), name: &name(port), mtu, namespace: switch_namespace };
+    let far = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu, namespace: host_namespace };
     let add_addresses = |()| {
         (table.behind(port))
             .try_for_each(|(at, subnet)| own.add_address(HOST_DEVICE, at, subnet.prefix))

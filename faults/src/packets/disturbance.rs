@@ -96,6 +96,7 @@ impl Disturbances {
         packet: &Packet,
         parcel: impl Fn() -> Parcel,
     ) -> Option<Interception> {
+        // Only TCP segments belong to a connection.
         packet.segment?;
         for active in self.active.values_mut() {
             let holds = match active.disturbance {
@@ -170,7 +171,7 @@ impl Disturbances {
         copies
     }
 
-    /// Takes a delayed packet that is due.
+    /// Takes a packet whose hold has ended, or else a delayed packet that is due.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Parcel> {
         if let Some(parcel) = self.released.pop_front() {
             return Some(parcel);
@@ -180,7 +181,8 @@ impl Disturbances {
         self.delayed_bytes -= parcel.frame.len();
         let link = self.active.get_mut(&id).and_then(|active| active.links.get_mut(&parcel.link));
         if let Some((_, counts)) = link {
-            counts.affected += u64::from(self.passed.get(&parcel.link) != Some(&passed));
+            let was_overtaken = self.passed.get(&parcel.link) != Some(&passed);
+            counts.affected += u64::from(was_overtaken);
         }
         Some(parcel)
     }

@@ -92,6 +92,8 @@ impl<D: Devices> Ethernet<D> {
         !self.unpowered.iter().any(is_at)
     }
 
+    /// Returns the address that the sender of an IPv4 frame has behind this port. An ARP frame is handled here, and
+    /// gives `None`.
     fn find_sender(&mut self, port: Port, frame: &[u8]) -> Option<Ipv4Addr> {
         let mac = frame::sender(frame)?;
         if let Some(arp) = Arp::parse(frame) {
@@ -107,7 +109,7 @@ impl<D: Devices> Ethernet<D> {
         }
         let is_own =
             self.table.interfaces.get(&source).is_some_and(|interface| interface.port == port);
-        if is_own { Some(source) } else { Some(self.table.behind(port).next()?.0) }
+        if is_own { Some(source) } else { self.table.behind(port).next().map(|(first, _)| first) }
     }
 
     /// Asks the silent containers for their hardware addresses, if a round is due. Returns when the next one is.
@@ -136,7 +138,8 @@ impl<D: Devices> Ethernet<D> {
     /// container sends with its address of another subnet.
     fn container(&mut self, port: Port, mac: Mac, source: Ipv4Addr) -> Option<Ipv4Addr> {
         // The machine would receive what is sent to its own address or to that of a group.
-        if mac == MACHINE || mac[0] & 1 == 1 {
+        let is_group = mac[0] & 1 == 1;
+        if mac == MACHINE || is_group {
             return None;
         }
         if let Some(neighbour) =

@@ -19,6 +19,10 @@ const ICMP: u8 = 1;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const DNS_PORT: u16 = 53;
+/// The sizes of headers without options.
+const IP_HEADER_BYTES: usize = 20;
+const TCP_HEADER_BYTES: usize = 20;
+const UDP_HEADER_BYTES: usize = 8;
 
 pub(super) const FIN: u8 = 0x01;
 pub(super) const SYN: u8 = 0x02;
@@ -58,13 +62,14 @@ impl Packet {
         let fragment_offset = short(ip, 6) & 0x1fff;
         let protocol = if fragment_offset == 0 { ip[9] } else { 0 };
         let (header_bytes, segment) = match protocol {
-            TCP if body.len() >= 20 => {
+            TCP if body.len() >= TCP_HEADER_BYTES => {
                 let sequence = long(body, 4);
                 let acknowledged = long(body, 8);
                 let segment = Segment { sequence, acknowledged, flags: body[13] };
-                (usize::from(body[12] >> 4) * 4, Some(segment))
+                let header_words = usize::from(body[12] >> 4);
+                (header_words * 4, Some(segment))
             }
-            UDP if body.len() >= 8 => (8, None),
+            UDP if body.len() >= UDP_HEADER_BYTES => (UDP_HEADER_BYTES, None),
             _ => (0, None),
         };
         let endpoint = |address_offset, port_offset| {
@@ -156,7 +161,7 @@ pub(super) fn source(frame: &[u8]) -> Option<Ipv4Addr> {
 
 /// Returns the IPv4 packet of a frame.
 pub(super) fn ip_packet(frame: &[u8]) -> Option<&[u8]> {
-    content(frame, IPV4).filter(|ip| ip.len() >= 20 && ip[0] >> 4 == 4)
+    content(frame, IPV4).filter(|ip| ip.len() >= IP_HEADER_BYTES && ip[0] >> 4 == 4)
 }
 
 /// Returns what follows the Ethernet header, if it is of this kind.
@@ -168,6 +173,7 @@ fn content(frame: &[u8], kind: [u8; 2]) -> Option<&[u8]> {
 pub(super) fn tcp(from: SocketAddrV4, to: SocketAddrV4, segment: Segment, data: &[u8]) -> Vec<u8> {
     let ports = [from.port().to_be_bytes(), to.port().to_be_bytes()].concat();
     let numbers = [segment.sequence.to_be_bytes(), segment.acknowledged.to_be_bytes()].concat();
+    // The header has five words. Its window and urgent pointer are 0, and its checksum is filled in below.
     let mut body =
         [&ports[..], &numbers, &[5 << 4, segment.flags, 0, 0, 0, 0, 0, 0], data].concat();
     let length = (body.len() as u16).to_be_bytes();
@@ -197,6 +203,7 @@ pub(super) fn no_such_name(frame: &[u8], packet: &Packet) -> Option<Vec<u8>> {
     let mut body = ip_body(ip)?.to_vec();
     // The headers of UDP and of DNS. The first bit of the flags marks an answer.
     let headers = body.get_mut(..20).filter(|headers| headers[10] & 0x80 == 0)?;
+    // Swap the two ports.
     headers[..4].rotate_left(2);
     // No checksum.
     headers[6..8].fill(0);
@@ -208,7 +215,8 @@ pub(super) fn no_such_name(frame: &[u8], packet: &Packet) -> Option<Vec<u8>> {
 
 /// Returns a frame with an IPv4 packet. The receiver's hardware address is filled in when the frame is sent.
 pub(super) fn ip_frame(from: Ipv4Addr, to: Ipv4Addr, protocol: u8, body: &[u8]) -> Vec<u8> {
-    let [high, low] = ((20 + body.len()) as u16).to_be_bytes();
+    let [high, low] = ((IP_HEADER_BYTES + body.len()) as u16).to_be_bytes();
+    // Version 4 with five words of header, the length, "don't fragment", and a time to live of 64.
     let fields = [0x45, 0, high, low, 0, 0, 0x40, 0, 64, protocol, 0, 0];
     let mut header = [&fields[..], &from.octets(), &to.octets()].concat();
     let sum = checksum(&header);

@@ -106,7 +106,8 @@ pub fn host_name(host: NodeId) -> String {
 /// # Errors
 /// Says what is not allowed.
 pub fn probe() -> Result<(), NamespaceError> {
-    numbered_hosts(&[])?.0.packet_socket(SWITCH).map(drop)
+    let (namespaces, _) = numbered_hosts(&[])?;
+    namespaces.packet_socket(SWITCH).map(drop)
 }
 
 /// Creates a host for each node and one for the clients, and connects them to the namespace of the switch.
@@ -372,7 +373,9 @@ fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut woken: &Uni
         drop(switch);
         // An interrupted wait only causes one more turn.
         let has_news = ppoll(&mut sources, limit.map(Into::into), None).is_ok();
-        let is_woken = has_news && sources[0].any() == Some(true);
+        let wake_source = &sources[0];
+        let is_woken = has_news && wake_source.any() == Some(true);
+        // The stream ends when the network is dropped.
         if is_woken && woken.read(&mut [0; 64]).is_ok_and(|bytes| bytes == 0) {
             return;
         }

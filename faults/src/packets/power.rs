@@ -49,7 +49,7 @@ impl PacketNetwork {
                 self.shared.switch().ports.unpowered.insert(node);
                 vec![Silence]
             }
-            // The engine gives a container both at every start.
+            // The engine gives a container a new network stack and an empty `/dev/shm` at every start.
             (PowerStep::Reset, Some(Port::Uplink(_))) => {
                 vec![HalfOpenPeers, HalfOpenClients, NewNetworkStack, EmptyShm]
             }

@@ -96,7 +96,8 @@ impl PacketSocket {
         unsafe {
             libc::getsockopt(socket, libc::SOL_PACKET, PACKET_STATISTICS, place, &raw mut size)
         };
-        counts[1].into()
+        let [_, dropped] = counts;
+        dropped.into()
     }
 
     fn set<T>(&self, option: libc::c_int, value: &T) -> nix::Result<()> {

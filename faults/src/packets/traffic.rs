@@ -103,6 +103,7 @@ impl LinkTraffic {
         }
     }
 
+    /// Returns the bucket of a link for `time`. If that lies beyond the last bucket, all buckets are merged in pairs.
     fn bucket_at(&mut self, link: Link, time: Instant) -> &mut Bucket {
         let Self { start, bucket, links } = self;
         let elapsed = time.saturating_duration_since(*start);

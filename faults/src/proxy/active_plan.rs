@@ -61,6 +61,10 @@ pub(super) struct CurrentRule {
     pub(super) since: Option<Instant>,
 }
 
+/// The directions in a [`RuleScope`]: from the client to the node, and back.
+const INWARD: bool = true;
+const OUTWARD: bool = false;
+
 /// The traffic that a rule of a plan applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum RuleScope {
@@ -297,6 +301,7 @@ impl ActivePlan {
         }
     }
 
+    /// Gives every port with a single caller its policy, even after an error. Returns the first error.
     fn set_ports(&self) -> io::Result<()> {
         let mut first = Ok(());
         for port in &self.0.ports {
@@ -316,6 +321,8 @@ impl ActivePlan {
         forth.accept.max(back)
     }
 
+    /// Returns the rule of a direction. A rule for one connection replaces that for all clients of its node, but the
+    /// resets of both count.
     pub(super) fn current_rule(&self, direction: Direction) -> CurrentRule {
         let plan = self.0.plan.borrow();
         let resets = self.0.resets.borrow();
@@ -355,23 +362,26 @@ impl Caller {
                 let link = Link::new(dialler, self.target);
                 [RuleScope::Link(link), RuleScope::Link(link.reversed())]
             }
-            None => [RuleScope::Clients(self.target, true), RuleScope::Clients(self.target, false)],
+            None => {
+                [RuleScope::Clients(self.target, INWARD), RuleScope::Clients(self.target, OUTWARD)]
+            }
         }
     }
 }
 
+/// Returns every rule of a plan, with the traffic that it applies to.
 fn scopes(plan: &NetworkPlan) -> impl Iterator<Item = (RuleScope, LinkRule)> {
     let links = plan.rules.iter().map(|(&link, &rule)| (RuleScope::Link(link), rule));
     let clients = plan.clients.iter().flat_map(|(&node, rule)| {
         [
-            (RuleScope::Clients(node, true), rule.inward),
-            (RuleScope::Clients(node, false), rule.outward),
+            (RuleScope::Clients(node, INWARD), rule.inward),
+            (RuleScope::Clients(node, OUTWARD), rule.outward),
         ]
     });
     let connections = plan.connections.iter().flat_map(|(&id, rule)| {
         [
-            (RuleScope::Connection(id, true), rule.inward),
-            (RuleScope::Connection(id, false), rule.outward),
+            (RuleScope::Connection(id, INWARD), rule.inward),
+            (RuleScope::Connection(id, OUTWARD), rule.outward),
         ]
     });
     links.chain(clients).chain(connections)

@@ -57,10 +57,11 @@ pub(super) async fn admit(
     };
     let CallerState { caller, route, .. } = caller_state;
     let directions = caller.directions(registration.id);
-    let counters = shared.counters(directions[0]);
+    let [forth, _] = directions;
+    let counters = shared.counters(forth);
     match active_plan.accept(*caller) {
         AcceptPolicy::Serve | AcceptPolicy::Hang => {
-            let connection_seed = caller_state.next_connection_seed(directions[0]);
+            let connection_seed = caller_state.next_connection_seed(forth);
             let connection =
                 Connection::new(dialler, directions, connection_seed, &active_plan, registration)
                     .with_identified_caller(*caller);

@@ -172,14 +172,16 @@ impl Connection {
             }
             let wake = [forth.wake, back.wake].into_iter().flatten().min();
             // Poll both sides, so that either can wake the task.
-            let dialler = self.dialler.is_ready(forth.read, back.write, context);
-            let target = self.target.is_ready(back.read, forth.write, context);
-            if !(dialler || target || self.is_due(wake, context)) {
+            let is_dialler_ready = self.dialler.is_ready(forth.read, back.write, context);
+            let is_target_ready = self.target.is_ready(back.read, forth.write, context);
+            let has_work = is_dialler_ready || is_target_ready || self.is_due(wake, context);
+            if !has_work {
                 return Poll::Pending;
             }
         }
     }
 
+    /// Returns whether the time `wake` has come. If not, the task is woken at that time.
     fn is_due(&mut self, wake: Option<Instant>, context: &mut Context<'_>) -> bool {
         let Some(wake) = wake else { return false };
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(wake)));

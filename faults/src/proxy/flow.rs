@@ -227,6 +227,7 @@ impl Flow {
         self.deliver_end(to, now, interest);
     }
 
+    /// Counts whether a chunk of a slow link has waited at all, and whether it has left before its delay was over.
     fn count_lateness(&self, chunk: &Chunk, now: Instant) {
         let Some((read, asked)) = chunk.slow else { return };
         if now > read {
@@ -237,6 +238,7 @@ impl Flow {
         }
     }
 
+    /// Passes the FIN or RST on, once it is due and all bytes before it are written.
     fn deliver_end(&mut self, to: &mut ProxySocket, now: Instant, interest: &mut FlowInterest) {
         let Some((due, end)) = self.end else { return };
         if self.holds() || !self.queue.is_empty() || self.done.is_some() {
@@ -289,6 +291,7 @@ impl Flow {
     fn capacity(&self) -> usize {
         let rule = &self.current_rule.rule;
         if rule.holds() || !rule.is_slow() {
+            // Read only while the queue is empty.
             1
         } else if rule.pace.bytes_per_second > 0 || rule.pace.slice_bytes > 0 {
             PACED_QUEUE_BYTES

@@ -52,6 +52,7 @@ impl Ingress {
         Self::for_pairs(&nodes, &network, SocketAddrV4::new(netns::address(host), 0))
     }
 
+    /// Opens a port for the clients of each node, and one at `at` in `network` for each ordered pair of nodes.
     fn for_pairs(nodes: &[NodeId], network: &SocketNetwork, at: SocketAddrV4) -> io::Result<Self> {
         let mut ingress = Self { nodes: nodes.to_vec(), ..Self::default() };
         for &target in nodes {
@@ -108,7 +109,7 @@ impl Ingress {
     ) -> io::Result<Self> {
         check_numbers(numbers)?;
         let mut ingress = Self { nodes: nodes.to_vec(), ..Self::default() };
-        let of = |address: Option<Ipv4Addr>| {
+        let required = |address: Option<Ipv4Addr>| {
             let why =
                 "a node's number must be 1 to 254, because it is the last byte of its address";
             address.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, why))
@@ -117,14 +118,14 @@ impl Ingress {
             let route =
                 |address_kind, source| Route { address_kind, network: SocketNetwork::Here, source };
             ingress.open_for_clients(target, route(TargetAddress::Clients, None))?;
-            let known = of(block.known(target))?;
-            let own = of(block.own(target))?;
+            let known = required(block.known(target))?;
+            let own = required(block.own(target))?;
             for &number in numbers {
                 let open = port::open(SocketNetwork::Here, SocketAddrV4::new(known, number))?;
                 let address_kind = TargetAddress::Fixed(SocketAddrV4::new(own, number));
                 let allowed_callers = nodes.iter().map(|&dialler| {
                     let caller = Caller { target, dialler: Some(dialler) };
-                    Ok((caller, route(address_kind, Some(of(block.known(dialler))?))))
+                    Ok((caller, route(address_kind, Some(required(block.known(dialler))?))))
                 });
                 let allowed_callers = PortCallers::Many(
                     allowed_callers.collect::<io::Result<_>>()?,

@@ -73,6 +73,10 @@ use tokio::sync::{mpsc, oneshot};
 
 /// The maximum number of connections that the proxy carries at the same time.
 pub const MAX_CONNECTIONS: usize = 4096;
+/// How many commands may wait for the proxy's thread.
+const QUEUED_COMMANDS: usize = 64;
+/// How long a release waits for room among the queued commands.
+const RELEASE_LIMIT: Duration = Duration::from_millis(500);
 /// Time limit for applying a plan. It normally takes less than a millisecond.
 const APPLY_LIMIT: Duration = Duration::from_secs(5);
 
@@ -173,11 +177,12 @@ impl Proxies {
         Self::open(Ingress::shared(nodes, block, &ports, callers)?)
     }
 
+    /// Starts the thread that serves the ports of `ingress`.
     fn open(ingress: Ingress) -> Result<Self, ProxyError> {
         let Ingress { nodes, ports, peers, clients } = ingress;
         let shared = Arc::new(Shared::new(&nodes));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (commands, inbox) = mpsc::channel(64);
+        let (commands, inbox) = mpsc::channel(QUEUED_COMMANDS);
         let theirs = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("proxies".to_owned()).spawn(move || {
             let tasks = tokio::task::LocalSet::new();
@@ -240,7 +245,7 @@ impl Proxies {
     /// Removes all rules except the base plan, without waiting for the change to take effect. For use in `Drop`.
     pub fn release(&self) {
         let Some(commands) = &self.commands else { return };
-        let deadline = Instant::now() + Duration::from_millis(500);
+        let deadline = Instant::now() + RELEASE_LIMIT;
         while let Err(mpsc::error::TrySendError::Full(_)) = commands.try_send(Command::Release) {
             if Instant::now() >= deadline {
                 return;

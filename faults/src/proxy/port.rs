@@ -354,6 +354,7 @@ impl Port {
         fillers.len() < before
     }
 
+    /// Polls for a connection that is no filler. While the port hangs or refuses, the task waits for [`Self::set`].
     fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
         loop {
             let mut state = self.state.borrow_mut();
@@ -376,10 +377,11 @@ impl Port {
         let Some(caller_state) = self.caller_states.first() else { return };
         let id = next_connection();
         let directions = caller_state.caller.directions(id);
+        let [forth, _] = directions;
         let shared = active_plan.shared();
         let accept = self.state.borrow().accept;
         if accept == AcceptPolicy::Reset || shared.connections() >= MAX_CONNECTIONS {
-            let counters = shared.counters(directions[0]);
+            let counters = shared.counters(forth);
             count(&counters.dialled);
             count(&counters.refused);
             ProxySocket::new(stream).reset();
@@ -390,7 +392,7 @@ impl Port {
         let client =
             client.map(|source| ClientConnection { id, node, source, forwarded_bytes: [0; 2] });
         let registration = shared.register(id, client);
-        let connection_seed = caller_state.next_connection_seed(directions[0]);
+        let connection_seed = caller_state.next_connection_seed(forth);
         let connection = Connection::new(
             ProxySocket::new(stream),
             directions,
@@ -429,17 +431,17 @@ pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
 fn is_full(listener: &impl AsRawFd) -> io::Result<bool> {
     // For a listening socket, `tcpi_unacked` is the length of the accept queue and `tcpi_sacked` is its limit. They
     // follow eight one-byte fields and four 32-bit fields.
-    let info: [u32; 8] =
+    let [.., queued, limit]: [u32; 8] =
         socket_option_words(listener, nix::libc::IPPROTO_TCP, nix::libc::TCP_INFO)?;
-    Ok(info[6] > info[7])
+    Ok(queued > limit)
 }
 
 /// Returns how many connection attempts the kernel left unanswered because the accept queue was full.
 fn unanswered_attempts(listener: &impl AsRawFd) -> io::Result<u32> {
-    // The index of `SK_MEMINFO_DROPS` (linux/sock_diag.h).
-    let memory: [u32; 9] =
+    // The ninth word is `SK_MEMINFO_DROPS` (linux/sock_diag.h).
+    let [.., drops]: [u32; 9] =
         socket_option_words(listener, nix::libc::SOL_SOCKET, nix::libc::SO_MEMINFO)?;
-    Ok(memory[8])
+    Ok(drops)
 }
 
 /// Reads the first words of a socket option.

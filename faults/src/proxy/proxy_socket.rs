@@ -74,6 +74,7 @@ impl ProxySocket {
         self.attempt(|stream| stream.try_write(bytes))
     }
 
+    /// Runs a read or write. Returns `None` if it would block, and marks the socket as broken if it fails.
     fn attempt(
         &mut self,
         doing: impl FnOnce(&TcpStream) -> io::Result<usize>,

@@ -95,13 +95,15 @@ impl Budget {
                 group,
                 end: counting.end(entry, fault),
             });
-            if !(counting == Counting::WithOutages && self.survives_outage(nodes)) {
+            let may_lose_all = counting == Counting::WithOutages && self.survives_outage(nodes);
+            if !may_lose_all {
                 self.check_load(&active, nodes)?;
             }
         }
         Ok(())
     }
 
+    /// Checks the faults of one moment. Of several faults that share their nodes, only the largest counts.
     fn check_load(&self, active: &[Active<'_>], nodes: usize) -> Result<(), String> {
         let ids =
             || Vec::from_iter(active.iter().map(|fault| fault.entry.id.to_string())).join(", ");

@@ -41,7 +41,7 @@ impl Schedule {
         let mut unplayed: BTreeSet<&str> = settings.classes.iter().map(String::as_str).collect();
         let mut start = whole_milliseconds(Duration::from_millis(500).min(work / 30));
         let mut entries = Vec::<Entry>::new();
-        let mut misses = 0;
+        let mut skipped_in_a_row = 0;
         for round in rounds.iter().cycle() {
             let mut schedule = round.schedule.clone();
             let left = last_heal.saturating_sub(start);
@@ -54,10 +54,12 @@ impl Schedule {
             let ends =
                 schedule.entries.iter().map(|entry| entry.latest_end() + heal_time(&entry.fault));
             let length = ends.max().unwrap_or_default();
+            // A round without a new class waits until every class has been played.
             let may_play = is_new || unplayed.is_empty();
-            if !may_play || length > left || !is_within_budget(&schedule.entries, settings) {
-                misses += 1;
-                if misses > rounds.len() {
+            let fits = may_play && length <= left && is_within_budget(&schedule.entries, settings);
+            if !fits {
+                skipped_in_a_row += 1;
+                if skipped_in_a_row > rounds.len() {
                     break;
                 }
                 continue;
@@ -71,7 +73,7 @@ impl Schedule {
             if unplayed.is_empty() {
                 start += PAUSE;
             }
-            misses = 0;
+            skipped_in_a_row = 0;
         }
         entries.sort_by_key(|entry| entry.trigger.earliest());
         number_in_order(&mut entries);

@@ -94,25 +94,23 @@ impl Recipe {
     }
 }
 
+/// Returns a step that depends on no other step, and whose class draws its options.
 pub(super) const fn step(
     fault: &'static str,
     target: Target,
     when: After,
     lasts: (u64, u64),
 ) -> Step {
-    let same_as = None;
-    let healed = None;
-    let before_heal = false;
     Step {
         fault,
         target,
-        same_as,
+        same_as: None,
         shape: None,
         heal: None,
         how: "",
         when,
-        healed,
-        before_heal,
+        healed: None,
+        before_heal: false,
         lasts,
     }
 }
@@ -123,6 +121,7 @@ pub(super) const fn delay(target: Target, when: After, lasts: (u64, u64)) -> Ste
     Step { how: r#"{"latency_ms":60,"jitter_ms":30}"#, ..step("slow", target, when, lasts) }
 }
 
+/// Returns a step that partitions the network.
 pub(super) const fn divide(
     shape: PartitionShape,
     target: Target,

@@ -110,12 +110,13 @@ impl Repeats {
             tried.insert(node);
         }
         let target = self.aim(entry, tried, leader);
+        // JSON readers that use doubles keep only 53 bits of an integer.
         let seed = Random::new(entry.seed, REPEAT_STREAM).draw() >> 11;
         let attempt = Entry { id: state.next_id, target, same_as: None, seed, ..entry.clone() };
-        let duration = (entry.duration * 3 / 2).min(LONGEST).max(entry.duration);
+        let extended = (entry.duration * 3 / 2).min(LONGEST).max(entry.duration);
         let from = Duration::from_millis(u64::try_from((now + PAUSE).as_millis()).ok()?);
         let (next, span) = self
-            .earliest(&state.timeline, &Entry { duration, ..attempt.clone() }, from)
+            .earliest(&state.timeline, &Entry { duration: extended, ..attempt.clone() }, from)
             .or_else(|| self.earliest(&state.timeline, &attempt, from))
             .or_else(|| self.make_room(&mut state, &attempt, from))?;
         state.timeline.add(span);

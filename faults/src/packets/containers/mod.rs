@@ -131,6 +131,7 @@ pub fn add_uplinks(switch: BorrowedFd<'_>, devices: &[String]) -> io::Result<()>
     Ok(add_pairs(&Netlink::here()?, machine.as_fd(), switch, devices)?)
 }
 
+/// Creates a veth pair for each of `devices`, and brings up its end in the namespace of the machine.
 fn add_pairs(
     netlink: &Netlink,
     machine: BorrowedFd<'_>,
@@ -187,9 +188,11 @@ fn host_names(table: &Table, containers: &[Container]) -> Vec<(Ipv4Addr, String)
         all.extend(names.iter().filter(is_valid).map(|name| (*address, name.clone())));
     }
     let nodes = containers.iter().filter(|container| table.nodes.contains(&container.host));
-    let nodes = nodes.filter_map(|node| Some((node.addresses.first()?.0, node.host.to_string())));
+    let nodes = nodes.filter_map(|node| {
+        node.addresses.first().map(|(address, _)| (*address, node.host.to_string()))
+    });
     let own = OWN_HOSTS.into_iter().filter_map(|(host, name)| {
-        Some((table.behind(Port::Host(host)).next()?.0, name.to_owned()))
+        table.behind(Port::Host(host)).next().map(|(address, _)| (address, name.to_owned()))
     });
     for (address, name) in nodes.chain(own) {
         if all.iter().all(|(_, taken)| *taken != name) {

@@ -116,6 +116,7 @@ impl Trunk {
         socket.set_nonblocking(true)?;
         setsockopt(&socket, sockopt::RcvBuf, &BUFFER_BYTES)?;
         setsockopt(&socket, sockopt::SndBuf, &BUFFER_BYTES)?;
+        // The layout has no address for the main part, which is known only once it has been heard.
         let addresses = std::iter::once(Vec::new()).chain(layout.addresses.iter().cloned());
         let peers = (0..).zip(addresses).filter(|(part, _)| *part != own);
         Ok(Self {
@@ -159,6 +160,7 @@ impl Trunk {
         opened
     }
 
+    /// Checks and decrypts a datagram in place, and remembers `source` as the address of its sender.
     fn try_open<'a>(
         &mut self,
         datagram: &'a mut [u8],
@@ -167,17 +169,20 @@ impl Trunk {
     ) -> Option<(Label, &'a [u8])> {
         let (&mut nonce, rest) = datagram.split_first_chunk_mut::<NONCE_BYTES>()?;
         let (text, &mut tag) = rest.split_last_chunk_mut::<TAG_BYTES>()?;
-        let [a, b, c, d, number @ ..] = nonce;
-        let is_for_us = u16::from_be_bytes([c, d]) == self.own;
+        let [sender_high, sender_low, receiver_high, receiver_low, number @ ..] = nonce;
+        let is_for_us = u16::from_be_bytes([receiver_high, receiver_low]) == self.own;
         if !is_for_us {
             return None;
         }
-        let peer = self.peers.get_mut(&u16::from_be_bytes([a, b]))?;
+        let peer = self.peers.get_mut(&u16::from_be_bytes([sender_high, sender_low]))?;
         self.cipher
             .decrypt_inout_detached(&nonce.into(), &[], (&mut *text).into(), &tag.into())
             .ok()?;
-        peer.is_new(u64::from_be_bytes(number)).then_some(())?;
-        if peer.heard.replace(now).is_none() {
+        if !peer.is_new(u64::from_be_bytes(number)) {
+            return None;
+        }
+        let is_first_contact = peer.heard.replace(now).is_none();
+        if is_first_contact {
             self.next_greeting = now;
         }
         peer.addresses.clear();

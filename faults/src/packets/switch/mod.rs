@@ -139,8 +139,9 @@ impl<P: Ports> Switch<P> {
     pub(super) fn apply(&mut self, plan: NetworkPlan, now: Instant) -> AppliedPlan {
         self.monitor.now = now;
         self.plans += 1;
-        let of = |link| (link, self.counters.get(&link).copied().unwrap_or_default());
-        let mut counters: BTreeMap<Link, LinkCounters> = self.table.links().map(of).collect();
+        let with_counters = |link| (link, self.counters.get(&link).copied().unwrap_or_default());
+        let mut counters: BTreeMap<Link, LinkCounters> =
+            self.table.links().map(with_counters).collect();
         for ((link, _), lane) in &self.lanes {
             counters.entry(*link).or_default().waiting_bytes += lane.waiting_bytes();
         }
@@ -201,6 +202,7 @@ impl<P: Ports> Switch<P> {
         self.totals.overflowed += u64::from(sent != Sent::Delivered);
     }
 
+    /// Lets the disturbances act on a packet, and admits the copies that go on at once.
     fn carry(&mut self, link: Link, packet: &Packet, frame: &[u8], now: Instant) {
         // A packet on a held link may never arrive, so it must not count as the effect of a disturbance.
         if self.lanes.get(&(link, None)).is_some_and(|lane| lane.is_held) {
@@ -248,6 +250,7 @@ impl<P: Ports> Switch<P> {
         let connection = connection.map(|(id, _)| id);
         let counters = self.counters.entry(link).or_default();
         counters.read_bytes += packet.payload_bytes;
+        // The lane of a single connection takes precedence over that of its link.
         let key = Some((link, connection)).filter(|key| self.lanes.contains_key(key));
         let lane = self.lanes.get_mut(&key.unwrap_or((link, None)));
         let Some(lane) = lane.filter(|lane| lane.is_blocking()) else {
@@ -260,9 +263,8 @@ impl<P: Ports> Switch<P> {
             self.monitor.hold(link);
         }
         let held = lane.is_held.then_some(now);
-        if !lane
-            .push(Parcel { link, packet: *packet, connection, frame: frame.to_vec(), held }, now)
-        {
+        let parcel = Parcel { link, packet: *packet, connection, frame: frame.to_vec(), held };
+        if !lane.push(parcel, now) {
             self.overflow(link, frame);
         }
     }
@@ -306,6 +308,7 @@ impl<P: Ports> Switch<P> {
         self.monitor.capture(frame, Fate::Forged);
     }
 
+    /// Hands a packet to its receiver and counts it. `fate` is recorded only if the packet arrives.
     fn deliver(&mut self, link: Link, packet: &Packet, frame: &[u8], fate: Fate) {
         match self.ports.send(packet.receiver, frame) {
             Sent::Delivered => self.totals.delivered += 1,
@@ -337,6 +340,7 @@ impl<P: Ports> Switch<P> {
         }
     }
 
+    /// Gives each lane its rule from `plan` and the base plan. A lane that neither names gets the default rule.
     fn set_rules(&mut self, plan: NetworkPlan, now: Instant) {
         let plan = plan.and(&self.base);
         let both = |node, id, rule: &ClientRule| {
@@ -365,9 +369,10 @@ impl<P: Ports> Switch<P> {
         let old = lane.rule;
         let was_held = lane.is_held;
         lane.follow(rule, now);
-        lane.is_held = lane.phase(now).0;
+        (lane.is_held, _) = lane.phase(now);
         if lane.is_held && !was_held {
-            let counters = self.counters.entry(key.0).or_default();
+            let (link, _) = key;
+            let counters = self.counters.entry(link).or_default();
             counters.held_bytes += lane.waiting_bytes();
             counters.flaps += u64::from(rule.flap.is_some());
         } else if was_held && !lane.is_held && old.heal != Heal::Deliver {

@@ -26,6 +26,10 @@ const LONGEST_FOLLOW_UP: Duration = ms(1000);
 const UNSCALED: Duration = ms(10);
 /// How many times to redraw a fault to get options that suit its target.
 const MAX_DRAFTS: usize = 8;
+/// How many faults are drawn for a storm.
+const STORM_DRAWS: usize = 8;
+/// The share of storms in which messages or syncs are delayed.
+const STORM_BACKGROUND_PERCENT: u64 = 70;
 /// The share of rounds that end with another restart of a node that has just recovered.
 const RESTART_PERCENT: u64 = 40;
 /// With fewer classes than this, a class that only examines the system accompanies every round.
@@ -106,7 +110,8 @@ impl<'a> RoundBuilder<'a> {
         // the recipe deliberately leaves unfinished.
         if recipe.start != Start::End {
             self.add_restart();
-            self.add_background(if waits { 80 } else { 35 });
+            let background_percent = if waits { 80 } else { 35 };
+            self.add_background(background_percent);
         }
     }
 
@@ -144,7 +149,7 @@ impl<'a> RoundBuilder<'a> {
     /// Adds short random faults that overlap.
     pub(super) fn add_storm(&mut self) {
         let mut time = Duration::ZERO;
-        for _ in 0..8 {
+        for _ in 0..STORM_DRAWS {
             let class = self.random.weighted(&STORM);
             let Some(fault) = class.and_then(|class| self.available(class)) else { continue };
             let duration = self.random.between(ms(150), ms(900));
@@ -154,7 +159,7 @@ impl<'a> RoundBuilder<'a> {
             time += self.random.between(ms(20), ms(550));
         }
         self.add_restart();
-        self.add_background(70);
+        self.add_background(STORM_BACKGROUND_PERCENT);
     }
 
     /// Deposes several leaders in a row, each a few message delays after its election. The logs then end with
@@ -246,7 +251,8 @@ impl<'a> RoundBuilder<'a> {
         }
         let uses_disks =
             self.entries.iter().any(|entry| registry::needs(&entry.fault, Capability::Disk));
-        if !(uses_disks && fault.power() == Capability::Disk) {
+        let is_second_disk_fault = uses_disks && fault.power() == Capability::Disk;
+        if !is_second_disk_fault {
             let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
             self.add_unless_active(entry);
         }
@@ -345,6 +351,7 @@ pub(crate) fn scale(schedule: &mut Schedule, factor: f64, option_factor: f64, se
                 scale_option(option, option_factor);
             }
         }
+        // The entry keeps its options if its class rejects the scaled ones.
         if is_accepted(&scaled, settings) {
             *entry = scaled;
         }

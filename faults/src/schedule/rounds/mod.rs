@@ -34,7 +34,8 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The random streams of a list with an opening, and of one without.
-const STREAMS: [u64; 2] = [106, 105];
+const STREAM_WITH_OPENING: u64 = 106;
+const STREAM_WITHOUT_OPENING: u64 = 105;
 /// The number of rounds at which to stop drawing batches. A longer run repeats the same rounds.
 const MAX_ROUNDS: usize = 2000;
 /// The number of rounds in a batch for each kind of random sequence (`storm` and `leaders-in-a-row`).
@@ -113,7 +114,9 @@ impl Round {
             is_leaderless: options.is_leaderless || settings.nodes == 1,
             ..*options
         };
-        let mut random = Random::new(settings.seed, STREAMS[usize::from(options.skips_opening)]);
+        let stream =
+            if options.skips_opening { STREAM_WITHOUT_OPENING } else { STREAM_WITH_OPENING };
+        let mut random = Random::new(settings.seed, stream);
         let mut rounds = opening::draw(&classes, settings, options, &mut random);
         let opening = rounds.len();
         add_batches(&mut rounds, &classes, settings, options, &mut random);
@@ -178,7 +181,7 @@ impl RoundKind {
         random: &mut Random,
     ) -> Option<Round> {
         let mut builder = RoundBuilder::new(settings, random);
-        let (name, least) = match self {
+        let (name, least_entries) = match self {
             Self::Recipe(recipe) => {
                 builder.add_recipe(recipe);
                 (recipe.name, recipe.steps.len() + usize::from(recipe.start == Start::LeaderChange))
@@ -201,7 +204,7 @@ impl RoundKind {
         }
         let mut round = builder.finish(name, options.election.unwrap_or(USUAL_ELECTION));
         budget::trim(&mut round.schedule.entries, settings);
-        (round.schedule.entries.len() >= least).then_some(round)
+        (round.schedule.entries.len() >= least_entries).then_some(round)
     }
 }
 
@@ -218,6 +221,7 @@ fn add_batches(
     while length < settings.work && rounds.len() < MAX_ROUNDS {
         let before = rounds.len();
         random.shuffle(&mut kinds);
+        // The kinds that win their draw come first, because `false` sorts before `true`.
         kinds.sort_by_cached_key(|kind| !random.chance(kind.early_percent(options)));
         for kind in &kinds {
             let Some(round) = kind.draw(settings, options, random) else { continue };

@@ -61,7 +61,9 @@ pub(super) fn draw(
         let is_second = options.shuffles_opening && fault.name() == "kill";
         let early = [options.favours(*fault), is_first, is_second];
         let value = [!restarts_nodes(*fault), fault.is_core(), fault.has_shapes()];
-        std::cmp::Reverse((early, value.map(|is_so| is_so && !options.shuffles_opening)))
+        let value = if options.shuffles_opening { [false; 3] } else { value };
+        // The first criterion that differs decides. Ties keep their shuffled order.
+        std::cmp::Reverse((early, value))
     });
     let mut rounds = Vec::new();
     for fault in classes {
@@ -78,6 +80,7 @@ pub(super) fn draw(
             rounds.push(builder.finish(Round::FOLLOWER_CUT, USUAL_ELECTION));
         }
     }
+    // A single node also rests before each round, for twice the length of the round.
     let longest = settings.work / if settings.nodes == 1 { 6 } else { 2 };
     for entry in rounds.iter_mut().flat_map(|round| &mut round.schedule.entries) {
         entry.shorten(longest);
