@@ -23,7 +23,9 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     }
     let say = |line: String| terminal::to_stdout(&format!("{}\n", printable(&line)));
     let images = exact::clear_cache()?;
-    images.clone().map_or(Ok(()), say)?;
+    if let Some(summary) = &images {
+        say(summary.clone())?;
+    }
     if images.is_some() && exact::on_path("docker").is_none() {
         return Ok(Exit::Valid);
     }

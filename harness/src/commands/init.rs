@@ -88,6 +88,7 @@ struct Client {
 }
 
 impl Client {
+    /// Takes the lines of a built-in client from the system file of `template`, including those in comments.
     fn built_in(template: &'static [File]) -> Self {
         let is_of_client = |line: &&str| line.trim_start_matches("# ").starts_with("client.");
         let (_, system_file) = template[0];

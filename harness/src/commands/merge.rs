@@ -24,6 +24,7 @@ pub fn execute(args: &MergeArgs) -> Result<Exit, Failure> {
     publish(&journal, &args.results, args.output)
 }
 
+/// Writes the runs of all shards below `paths` as one night in `results`. A missing or unfinished shard becomes a gap.
 pub(super) fn merge(
     paths: &[PathBuf],
     results: &Path,

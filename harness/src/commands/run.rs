@@ -82,6 +82,7 @@ fn is_series(args: &RunArgs) -> bool {
     args.count.is_some() || args.until_failure
 }
 
+/// Returns the file that carries moments from run to run. By default, only a series with drawn faults has one.
 fn moments_file(args: &RunArgs) -> Option<std::path::PathBuf> {
     // Nothing may enter an emulated machine while it runs.
     if args.exact.is_on {
@@ -317,6 +318,7 @@ impl Series<'_> {
         Ok(())
     }
 
+    /// Executes and shows one run of the series in this process.
     fn run_here(&mut self, number: u64) -> Result<RunResult, Failure> {
         let args = self.args;
         let first = self.first;
@@ -333,6 +335,7 @@ impl Series<'_> {
         Ok(finished)
     }
 
+    /// Executes the series in child processes, as many at a time as the throttle allows.
     fn run_in_parallel(&mut self) -> Result<(), Failure> {
         let args = self.args;
         let quiet = self.args.output.quiet;
@@ -343,6 +346,7 @@ impl Series<'_> {
         let mut meter = WaitMeter::start();
         let mut measured = Instant::now();
         let mut waiting = 0..args.count.unwrap_or(u64::MAX);
+        // The name of the run that has ended the series.
         let mut decisive = None::<String>;
         let mut is_stopping = false;
         loop {
@@ -380,11 +384,9 @@ impl Series<'_> {
             let time = measured.elapsed();
             if time >= Throttle::INTERVAL && !waiting.is_empty() {
                 measured = Instant::now();
-                if throttle.measure(
-                    meter.sample(&[], &Stalls::default()).lost,
-                    time,
-                    pool.running(),
-                ) {
+                let lost = meter.sample(&[], &Stalls::default()).lost;
+                let has_limit_fallen = throttle.measure(lost, time, pool.running());
+                if has_limit_fallen {
                     let runs = status::count(throttle.limit() as u64, "run");
                     terminal::announce(
                         quiet,
@@ -513,6 +515,7 @@ fn show_failed(args: &RunArgs, document: &VerdictDocument) {
     }
 }
 
+/// Shows what a plan tests, its warnings, and what it leaves out.
 fn announce(plan: &Plan, screen: &dyn Sink) {
     let layers = [(plan.shards, "shard"), (plan.relays, "relay")].into_iter();
     let layers = layers

@@ -102,6 +102,7 @@ pub(super) fn with_final_audit(
 }
 
 impl Auditor {
+    /// Runs one audit, and records its result. If it `may_be_impossible`, only a bypass is an error.
     async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
         let auditing = self.deployment.spawn_blocking(Deployment::audit);
         let (failure, is_leak) = match tokio::time::timeout(LIMIT, auditing).await {

@@ -37,6 +37,7 @@ pub(super) async fn judge(
     result
 }
 
+/// Judges the run, unless it has failed with neither a history nor a crash, or an audit forbids judging.
 async fn judge_if_possible(
     run: &mut RunContext<'_>,
     ended: Result<EndReason, Failure>,

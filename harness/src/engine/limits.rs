@@ -65,6 +65,7 @@ impl Drop for LimitWatch {
 }
 
 impl LimitLog {
+    /// Writes a note for each limit that the run has touched for the first time.
     fn poll(&mut self, deployment: &Deployment) -> io::Result<()> {
         self.polls += 1;
         if self.polls.is_multiple_of(POLLS_PER_SOCKET_SEARCH)

@@ -177,6 +177,7 @@ pub(crate) fn execute_embedded(
     execute_in(&Host::Test(client), plan, folder, options, Arc::new(NullSink), &Signals::none())
 }
 
+/// Starts the supervisor and the async runtime, and executes the run on them.
 fn execute_in(
     host: &Host,
     plan: &Plan,
@@ -399,6 +400,7 @@ async fn conclude(
     run.check_files()
 }
 
+/// Warns of the faults that were not healed. `played` is `None` if healing did not end in time.
 fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
     if played.as_ref().is_none_or(|played| !played.unhealed.is_empty()) {
         run.nemesis_hooks.note_unhealed();

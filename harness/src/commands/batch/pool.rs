@@ -87,14 +87,9 @@ impl<T: Send + 'static> RunPool<T> {
         let is_stopping = self.is_stopping.subscribe();
         let run = async move {
             let ended = execute(&command, time + grace, is_stopping).await;
-            (
-                tag,
-                ended.unwrap_or_else(|why| RunEnd {
-                    document: failed(why),
-                    exit: Exit::Error,
-                    errors: String::new(),
-                }),
-            )
+            let without_verdict =
+                |why| RunEnd { document: failed(why), exit: Exit::Error, errors: String::new() };
+            (tag, ended.unwrap_or_else(without_verdict))
         };
         self.running.spawn_on(run, self.runtime.handle());
     }
@@ -139,6 +134,7 @@ fn failed(why: String) -> VerdictDocument {
     error_document("", &Failure::environment(why))
 }
 
+/// Executes a run in a child process. Fails if the child cannot be started or read, or exceeds `limit`.
 async fn execute(
     run: &RunCommand,
     limit: Duration,
@@ -151,6 +147,7 @@ async fn execute(
     let parent = getpid();
     let die_with_parent = move || {
         prctl::set_pdeathsig(Signal::SIGKILL)?;
+        // No signal comes if the parent has died before the call above.
         if getppid() == parent { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
     };
     // SAFETY: the closure only makes system calls, and allocates nothing.

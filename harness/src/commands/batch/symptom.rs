@@ -96,6 +96,8 @@ pub(crate) fn failures(document: &VerdictDocument, workload: &str) -> Vec<(Sympt
     failures
 }
 
+/// Returns a check for each failure that `first` lists in its facts. If `first` has a reason, the list holds the codes
+/// of reasons instead of messages.
 fn later_failures(first: &Check) -> impl Iterator<Item = Check> {
     let fact = if first.is(CheckName::Crashes) { "unexplained" } else { "other_failures" };
     let items = first.facts.get(fact).and_then(Value::as_array).into_iter().flatten();
@@ -106,7 +108,7 @@ fn later_failures(first: &Check) -> impl Iterator<Item = Check> {
         }
         if first.code().is_some() {
             check = check.fact("reason", item);
-            check.message = kinds(&check).0;
+            (check.message, _) = kinds(&check);
         }
         check
     })
@@ -129,6 +131,8 @@ fn kinds(check: &Check) -> (String, Option<String>) {
     (kind.to_owned(), (released != kind).then_some(released))
 }
 
+/// Returns the `kind` of a check, if its text is the same in all releases.
+///
 /// Old journals have no reasons and are compared by these texts, so the texts must stay.
 fn lasting_kind(check: &Check) -> Option<&str> {
     use CheckName::{Assertions, Isolation, Linearizable, Programs, Recovery};
@@ -187,14 +191,14 @@ fn without_details(message: &str) -> String {
     for word in text.split_whitespace() {
         let is_detail = word.contains(|c: char| c.is_ascii_digit());
         let continues = matches!(word.trim_end_matches([',', ':']), "" | "and" | "s" | "ms" | "µs");
-        if words.last() != Some(&"…") || !(is_detail || continues) {
+        let extends_ellipsis = words.last() == Some(&"…") && (is_detail || continues);
+        if !extends_ellipsis {
             words.push(if is_detail { "…" } else { word });
         }
     }
     // One read with a wrong total and two reads with a wrong total are the same symptom.
-    if let (true, [_, noun, ..]) =
-        (message.starts_with(|c: char| c.is_ascii_digit()), &mut words[..])
-    {
+    let starts_with_count = message.starts_with(|c: char| c.is_ascii_digit());
+    if starts_with_count && let [_, noun, ..] = &mut words[..] {
         *noun = noun.strip_suffix('s').unwrap_or(noun);
         words.remove(0);
     }

@@ -36,6 +36,7 @@ impl Shard {
     pub const SINGLE: Self = Self { number: 1, count: 1 };
 }
 
+/// Parses `I/N`. Part 0 stands for part N, so that the parts may be counted from 0 or from 1.
 fn shard(text: &str) -> Result<Shard, String> {
     let numbers = text.split_once('/').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
     match numbers {

@@ -40,6 +40,7 @@ pub(crate) fn command() -> Command {
     command.help_template(text::TEMPLATE.replace("{all-args}", &(listing + "Options:\n{options}")))
 }
 
+/// Gives each flag of `run` its heading and its place, and leaves only [`FIRST_FLAGS`] in the short help.
 fn group_flags(run: Command) -> Command {
     let flags = RUN_FLAGS.iter().flat_map(|(heading, ids)| ids.split(' ').map(|id| (*heading, id)));
     let run = flags.enumerate().fold(run, |run, (place, (heading, id))| {

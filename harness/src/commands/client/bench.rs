@@ -73,6 +73,7 @@ struct BenchTarget {
 }
 
 impl BenchTarget {
+    /// Finds the leader, and connects this many clients to it.
     async fn connect(endpoints: &Endpoints, clients: u16) -> Result<Self, Failure> {
         for address in &endpoints.addresses {
             let status = endpoints.system.probe(None, *address).status(endpoints.attempt()).await;
@@ -88,6 +89,7 @@ impl BenchTarget {
         Err(endpoints.failure(&format!("no leader of `{}` was found", endpoints.system.name())))
     }
 
+    /// Lets every client repeat `operation` for `time`, and at least once. Fails if no operation succeeds.
     async fn round(
         &mut self,
         operation: BenchOperation,

@@ -62,6 +62,7 @@ pub(crate) fn failure_line(
         Exit::Valid | Exit::Error => "failed",
     };
     let error = json!({"kind": kind, "message": message, "details": details, "hints": hints});
-    ((verb == "client" || verb == "backup") && arguments.iter().any(|word| word == "--json"))
-        .then(|| format!("{}\n", json!({ "error": error })))
+    let is_store_command = verb == "client" || verb == "backup";
+    let wants_json = is_store_command && arguments.iter().any(|word| word == "--json");
+    wants_json.then(|| format!("{}\n", json!({ "error": error })))
 }

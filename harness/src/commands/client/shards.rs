@@ -74,6 +74,7 @@ struct Listings {
     answers: Vec<ListShardsResponse>,
 }
 
+/// Lists the shards, or starts a split or a move and waits until it has ended.
 pub(super) async fn execute(
     endpoints: &Endpoints,
     printer: Printer,
@@ -157,7 +158,7 @@ async fn start(
 
 /// Says for each shard without a leader what it needs. Empty if the cluster has no shards.
 pub(super) async fn leaderless(endpoints: &Endpoints, survey: &Survey) -> Vec<String> {
-    Listings::of(endpoints, survey).await.map(|all| all.leaderless()).unwrap_or_default()
+    Listings::from_survey(endpoints, survey).await.map(|all| all.leaderless()).unwrap_or_default()
 }
 
 impl Listings {
@@ -185,10 +186,11 @@ impl Listings {
     }
 
     async fn read(endpoints: &Endpoints) -> Result<Self, Failure> {
-        Self::of(endpoints, &Survey::take(endpoints).await).await
+        Self::from_survey(endpoints, &Survey::take(endpoints).await).await
     }
 
-    async fn of(endpoints: &Endpoints, survey: &Survey) -> Result<Self, Failure> {
+    /// Asks the nodes that have answered the survey. Fails unless one of them has a map of shards.
+    async fn from_survey(endpoints: &Endpoints, survey: &Survey) -> Result<Self, Failure> {
         let limit = endpoints.attempt();
         let addresses = survey.views.iter().map(|(address, _): &(SocketAddr, _)| *address);
         let calls: JoinSet<_> = addresses.map(|address| calls::list(address, limit)).collect();
@@ -227,12 +229,13 @@ impl Listings {
         self.newest().handover.as_ref()?.target.as_ref()
     }
 
-    /// Groups are numbered in the order of their handovers.
+    /// Returns whether the handover to `group` has ended. Groups are numbered in the order of their handovers.
     fn has_completed(&self, group: u64) -> bool {
         self.newest().shards.iter().any(|shard| shard.group >= group)
             && self.in_transit().is_none_or(|target| target.group != group)
     }
 
+    /// Describes a shard, with the figures of the replica that leads it in the highest term.
     fn row(&self, shard: &ShardPlacement) -> ShardRow {
         let replicas = self
             .answers

@@ -53,6 +53,7 @@ impl<'a> ShellClient<'a> {
     }
 }
 
+/// Explains a failed request: whether it may have had an effect, and what the nodes show as the cause.
 async fn failure(endpoints: &Endpoints, error: &ClientError) -> Failure {
     let (exit, outcome, silence) = match (error.class, error.code) {
         (ErrorClass::Indefinite, _) => {

@@ -27,11 +27,8 @@ pub(super) async fn watch(
         None => {
             // Any read returns the current revision.
             let read = vec![StoreStep::Read(format!("{prefix}/"))];
-            client
-                .read(|store| store.transact(Vec::new(), read))
-                .await?
-                .map_or(0, |now| now.revision)
-                + 1
+            let committed = client.read(|store| store.transact(Vec::new(), read)).await?;
+            committed.map_or(0, |committed| committed.revision) + 1
         }
     };
     to_stderr(&format!("watching from revision {from}; Ctrl-C ends\n"));
@@ -70,6 +67,7 @@ pub(super) async fn watch(
 /// Returns whether standard output is a broken pipe, as in `watch | head`.
 fn is_output_closed() -> bool {
     let output = std::io::stdout();
+    // No event is requested, so the descriptor is reported only after an error or a hang-up.
     poll(&mut [PollFd::new(output.as_fd(), PollFlags::empty())], 0_u8) == Ok(1)
 }
 
@@ -131,7 +129,9 @@ async fn hold(
         sleep(if token.is_some() { ttl / 4 } else { PAUSE.min(ttl / 4) }).await;
         let asked = Instant::now();
         match timeout_at(renewed + ttl, client.store().renew(lease)).await {
+            // The lease was renewed no earlier than the request was sent.
             Ok(Ok(true)) => renewed = asked,
+            // The request has failed, but the lease lasts for another attempt.
             Ok(Err(_)) if asked < renewed + ttl => {}
             _ => return Ok(()),
         }

@@ -62,8 +62,9 @@ pub(super) fn unpack(archive: impl Read, folder: &RunFolder) -> io::Result<()> {
         }
         // The owner can always read and remove what arrives.
         let mode = entry.header().mode()? & 0o755 | 0o600;
+        let is_left_out = own.contains(&target.path()) || target == Confined::new(folder.root(), 0);
         match entry.header().entry_type() {
-            _ if own.contains(&target.path()) || target == Confined::new(folder.root(), 0) => {}
+            _ if is_left_out => {}
             EntryType::Directory => {
                 target.create_folder()?.set_permissions(fs::Permissions::from_mode(mode | 0o100))?
             }

@@ -110,6 +110,8 @@ fn find_original(folder: RunFolder) -> Result<Option<Original>, Failure> {
     Ok(Some(Original { folder, record }))
 }
 
+/// Takes the kernel of `original`. A run with a new timing also takes its named files. Any other run repeats it with
+/// its options, and may add none.
 fn inherit(args: &mut RunArgs, original: Original) -> Result<(), Failure> {
     let exact = &mut args.exact;
     let setup = &original.record.setup;
@@ -142,6 +144,8 @@ fn inherit(args: &mut RunArgs, original: Original) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Returns when a replay stops. For a violation, that is the invocation of the operation that reveals it, or else
+/// shortly before it was observed.
 fn stop_time(point: StopPoint, folder: &RunFolder) -> Result<Duration, Failure> {
     if let StopPoint::Time(time) = point {
         return Ok(time);
@@ -154,14 +158,12 @@ fn stop_time(point: StopPoint, folder: &RunFolder) -> Result<Duration, Failure> 
     let verdict = judging::read_verdict(folder);
     let violations = verdict.iter().flat_map(|verdict| verdict.violations());
     let mut operations = violations.flat_map(|violation| &violation.operations);
-    Ok(
-        match operations
-            .find(|operation| operation.completed.unwrap_or(operation.invoked) == scene.to)
-        {
-            Some(operation) => Duration::from_nanos(operation.invoked.0),
-            None => Duration::from_nanos(scene.to.0).saturating_sub(OBSERVATION_DELAY),
-        },
-    )
+    let revealing =
+        operations.find(|operation| operation.completed.unwrap_or(operation.invoked) == scene.to);
+    Ok(match revealing {
+        Some(operation) => Duration::from_nanos(operation.invoked.0),
+        None => Duration::from_nanos(scene.to.0).saturating_sub(OBSERVATION_DELAY),
+    })
 }
 
 /// Refuses what cannot run in the machine.

@@ -26,6 +26,11 @@ fn names(folder: &RunFolder) -> Vec<String> {
     paths.filter_map(name).collect()
 }
 
+/// Returns the name of the history within the folder.
+fn history_name(folder: &RunFolder) -> String {
+    names(folder).swap_remove(0)
+}
+
 /// Reads a plain file within the folder. The name may come from a record that was made elsewhere.
 fn read(folder: &RunFolder, name: impl AsRef<Path>) -> Option<Vec<u8>> {
     let is_within = name.as_ref().components().all(|part| matches!(part, Component::Normal(_)));
@@ -54,7 +59,7 @@ pub(super) fn compare(original: &Original, folder: &RunFolder, record: &mut Reco
     }
     // The first line of a history is its header. Without an event, a beginning proves nothing.
     let has_event = |folder: &RunFolder| {
-        read(folder, &names(folder)[0])
+        read(folder, history_name(folder))
             .is_some_and(|text| text.split(|byte| *byte == b'\n').count() > 2)
     };
     let are_both_complete = record.is_complete && original.record.is_complete;
@@ -72,21 +77,24 @@ fn difference(
     is_complete: bool,
 ) -> Option<Difference> {
     let Record { outputs: recorded, is_complete: was_complete, .. } = &original.record;
-    let unknown = |place: String, name: &str| {
-        let of = |digests: &Digests| {
+    let by_digests = |place: String, name: &str| {
+        let describe = |digests: &Digests| {
             digests.get(name).map_or("nothing".to_owned(), |digest| format!("SHA-256 {digest}"))
         };
-        Some(Difference { place, recorded: of(recorded), replayed: of(outputs) })
+        Some(Difference { place, recorded: describe(recorded), replayed: describe(outputs) })
     };
     let names = names(replay);
     if recorded.is_empty() {
-        return unknown("the original has left nothing to compare".to_owned(), &names[0]);
+        return by_digests("the original has left nothing to compare".to_owned(), &names[0]);
     }
     let all = names.iter().chain(recorded.keys());
     all.filter(|name| recorded.get(*name) != outputs.get(*name)).find_map(|name| {
         let old = if recorded.contains_key(name) { read(&original.folder, name) } else { None };
         if old.as_ref().map(digest).as_ref() != recorded.get(name) {
-            return unknown(format!("{name}, which was changed or removed in the original"), name);
+            return by_digests(
+                format!("{name}, which was changed or removed in the original"),
+                name,
+            );
         }
         let old = old.unwrap_or_default();
         let new = read(replay, name).unwrap_or_default();
@@ -96,6 +104,7 @@ fn difference(
     })
 }
 
+/// Returns the first line in which two versions of the file `name` differ.
 fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
     let [mut old, mut new] = [old, new].map(|bytes| bytes.split_inclusive(|byte| *byte == b'\n'));
     let pairs = (1..).map(|number: u64| (number, old.next(), new.next()));
@@ -119,12 +128,12 @@ fn first_line(name: &str, old: &[u8], new: &[u8]) -> Option<Difference> {
 
 /// Says what an exact replay has in common with its original.
 pub(super) fn agreement(record: &Record, folder: &RunFolder) -> String {
-    let history = record.outputs.get(&names(folder)[0]);
-    let of =
+    let history = record.outputs.get(&history_name(folder));
+    let original =
         record.replay.as_ref().and_then(|replay| Record::read(&RunFolder::at(&replay.of)).ok()?);
     match history.and_then(|digest| digest.get(..16)) {
         _ if !record.is_complete => "history and logs are the same up to here".to_owned(),
-        _ if of.is_some_and(|original| !original.is_complete) => {
+        _ if original.is_some_and(|original| !original.is_complete) => {
             "history and logs are the same as far as the original goes".to_owned()
         }
         Some(digest) => format!("history and logs are the same, byte for byte (SHA-256 {digest}…)"),

@@ -67,6 +67,7 @@ impl Emulator {
         Ok(Self { program, version: format!("QEMU {}", number.unwrap_or("?")) })
     }
 
+    /// Returns the digests of the program and of its firmware. `-L help` lists the folders of the firmware.
     pub(super) fn digests(&self) -> Result<Digests, Failure> {
         let failed = |error| {
             Failure::environment(format!("cannot read {}: {error}", self.program.display()))
@@ -113,6 +114,7 @@ impl Emulator {
         Ok(Outcome::Broken(failure))
     }
 
+    /// Starts QEMU, which opens the image, the channel and the serial port through inherited descriptors.
     fn spawn(
         &self,
         boot: &Boot<'_>,
@@ -289,6 +291,7 @@ impl Console {
         self.reader.limit() == 0
     }
 
+    /// Passes the new complete lines to the screen, and logs those that are worth keeping.
     fn relay(&mut self, screen: &Screen<'_>) -> io::Result<()> {
         while self.reader.read_until(b'\n', &mut self.partial)? > 0 && self.partial.ends_with(b"\n")
         {
@@ -302,6 +305,7 @@ impl Console {
                     self.last_lines.drain(..self.last_lines.len().saturating_sub(SHOWN_LINES));
                 }
             } else {
+                // Lines of progress do not count towards the limit.
                 self.reader.set_limit(self.reader.limit() + self.partial.len() as u64);
             }
             self.partial.clear();

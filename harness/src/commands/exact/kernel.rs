@@ -77,7 +77,8 @@ impl Kernel {
         let unpacked = self.path.ancestors().nth(2).unwrap_or(Path::new("/"));
         let folders = [unpacked.join("lib"), unpacked.join("usr/lib"), "/lib".into()];
         let folders = folders.map(|folder| folder.join("modules").join(&self.version));
-        let folder = folders.iter().find(|folder| folder.is_dir()).unwrap_or(&folders[2]);
+        let [.., installed] = &folders;
+        let folder = folders.iter().find(|folder| folder.is_dir()).unwrap_or(installed);
         let built_in = fs::read_to_string(folder.join("modules.builtin")).unwrap_or_default();
         let read = |module: &'static str| {
             let path = folder.join("kernel").join(module);
@@ -109,6 +110,7 @@ fn version(image: &[u8]) -> Option<String> {
     String::from_utf8(text.to_vec()).ok()
 }
 
+/// Reads the module at `path`, or unpacks a compressed one beside it.
 fn read_module(path: &Path) -> io::Result<Vec<u8>> {
     let compressed = COMPRESSIONS
         .map(|(ending, program)| (path.with_extension(format!("ko.{ending}")), program));

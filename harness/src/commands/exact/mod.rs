@@ -84,6 +84,7 @@ pub(crate) fn execute(
     ended
 }
 
+/// Builds and runs the machine, unpacks its run folder, and records its inputs and outputs.
 fn emulate(
     args: &Args,
     plan: &Plan,
@@ -138,7 +139,8 @@ fn adopt_verdict(folder: &RunFolder) -> Result<VerdictDocument, Failure> {
     let moved = judging::read_verdict(folder).and_then(|document| {
         let root = serde_json::to_string(&folder.root().to_string_lossy()).ok()?;
         let text = serde_json::to_string(&document).ok()?;
-        serde_json::from_str(&text.replace(channel::RUN, &root[1..root.len() - 1])).ok()
+        let unquoted_root = &root[1..root.len() - 1];
+        serde_json::from_str(&text.replace(channel::RUN, unquoted_root)).ok()
     });
     let document = moved.unwrap_or_else(|| VerdictDocument::provisional(""));
     let document = VerdictDocument { run: folder.name(), ..document };
@@ -146,6 +148,8 @@ fn adopt_verdict(folder: &RunFolder) -> Result<VerdictDocument, Failure> {
     Ok(document)
 }
 
+/// Turns the outcome of the machine into the result of the run. A verdict that missing files may explain becomes an
+/// error.
 fn conclude(
     outcome: Outcome,
     verdict: VerdictDocument,

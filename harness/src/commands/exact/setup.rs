@@ -91,6 +91,7 @@ fn json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
+/// Returns a sentence for each input or file that differs from `original`, and warns of the first few.
 fn show_changes(
     original: &Record,
     inputs: &Digests,

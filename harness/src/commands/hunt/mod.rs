@@ -78,6 +78,7 @@ pub fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
     Ok(terminal::print(&text, rows.iter().map(HuntRow::exit).fold(first, Exit::worse)))
 }
 
+/// Returns a night with a command for each chosen bug. The same commands without a bug come first, as controls.
 fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
     let mut bugs: Vec<_> =
         systems::all().iter().flat_map(|system| system.profile().bugs.clone()).collect();
@@ -100,7 +101,9 @@ fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
         let scaling = systems::all().iter().find_map(|system| system.profile().scaling);
         let layers = scaling.map(|scaling| (scaling.layers_of_bug)(bug.name)).unwrap_or_default();
         for (flag, count) in [("shards", layers.shards), ("relays", layers.relays)] {
-            command = count.into_iter().fold(command, |command, count| command.with(flag, count));
+            if let Some(count) = count {
+                command = command.with(flag, count);
+            }
         }
         correct.insert(command.clone());
         buggy.push(command.with("bug", bug.name));
@@ -137,6 +140,7 @@ impl<'a> HuntRow<'a> {
         }
     }
 
+    /// A false alarm is invalid, and a row of only errors is an error. A missed bug or an undecided control is unknown.
     fn exit(&self) -> Exit {
         match (self.bug, self.invalid) {
             (None, 1..) => Exit::Invalid,

@@ -99,6 +99,7 @@ pub(super) fn group<'a>(
 ) -> Causes<'a> {
     let mut by_hash: BTreeMap<String, (&Symptom, Vec<&RunRecord>)> = BTreeMap::new();
     for run in &night.runs {
+        // A run that is not invalid counts only under its first symptom.
         let limit = if run.verdict == Verdict::Invalid { usize::MAX } else { 1 };
         for mut symptom in run.symptoms.iter().take(limit) {
             if symptom.reason.is_none() && !current.contains(symptom) {

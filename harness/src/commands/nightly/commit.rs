@@ -12,6 +12,7 @@ const DIRTY: &str = "-dirty";
 pub(super) fn current() -> Option<String> {
     let mut git = Command::new("git");
     git.args(["describe", "--always", "--dirty", "--abbrev=64", "--exclude=*"]);
+    // A thread waits for Git, because `output` has no time limit.
     let (sender, receiver) = mpsc::sync_channel(1);
     std::thread::spawn(move || sender.send(git.stdin(Stdio::null()).output()));
     match receiver.recv_timeout(GIT_LIMIT) {

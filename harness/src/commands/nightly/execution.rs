@@ -94,7 +94,8 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
         };
         let is_misspelled = failure.is_unknown_name();
         let failure = failure.within(&format!("`{command}` cannot run"));
-        if is_misspelled || reasons.len() + 1 == plan.combinations.len() {
+        let can_nothing_run = reasons.len() + 1 == plan.combinations.len();
+        if is_misspelled || can_nothing_run {
             return Err(failure.details(reasons.into_values()));
         }
         reasons.insert(position, masked(&failure.message));
@@ -103,6 +104,7 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
     Ok(reasons)
 }
 
+/// Returns the size and the modification time of the harness and of each file that the plan names.
 fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
     let named = plan.combinations.iter().flat_map(|combination| {
         ["system", "bin", "schedule"].map(|flag| combination.command.value(flag))
@@ -112,6 +114,8 @@ fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
     files.map(|file| (file.len(), file.mtime())).collect()
 }
 
+/// Resumes the latest night with the same runs, if it is recent and has the same programs and commit. Otherwise starts a
+/// new night.
 fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure> {
     let newest = NightJournal::similar(&args.results, &header)
         .find(|night| night.header.has_same_runs(&header));
@@ -152,6 +156,7 @@ fn forecast(journal: &NightJournal, waiting: &[RunId], jobs: u16) -> String {
     )
 }
 
+/// Executes the `waiting` runs that fit into the budget, and appends each to the journal. A signal ends it early.
 fn execute(
     plan: &NightPlan,
     writer: &mut JournalWriter,

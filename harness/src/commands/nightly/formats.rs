@@ -62,7 +62,8 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
         escape_markdown(&format!("{} · plan: {}", summary.counts(), summary.name)),
     ];
     for row in summary.rows().take(SHOWN) {
-        let title = format!("{} {} · {}", row.badge().0, row.cause.id, row.cause.title());
+        let (badge, _) = row.badge();
+        let title = format!("{badge} {} · {}", row.cause.id, row.cause.title());
         blocks.push(format!("#### {}", escape_markdown(&title)));
         let items = details(row).into_iter().map(|(label, text)| match label {
             "" => format!("  - {}", escape_markdown(&text)),
@@ -99,6 +100,7 @@ pub(super) fn junit(summary: &NightSummary<'_>) -> String {
     junit::suite("nightly", &summary.name, &cases)
 }
 
+/// Returns the JUnit test of one command, with every cause that occurred in its runs.
 fn case(
     summary: &NightSummary<'_>,
     CombinationRuns { command, runs }: &CombinationRuns<'_>,
@@ -109,7 +111,8 @@ fn case(
         let own = cause.runs.iter().filter(|run| run.id.combination == runs[0].id.combination);
         let Some(example) = own.clone().next() else { continue };
         let (headline, proof) = example.proof(cause.symptom);
-        let message = format!("{} {}: {headline}", row.badge().0, cause.id);
+        let (badge, _) = row.badge();
+        let message = format!("{badge} {}: {headline}", cause.id);
         // The worst cause comes first, and decides unless it is known.
         if case.verdict == Verdict::Valid || case.is_known {
             case.verdict = cause.verdict;

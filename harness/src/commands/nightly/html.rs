@@ -96,6 +96,7 @@ fn strip_cell(night: &NightCounts<'_>) -> Markup {
     }
 }
 
+/// Renders a row for each night. A bar compares each value with the largest in its column.
 fn trend(summary: &NightSummary<'_>) -> Markup {
     let nights = summary.trend();
     let rows = html! {
@@ -116,6 +117,7 @@ fn trend(summary: &NightSummary<'_>) -> Markup {
     table(&TREND_COLUMNS, rows)
 }
 
+/// Renders how many moments each command has seen and struck, and how these counts have grown over its runs.
 fn moments(summary: &NightSummary<'_>) -> Markup {
     /// How many of a command's runs show the growth.
     const STEPS: usize = 8;

@@ -118,6 +118,7 @@ impl NightJournal {
         journal.map_err(|why| Failure::usage(format!("cannot read {}: {why}", path.display())))
     }
 
+    /// Parses a journal. Refuses a run that is not in the plan, or whose folder is not a plain name.
     fn parse(folder: &Path, bytes: &[u8]) -> Result<Self, String> {
         let mut input = serde_json::Deserializer::from_slice(bytes);
         let header = NightHeader::deserialize(&mut input).map_err(|e| e.to_string())?;
@@ -218,6 +219,7 @@ impl JournalWriter {
     }
 }
 
+/// Opens or creates the journal in `folder` for appending. Fails if another process has locked it.
 fn lock(folder: &Path) -> Result<File, Failure> {
     let open = |()| {
         File::options()

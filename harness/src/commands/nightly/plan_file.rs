@@ -40,6 +40,7 @@ pub(super) fn read(path: &Path) -> Result<NightPlan, Failure> {
     })
 }
 
+/// Parses a plan. Its top-level keys, other than `budget` and `known`, are defaults for every `[[runs]]` table.
 pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
     let mut defaults: Table = toml::from_str(text).map_err(|error| {
         let (at, why) = toml_error(text, &error);
@@ -75,6 +76,7 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
     Ok(NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known })
 }
 
+/// Returns the reason for each id in the `[[known]]` tables.
 fn known_causes(tables: Value) -> Result<BTreeMap<String, String>, Failure> {
     let malformed =
         || Failure::usage("each `[[known]]` has exactly two keys with a text: `id` and `reason`");

@@ -117,6 +117,7 @@ impl RunRecord {
     }
 }
 
+/// Returns the headline of a check, followed by the first lines of its proof.
 fn short_proof(check: Check) -> Vec<String> {
     let explained = check.violations.first().and_then(|first| first.explanation.as_ref());
     let mut lines = explained.map(|explanation| explanation.reasons.clone()).unwrap_or_default();
@@ -137,6 +138,7 @@ fn system(command: &RunCommand) -> String {
     words.join(" ")
 }
 
+/// Returns the classes of the faults before the failure, each once, the most recent first.
 fn suspects(folder: &RunFolder, document: &VerdictDocument) -> Vec<String> {
     let (mut receipts, observations) = read_cluster_events(folder);
     let failed = failure_time(document, &observations);

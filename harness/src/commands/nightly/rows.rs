@@ -93,6 +93,7 @@ struct Episode {
 }
 
 impl Episode {
+    /// Returns the last episode of a cause. A failure after the cause was gone begins a new episode.
     fn latest(nights: &[NightCounts<'_>]) -> Self {
         let first = nights.iter().position(|night| night.failed > 0).unwrap_or_default();
         let mut episode = Self { first, last: first, gone: None, gone_before: None };
@@ -119,6 +120,8 @@ impl Episode {
         self.rate(nights).chance_of_passes(passed(quiet))
     }
 
+    /// Returns the latest night from which so many runs passed before this episode that chance is unlikely. That is no
+    /// earlier than the night in which the previous episode was gone.
     fn last_good(&self, nights: &[NightCounts<'_>]) -> Option<usize> {
         let is_good =
             |index: &usize| self.chance(nights, &nights[*index..self.first]) <= GOOD_CHANCE;
@@ -131,6 +134,7 @@ fn passed(nights: &[NightCounts<'_>]) -> usize {
 }
 
 impl<'a> CauseRow<'a> {
+    /// Decides the status of a cause. `journals` and `causes` have one item for each night, the oldest first.
     fn new(cause: &Cause<'a>, journals: &[&'a NightJournal], causes: &[Causes<'a>]) -> Self {
         let nights = count_runs(cause, journals, causes);
         let tonight = nights.len() - 1;
@@ -256,6 +260,7 @@ fn has_changed_fault(id: &str, causes: &[Causes<'_>]) -> bool {
     direct.chance_of_passes(runs_since) <= GONE_CHANCE
 }
 
+/// Counts the runs of each night, among the commands that have had `cause` in any night.
 fn count_runs<'a>(
     cause: &Cause<'_>,
     journals: &[&'a NightJournal],

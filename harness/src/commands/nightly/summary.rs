@@ -131,7 +131,9 @@ impl<'a> NightSummary<'a> {
         let (gone, absent) = others.into_iter().partition(|row| {
             let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
             let is_tested = gaps.is_empty() && judged.any(|run| run.system == row.cause.system);
-            is_tested && matches!(row.nights[..], [.., previous, _] if previous.failed > 0)
+            let failed_last_night =
+                matches!(row.nights[..], [.., previous, _] if previous.failed > 0);
+            is_tested && failed_last_night
         });
         // The worst cause comes first.
         let are_all_known = causes.first().is_some_and(|row| row.status == CauseStatus::Known);
@@ -300,6 +302,7 @@ fn hidden_gaps(causes: &[CauseRow<'_>], combinations: &[CombinationRuns<'_>]) ->
     gaps
 }
 
+/// Returns a sentence for each seeded bug that had judged runs, but no invalid one.
 fn missed_bugs(journal: &NightJournal) -> Vec<String> {
     let mut by_bug: BTreeMap<&str, Vec<&RunRecord>> = BTreeMap::new();
     for run in journal.runs.iter().filter(|run| run.verdict != Verdict::Error) {

@@ -20,6 +20,7 @@ use std::path::Path;
 /// The exit code for an unknown answer. `git bisect run` skips such a commit, but would take 2 for a bad one.
 pub(super) const SKIP_COMMIT: u8 = 125;
 
+/// Replays a failed run until the counts suffice, and prints whether its failure is fixed.
 pub(super) fn execute(args: &RetestArgs) -> Result<Exit, Failure> {
     let path = judging::locate(&args.run)?;
     let folder = RunFolder::open(&path).map_err(|e| Failure::usage(e.to_string()))?;
@@ -31,8 +32,10 @@ pub(super) fn execute(args: &RetestArgs) -> Result<Exit, Failure> {
     let is_exact = folder.exact_json().exists();
     let command = command.with_switch("exact", is_exact).with_switch("new-timing", is_exact);
     // Another commit may have the files that this one lacks.
-    let plan = run::replay_plan(&exact::complete(&command.parse()?)?, folder.root(), true)
-        .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
+    let needs_checkout = true;
+    let plan =
+        run::replay_plan(&exact::complete(&command.parse()?)?, folder.root(), needs_checkout)
+            .map_err(|failure| Failure { exit: Exit::Unknown, ..failure })?;
     announce(false, "Looking for", &wanted.kind);
     let in_night = rate_in_night(&folder, &wanted).unwrap_or_default();
     let before = std::cmp::max_by_key(in_night, FailureRate::read(&folder), |rate| rate.failures);

@@ -88,10 +88,11 @@ fn shrunk_row(run: &RunFolder, link: Link<'_>) -> Markup {
     let schedule = fs::read_to_string(run.shrunk_schedule()).unwrap_or_default();
     let result =
         schedule.lines().next().and_then(|line| line.strip_prefix("# ")?.strip_suffix(':'));
+    let (cells, _) = finding(run, link);
     let example = list_runs(&run.shrink_trials()).unwrap_or_default().pop();
     html! {
         tr {
-            (finding(run, link).0)
+            (cells)
             td {
                 @if let Some(result) = result { (printable(result)) ": " }
                 a href=(link(&run.shrunk_steps())) { "steps" }

@@ -35,6 +35,7 @@ impl Reply {
     }
 }
 
+/// Answers a request for the URL `path`. `given` is the folder of the results, as the user named it.
 pub(super) fn get(given: &Path, path: &str) -> Reply {
     let results = fs::canonicalize(given).unwrap_or_else(|_| given.to_owned());
     let runs = match list_runs(&results) {
@@ -77,6 +78,7 @@ fn of_night(night: &Path, path: &Path) -> Option<Reply> {
     of_run(&list_runs(&night.join(RUNS)).ok()?, path)
 }
 
+/// Serves the report or a file of one of `runs`, or of its shrink trials. Returns `None` if there is no such file.
 fn of_run(runs: &[RunFolder], file: &Path) -> Option<Reply> {
     let run = runs.iter().find(|run| file.starts_with(run.root()))?;
     if file.starts_with(run.shrink_trials()) {

@@ -172,6 +172,7 @@ fn replayed_trigger(
     let time = between(due(first), due(receipt)) + waits;
     match receipt.event_seen {
         Some(seen) if seen > first.injected => {
+            // The last fault before the change of leader counts as its cause.
             let cause = receipts.iter().rfind(|earlier| earlier.injected < seen).unwrap_or(receipt);
             let armed = (between(due(first), cause.injected) + waits).min(time);
             let after = between(seen, receipt.injected);
@@ -195,6 +196,7 @@ fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
     entries
 }
 
+/// Returns whether the system claims to survive these faults. Each kind of node has its own budget.
 fn is_claimed(entries: &[Entry], plan: &Plan) -> bool {
     let kinds = Vec::from_iter(plan.kinds.iter().map(|profile| profile.kind.clone()));
     if kinds.is_empty() {
@@ -248,7 +250,8 @@ fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration
 
 /// Returns the role of the nodes that a fault really hit, or the node itself if no leader was observed.
 fn role(target: Target, hit: &[NodeId], leader: Option<NodeId>) -> Target {
-    match (target, leader.map(|leader| hit.contains(&leader)), hit) {
+    let hits_leader = leader.map(|leader| hit.contains(&leader));
+    match (target, hits_leader, hit) {
         (Target::One | Target::Follower, Some(true), _) => Target::Leader,
         (Target::One, Some(false), _) => Target::Follower,
         (Target::Minority | Target::Followers, Some(true), _) => Target::LeaderMinority,

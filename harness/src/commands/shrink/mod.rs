@@ -57,6 +57,7 @@ pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
     let starts = episodes::schedules(&plan, receipts, &observations);
     let mut starts: Vec<Candidate> =
         starts.into_iter().map(|faults| original.with_faults(faults)).collect();
+    // The stretch comes right after the first candidate, which has no faults either.
     starts.splice(1..1, original.stretch(&plan));
     let mut trials = RealTrials::new(&folder, symptoms(&document, &plan.workload), args)?;
     let shrunk = search::shrink(&starts, &mut trials)?.ok_or_else(|| {
@@ -69,6 +70,7 @@ pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
     publish(&shrunk, &plan, &folder, trials.example.as_ref().unwrap_or(&document), args)
 }
 
+/// Reads the plan and the verdict of a run. Fails unless it has a violation that a schedule could repeat.
 fn read_run(folder: &RunFolder) -> Result<(Plan, VerdictDocument), Failure> {
     let document = judging::read_verdict(folder).filter(|document| !document.provisional);
     let document = document.ok_or_else(|| {
@@ -114,6 +116,7 @@ fn result(
     }
 }
 
+/// Writes the shrunk schedule and its steps into the run folder, and prints them.
 fn publish(
     shrunk: &Shrunk,
     plan: &Plan,

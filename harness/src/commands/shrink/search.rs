@@ -11,6 +11,11 @@ use std::time::Duration;
 /// How many runs confirm the result, and how many of them must fail.
 pub(super) const CONFIRMATIONS: usize = 10;
 const RELIABLE: usize = 9;
+/// How many runs try a variant, and how many of them must fail.
+const TRIAL_RUNS: usize = 4;
+const TRIAL_FAILURES: usize = 3;
+/// How many runs an initial candidate gets to fail once.
+const FIRST_RUNS: usize = 2;
 /// How many times longer the confirmation runs are. A failure rate of 50 % in short runs becomes 98 %.
 const CONFIRMATION_FACTOR: u32 = 6;
 /// The cap when lengthening a run.
@@ -82,13 +87,12 @@ pub(super) fn shrink(
 ) -> Result<Option<Shrunk>, Failure> {
     let Some(mut best) = reproduce(starts, trials)? else { return Ok(None) };
     let mut accepted = vec![best.clone()];
-    let mut rejected = Vec::new();
+    let mut tried = Vec::new();
     for stage in STAGES {
-        while let Some(mut variant) = stage(&best)
-            .into_iter()
-            .find(|variant| trials.has_time() && !rejected.contains(variant))
+        while let Some(mut variant) =
+            stage(&best).into_iter().find(|variant| trials.has_time() && !tried.contains(variant))
         {
-            rejected.push(variant.clone());
+            tried.push(variant.clone());
             if fails_often(&mut variant, trials)? {
                 accepted.push(variant.clone());
                 best = variant;
@@ -101,6 +105,7 @@ pub(super) fn shrink(
         candidate.time = candidate.time.min(trials.longest_confirmation()).max(best.time);
         let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
         confirmed.push(Shrunk { candidate, failures, runs: trials.ended() });
+        // A further confirmation would undo the last third of the accepted steps.
         accepted.truncate(accepted.len() * 2 / 3);
         match accepted.last() {
             Some(larger) if failures < RELIABLE && trials.has_time() => best = larger.clone(),
@@ -117,7 +122,7 @@ fn longer(candidate: &Candidate, factor: u32) -> Candidate {
 }
 
 fn fails_often(candidate: &mut Candidate, trials: &mut dyn Trials) -> Result<bool, Failure> {
-    Ok(trials.failures(candidate, 4, Some(3))? >= 3)
+    Ok(trials.failures(candidate, TRIAL_RUNS, Some(TRIAL_FAILURES))? >= TRIAL_FAILURES)
 }
 
 /// Returns a candidate that fails often, or else one that has failed at least once.
@@ -130,7 +135,7 @@ fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Can
         if !trials.has_time() {
             break;
         }
-        if trials.failures(&mut candidate, 2, Some(1))? == 0 {
+        if trials.failures(&mut candidate, FIRST_RUNS, Some(1))? == 0 {
             continue;
         }
         for mut longer in [1, 2, 4].map(|factor| longer(&candidate, factor)) {

@@ -47,6 +47,7 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
     steps
 }
 
+/// Returns the step that starts the nodes, with their settings.
 fn cluster(candidate: &Candidate, plan: &Plan) -> String {
     let flag = |name, words: &str| Some(words.replace("{}", candidate.fixed.value(name)?));
     let mut settings: Vec<String> = Vec::new();
@@ -86,6 +87,7 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
     )
 }
 
+/// Returns the step that describes the work of the clients.
 fn clients(candidate: &Candidate, plan: &Plan) -> String {
     if plan.has_only_programs() {
         return format!(
@@ -108,6 +110,7 @@ fn clients(candidate: &Candidate, plan: &Plan) -> String {
     )
 }
 
+/// Returns the step that injects a fault among so many `nodes`: its time, its action, its heal and its options.
 pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     let when = match entry.trigger {
         Trigger::At { time } => format!("{} after step {WAIT_STEP}", text(time)),
@@ -203,6 +206,7 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
     })
 }
 
+/// Names the nodes that a fault hits.
 fn target(entry: &Entry, nodes: usize) -> String {
     let size = entry.target.size(nodes) as u64;
     match (entry.same_as, entry.target) {
@@ -218,6 +222,7 @@ fn target(entry: &Entry, nodes: usize) -> String {
     }
 }
 
+/// Names the traffic that a partition holds. The caller replaces `NODES` by the target.
 fn links(entry: &Entry) -> &'static str {
     match entry.shape.unwrap_or(PartitionShape::Isolate) {
         PartitionShape::Isolate => match entry.how["from"].as_str() {

@@ -115,6 +115,7 @@ impl<'a> RealTrials<'a> {
         let mut hits = 0;
         let mut misses = 0;
         let mut others = 0;
+        // With `needed`, the trial ends as soon as that count is reached or out of reach.
         while hits + misses < runs
             && needed.is_none_or(|needed| hits < needed && runs - misses >= needed)
         {
@@ -217,11 +218,8 @@ impl Trials for RealTrials<'_> {
             if others > 0 { format!(", and in another way in {others}") } else { String::new() };
         announce(quiet, "", &format!("failed in {hits} of {}{other}", hits + misses));
         // With `--fail-fast`, another symptom of the bug may have ended the runs before the wanted one appeared.
-        if others > 0
-            && hits == 0
-            && needed.is_some()
-            && candidate.fixed.flags.remove("fail-fast").is_some()
-        {
+        let may_be_hidden = others > 0 && hits == 0 && needed.is_some();
+        if may_be_hidden && candidate.fixed.flags.remove("fail-fast").is_some() {
             return self.failures(candidate, runs, needed);
         }
         Ok(hits)

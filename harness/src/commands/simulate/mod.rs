@@ -25,9 +25,11 @@ use runner::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simul
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+const LEADER_CHANGES: &str = "changes of leader";
+
 /// The events that must occur in a simulation before it can be called valid.
 const REQUIRED_EVENTS: [&str; 7] = [
-    "changes of leader",
+    LEADER_CHANGES,
     "crashes",
     "entries committed after a crash",
     "lost messages",
@@ -135,6 +137,7 @@ struct Totals {
 }
 
 impl Totals {
+    /// Adds the counts of an episode and, unless it has shards, judges its history.
     fn add(&mut self, episode: &Episode) -> Result<(), Failure> {
         let Episode { number, broken, history, event_counts, marks, simulated, .. } = episode;
         for (name, count) in event_counts {
@@ -188,6 +191,7 @@ impl Totals {
             || self.worst.as_ref().is_some_and(|check| check.verdict == Verdict::Invalid)
     }
 
+    /// Returns the verdict over all episodes, and the shrunk episode if there is one.
     fn document(self, simulation: &Simulation) -> (VerdictDocument, Option<ShrunkEpisode>) {
         let coverage = self.coverage();
         let Totals {
@@ -229,7 +233,7 @@ impl Totals {
         document.verdict = VerdictDocument::worst(&document.checks);
         document.provisional = false;
         document.coverage.leader_changes = event_counts
-            .get(REQUIRED_EVENTS[0])
+            .get(LEADER_CHANGES)
             .or(event_counts.get("elections"))
             .copied()
             .unwrap_or(0);

@@ -30,7 +30,7 @@ const MAX_EVENTS: u64 = 1_000_000;
 
 /// Returns whether the faults are played in rounds, and not at the times of the schedule.
 pub(in crate::engine) fn has_rounds(plan: &Plan) -> bool {
-    !(plan.rounds.is_empty() && plan.timed_faults().is_empty())
+    !plan.rounds.is_empty() || !plan.timed_faults().is_empty()
 }
 
 /// Returns how long a written schedule may wait for the first writes. It is played only once, so no further turn could

@@ -166,6 +166,7 @@ struct NodeReads {
     has_insisted: AtomicBool,
 }
 
+/// Reads all `keys` through one node. Further processes join the first if it takes longer than [`JOIN_AFTER`].
 async fn read_through(
     context: WorkerContext,
     node: NodeId,
@@ -215,6 +216,8 @@ pub(super) async fn join_all(
     Ok(())
 }
 
+/// Takes reads from the shared list until the list or the time ends. With patience, one process at a time keeps asking
+/// for a key whose attempts have all failed.
 async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), RecordError> {
     while let Some(read) = reads.keys.get(reads.next.fetch_add(1, Ordering::Relaxed)) {
         for attempt in 1..=ATTEMPTS {

@@ -43,6 +43,8 @@ fn suspects(context: &WorkerContext, node: NodeId) -> Vec<String> {
     own.map(|function| function.name).collect()
 }
 
+/// Performs operations through `node` until no function is suspect and each one that was asked for has had an answer.
+/// Gives up after `patience`, a missed limit, or [`MAX_FRUITLESS`] operations without evidence.
 async fn retry_through(
     context: WorkerContext,
     generator: SharedGenerator,

@@ -102,6 +102,7 @@ async fn recover_node(
         } else if !session.was_redirected(&completion)
             || served_steps.load(Ordering::Relaxed) <= done
         {
+            // The step is repeated, because only a redirect of a step that another node has served counts as done.
             let must_ask_again = session.is_renewed() && !is_new_client;
             if !must_ask_again && context.recorder.has_expired(asked.elapsed(), limit) {
                 break;

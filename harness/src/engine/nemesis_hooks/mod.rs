@@ -300,6 +300,7 @@ impl NemesisHooks {
         self.recorder.recovery().step(self.recorder.now(), Input::Learned(baseline));
     }
 
+    /// Notes and shows that a fault has begun. `value` is that of its event in the history.
     fn begin(&self, id: u64, fault: &str, value: &Value) {
         let list = |name: &str| value.get(name).cloned().unwrap_or_default();
         let nodes: Vec<NodeId> = serde_json::from_value(list("nodes")).unwrap_or_default();
@@ -314,6 +315,7 @@ impl NemesisHooks {
         self.groups.note_fault(id);
     }
 
+    /// Notes and shows that a fault has ended, with or without a heal.
     fn end(&self, receipt: &Receipt) {
         let mut state = self.state.lock();
         let Some((fault, detail)) = state.active.remove(&receipt.id) else { return };

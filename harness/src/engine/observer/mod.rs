@@ -221,11 +221,9 @@ impl ClusterView {
     }
 
     fn period(&self) -> Duration {
-        if self
-            .last_watched
-            .lock()
-            .is_some_and(|last_watched| last_watched.elapsed() < WATCH_DURATION)
-        {
+        let is_watched =
+            self.last_watched.lock().is_some_and(|time| time.elapsed() < WATCH_DURATION);
+        if is_watched {
             PERIOD_WATCHED
         } else if self.leader().is_some() && self.safety.lock().answers() > 0 {
             PERIOD_EXACT
@@ -247,6 +245,7 @@ impl ClusterView {
         self.last.lock().get(&node).cloned()
     }
 
+    /// Takes the answer of a node, or `None` for its silence, and determines the leader anew.
     fn update(&self, node: NodeId, status: Option<&NodeStatus>) {
         let mut last = self.last.lock();
         let mut changes = self.changes.lock();
@@ -441,6 +440,7 @@ impl NodePoller {
         }
     }
 
+    /// Records a sample if more than its log indexes has changed, or if [`WRITE_EVERY`] has passed.
     fn write(&mut self, status: Option<NodeStatus>) {
         let node = self.node;
         let seen = match status {

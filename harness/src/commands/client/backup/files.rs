@@ -89,6 +89,7 @@ fn restore(printer: Printer, args: &RestoreArgs) -> Result<Exit, Failure> {
     }
     let mut target = Target::new(&args.data);
     target.revision = args.revision;
+    // The named founders replace the default one.
     if !args.founders.is_empty() {
         target.founders = BTreeMap::new();
     }

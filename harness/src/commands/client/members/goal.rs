@@ -99,6 +99,7 @@ impl<'a> LeaderView<'a> {
         Self { view, elapsed: Duration::MAX, required: 0, impaired: &[] }
     }
 
+    /// Returns whether a member was heard since the command began, and within two election timeouts.
     pub(super) fn answers(&self, member: &MemberView) -> bool {
         member.silent.is_some_and(|silent| silent <= self.elapsed.min(self.view.election * 2))
     }
@@ -161,6 +162,7 @@ impl<'a> LeaderView<'a> {
         Ok(Step::Finish(LeaderRequest::Remove(id)))
     }
 
+    /// Adds `new` as a learner, waits until it has caught up, and then exchanges the voter `old` for it.
     fn replace(&self, old: u64, new: u64, address: Option<SocketAddr>) -> Result<Step, Step> {
         let refuse = |message, hint: String| Err(Step::Refuse(refusal(message, hint)));
         // One change promotes the new node and removes the old one, so no attempt leaves both as voters.
@@ -215,6 +217,7 @@ impl<'a> LeaderView<'a> {
         })
     }
 
+    /// If node `id` leads, hands over to the ready voter with the longest log.
     fn step_down(&self, id: u64) -> Step {
         let others = self.voters().filter(|voter| voter.id != id && self.is_ready(voter));
         match others.max_by_key(|voter| voter.stored) {

@@ -88,6 +88,7 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
     Ok(Exit::Valid)
 }
 
+/// Describes a member by `view`, and by its own answer in the survey if it gave one.
 fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let mut views = survey.views.iter().map(|(_, own)| own);
     let own = views.find(|own| own.id == member.id && view.knows(own));

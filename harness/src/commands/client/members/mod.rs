@@ -80,7 +80,8 @@ pub(super) async fn execute(
                             procedure.has_changed,
                         )?;
                     }
-                    procedure.complete(goal, wait.wait).await?.0
+                    let (view, _) = procedure.complete(goal, wait.wait).await?;
+                    view
                 }
             };
             let text =
@@ -103,7 +104,10 @@ pub(super) async fn transfer(
     let mut procedure = Procedure::new(endpoints);
     let goal = match to {
         Some(id) => Goal::Lead(id),
-        None => Goal::StepDown(procedure.leader().await?.1.id),
+        None => {
+            let (_, leader) = procedure.leader().await?;
+            Goal::StepDown(leader.id)
+        }
     };
     let leader = match procedure.complete(goal, Duration::ZERO).await? {
         (_, Some(LeaderRequest::Transfer(id))) => id,

@@ -90,6 +90,7 @@ impl<'a> Procedure<'a> {
             let (request, is_last) = match goal.next_step(leader) {
                 Step::Done => return Ok(Milestone::Done(view, None)),
                 Step::CatchUp(id) => {
+                    // The view has the learner, so the request that added it is no longer in doubt.
                     self.in_doubt
                         .take_if(|(sent, _)| matches!(sent, LeaderRequest::AddLearner(..)));
                     self.blocked_since = None;

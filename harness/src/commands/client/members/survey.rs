@@ -21,6 +21,7 @@ pub(in crate::commands::client) struct Survey {
 }
 
 impl Survey {
+    /// Asks the nodes of `--nodes`, then the other members that these name, and finds those that have lost entries.
     pub(in crate::commands::client) async fn take(endpoints: &Endpoints) -> Self {
         let given: BTreeSet<SocketAddr> = endpoints.addresses.iter().copied().collect();
         let mut survey = Self::ask(&given, endpoints.attempt()).await;
@@ -42,6 +43,7 @@ impl Survey {
         survey
     }
 
+    /// Asks these addresses at the same time. The answers are ordered by address.
     async fn ask(addresses: &BTreeSet<SocketAddr>, limit: Duration) -> Self {
         let calls = addresses.iter().copied();
         let calls =
@@ -77,9 +79,10 @@ impl Survey {
         let Some(newest) = leaders().max_by_key(|(_, view)| view.term) else {
             return Err(self.no_leader(endpoints));
         };
-        match leaders().find(|(_, other)| !newest.1.knows(other)) {
+        let (address, view) = newest;
+        match leaders().find(|(_, other)| !view.knows(other)) {
             Some((other, _)) => {
-                let message = format!("{} and {other} lead different clusters", newest.0);
+                let message = format!("{address} and {other} lead different clusters");
                 Err(Failure::usage(message).hint("name the nodes of one cluster in `--nodes`"))
             }
             None => Ok(newest),

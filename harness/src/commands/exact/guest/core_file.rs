@@ -16,6 +16,9 @@ const SEGMENT_BYTES: u64 = 56;
 const STATUS_BYTES: usize = 336;
 const STATUS_THREAD: usize = 32;
 const STATUS_REGISTERS: std::ops::Range<usize> = 112..328;
+/// The places of `rip` and `rsp` among the registers.
+const INSTRUCTION_POINTER: usize = 16;
+const STACK_POINTER: usize = 19;
 /// A thread gets this many milliseconds to stop.
 const STOP_MILLIS: u32 = 200;
 
@@ -42,6 +45,7 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
     add_note(&mut notes, libc::NT_AUXV, &fs::read(format!("/proc/{pid}/auxv"))?);
     let mappings = mappings(&fs::read_to_string(format!("/proc/{pid}/smaps"))?);
     let memory = File::open(format!("/proc/{pid}/mem"))?;
+    // One more segment holds the notes.
     let count = mappings.len() as u64 + 1;
     let mut core = file_header(count);
     let notes_at = HEADER_BYTES + count * SEGMENT_BYTES;
@@ -71,6 +75,7 @@ pub(super) fn of_process(pid: i32) -> io::Result<Vec<u8>> {
     Ok(whole)
 }
 
+/// Stops a thread by `ptrace`, and returns its `elf_prstatus` with its id and its registers.
 fn thread_status(thread: i32) -> nix::Result<[u8; STATUS_BYTES]> {
     let mut status = [0; STATUS_BYTES];
     status[STATUS_THREAD..][..4].copy_from_slice(&thread.to_le_bytes());
@@ -91,7 +96,8 @@ fn thread_status(thread: i32) -> nix::Result<[u8; STATUS_BYTES]> {
     }
     // A thread that waits for a stalled disk shows only its stack pointer and its instruction pointer.
     let call = fs::read_to_string(format!("/proc/{thread}/syscall")).map_err(|_| Errno::ESRCH)?;
-    for (word, register) in call.split_whitespace().rev().zip([16, 19]) {
+    for (word, register) in call.split_whitespace().rev().zip([INSTRUCTION_POINTER, STACK_POINTER])
+    {
         let value =
             u64::from_str_radix(word.trim_start_matches("0x"), 16).map_err(|_| Errno::ESRCH)?;
         status[STATUS_REGISTERS][register * 8..][..8].copy_from_slice(&value.to_le_bytes());
@@ -134,10 +140,14 @@ fn mappings(smaps: &str) -> Vec<Mapping> {
     all
 }
 
+/// Returns the `Elf64_Ehdr` of a little-endian core file with this many segments.
 fn file_header(segments: u64) -> Vec<u8> {
     let mut header = b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0".to_vec();
+    // The type, the machine, and the version in two halves.
     header.extend([libc::ET_CORE, libc::EM_X86_64, 1, 0].map(u16::to_le_bytes).concat());
+    // The entry point, and the offsets of the segments and of the sections.
     header.extend([0, HEADER_BYTES, 0].map(u64::to_le_bytes).concat());
+    // The flags in two halves, the sizes of both kinds of header, the segments, and three fields for sections.
     header.extend(
         [0, 0, HEADER_BYTES, SEGMENT_BYTES, segments, 0, 0, 0]
             .map(|field| (field as u16).to_le_bytes())
@@ -152,6 +162,7 @@ fn add_segment(core: &mut Vec<u8>, kind: u32, flags: u32, fields: [u64; 6]) {
     core.extend(fields.map(u64::to_le_bytes).concat());
 }
 
+/// Appends an ELF note. Its name `CORE` has five bytes with the final zero, and is padded to eight.
 fn add_note(notes: &mut Vec<u8>, kind: i32, content: &[u8]) {
     notes.extend([5, content.len() as u32, kind.cast_unsigned()].map(u32::to_le_bytes).concat());
     notes.extend(b"CORE\0\0\0\0");

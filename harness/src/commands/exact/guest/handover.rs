@@ -21,6 +21,7 @@ use std::{fs, thread};
 /// How long the data folder of one node may take.
 const DATA_LIMIT: Duration = Duration::from_secs(10);
 
+/// Stops all other processes, and sends the run folder and the outcome to the host.
 pub(super) fn execute(channel: &Channel, mut outcome: Outcome, nodes: u16) -> io::Result<()> {
     // This fails if no other process is left.
     let _ = kill(Pid::from_raw(-1), Signal::SIGSTOP);
@@ -74,6 +75,7 @@ fn append_nodes(
         }
     }
     stop.cores.sort_by_key(|core| core.node);
+    // Without simulated disks, the data is read through process 1, which is this process.
     let root = PathBuf::from(format!("/proc/{}/root{}", disks.unwrap_or(1), channel::RUN));
     for node in nodes {
         if stop.cores.iter().all(|core| core.node != *node) {
@@ -120,7 +122,7 @@ fn owners(processes: &[i32], folder: &RunFolder, nodes: &[NodeId]) -> BTreeMap<i
         let link = |name| {
             fs::read_link(format!("/proc/{pid}/{name}")).unwrap_or_default().display().to_string()
         };
-        let names = |text: &String| {
+        let node_named_in = |text: &String| {
             nodes
                 .iter()
                 .copied()
@@ -129,8 +131,9 @@ fn owners(processes: &[i32], folder: &RunFolder, nodes: &[NodeId]) -> BTreeMap<i
         let status = read(pid, "status");
         let parent =
             status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok());
-        let own = [link("fd/2"), link("cwd"), read(pid, "cmdline")].iter().find_map(names);
-        owners.extend(own.or_else(|| owners.get(&parent?).copied()).map(|node| (pid, node)));
+        let own = [link("fd/2"), link("cwd"), read(pid, "cmdline")].iter().find_map(node_named_in);
+        let inherited = parent.and_then(|parent: i32| owners.get(&parent).copied());
+        owners.extend(own.or(inherited).map(|node| (pid, node)));
     }
     owners
 }

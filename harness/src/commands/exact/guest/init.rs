@@ -35,12 +35,14 @@ const NICE_VALUES: Range<u64> = 0..9;
 /// How often the newest process id is read, in ticks.
 const PID_TICKS: u64 = 32;
 
+/// Starts the run, ticks until it is over, and hands its folder to the host. Returns only after an error.
 pub(super) fn execute() -> io::Result<()> {
     prepare()?;
     let channel = Channel::open()?;
     let job: Job = channel.receive()?;
     let mut command = Command::new(channel::INIT);
     command.arg("guest").env_clear().envs(&job.variables).current_dir(&job.setup.directory);
+    // The run inherits this slack. This process then takes the smallest one, a nanosecond.
     prctl::set_timerslack(TIMER_SLACK_NANOS)?;
     let run = Pid::from_raw(command.stdin(Stdio::null()).spawn()?.id().cast_signed());
     prctl::set_timerslack(1)?;
@@ -61,6 +63,7 @@ pub(super) fn execute() -> io::Result<()> {
     }
 }
 
+/// Mounts the file systems of the kernel, loads its modules, and brings up the loopback device.
 fn prepare() -> io::Result<()> {
     if !fs::exists(channel::LAST_FILE)? {
         return Err(io::Error::other(

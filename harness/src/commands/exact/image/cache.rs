@@ -35,6 +35,7 @@ pub(in super::super) fn store(image: Image, progress: impl Fn(u64, u64)) -> Resu
     })
 }
 
+/// Like [`store`], in `folder`. A new archive gets its final name only when it is complete and synced.
 pub(super) fn store_in(
     folder: &Path,
     image: &Image,

@@ -113,7 +113,9 @@ impl Image {
     /// Returns `base` with the entries of this image. The folders of `base` keep their permissions.
     pub(super) fn over(self, mut base: Self) -> Self {
         for (path, entry) in self.entries {
-            if entry.mode & libc::S_IFMT != libc::S_IFDIR || !base.entries.contains_key(&path) {
+            let is_folder = entry.mode & libc::S_IFMT == libc::S_IFDIR;
+            let is_folder_of_base = is_folder && base.entries.contains_key(&path);
+            if !is_folder_of_base {
                 base.entries.insert(path, entry);
             }
         }
@@ -180,13 +182,14 @@ impl Image {
             }
             let entry = Entry::read(path)?;
             self.bytes += entry.content.len() as u64;
-            self.unsearched
-                .extend((entry.mode & libc::S_IFMT == libc::S_IFREG).then(|| path.to_owned()));
+            if entry.mode & libc::S_IFMT == libc::S_IFREG {
+                self.unsearched.push(path.to_owned());
+            }
             self.entries.insert(path.to_owned(), entry);
         }
         let Entry { mode, content, .. } = &self.entries[path];
-        Ok((mode & libc::S_IFMT == libc::S_IFLNK)
-            .then(|| std::ffi::OsStr::from_bytes(content).into()))
+        let is_link = mode & libc::S_IFMT == libc::S_IFLNK;
+        Ok(is_link.then(|| std::ffi::OsStr::from_bytes(content).into()))
     }
 
     fn is_full(&self) -> bool {
@@ -224,13 +227,14 @@ impl Image {
         let last = Entry::file(0o644, Vec::new());
         let end = Entry::folder(0);
         let mut done = 0;
+        // Names in the archive have no leading slash.
         let names =
             self.entries.iter().map(|(path, entry)| (&path.as_os_str().as_bytes()[1..], entry));
-        for (inode, (name, entry)) in (1..)
-            .zip(names.chain([(&LAST_FILE.as_bytes()[1..], &last), (&b"TRAILER!!!"[..], &end)]))
-        {
+        let closing = [(&LAST_FILE.as_bytes()[1..], &last), (&b"TRAILER!!!"[..], &end)];
+        for (inode, (name, entry)) in (1..).zip(names.chain(closing)) {
             let size = entry.content.len();
             let name_size = name.len() + 1;
+            // Inode, mode, user, group, links, time, size, four device numbers, size of the name, checksum.
             let fields = [
                 inode,
                 entry.mode,

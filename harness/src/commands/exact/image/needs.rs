@@ -57,6 +57,7 @@ pub(in super::super) struct Needs {
 }
 
 impl Needs {
+    /// Collects what the harness and `plan` need, and the paths that are `named` in `--exact-files`.
     pub(in super::super) fn of(plan: &Plan, named: &BTreeSet<PathBuf>) -> Result<Self, Failure> {
         let mut needs = Self::new(plan.directory().unwrap_or_else(|| "/".into()));
         for path in named {
@@ -83,6 +84,7 @@ impl Needs {
         needs
     }
 
+    /// Adds the system, the programs and the upgrade of a plan, and the paths in its arguments for the nodes.
     fn add_plan(&mut self, plan: &Plan) -> Result<(), Failure> {
         let selection = plan.selection();
         if is_file(&selection.name) {
@@ -117,6 +119,7 @@ impl Needs {
         Ok(())
     }
 
+    /// Adds a system file, and the programs and paths that its values name.
     pub(super) fn add_system_file(&mut self, path: &Path) -> Result<(), Failure> {
         let refuse = |why: String| Failure::usage(format!("cannot read {}: {why}", path.display()));
         let real = self.image.add(path).map_err(|error| refuse(error.to_string()))?;
@@ -158,6 +161,7 @@ impl Needs {
         }
     }
 
+    /// Adds the paths in a text. In a script, any other word may be a program, unless it is the whole text.
     fn add_text(&mut self, text: &str, is_script: bool) {
         for word in words(text).chain([text]) {
             if word.contains(['/', '.']) {
@@ -211,6 +215,7 @@ impl Needs {
             return self.pythons.push(python);
         }
         let Ok(real) = self.image.add(&path) else { return };
+        // An installed program is at `PREFIX/bin/NAME`.
         let prefix = real.ancestors().nth(2).unwrap_or(&real);
         let folders = match real.file_name().and_then(|name| name.to_str()) {
             Some("java") => vec![prefix.to_owned()],
@@ -281,6 +286,7 @@ impl Needs {
         }
         if ending == "sh" || words(first_line).any(|word| word.ends_with("sh")) {
             let commands = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+            // The space keeps a command without arguments from being the whole text.
             commands.for_each(|line| self.add_text(&format!("{line} "), true));
         }
         if SCRIPT_ENDINGS.contains(&ending) && path.starts_with(&self.here) {
@@ -301,6 +307,7 @@ impl Needs {
         }
     }
 
+    /// Adds the shared libraries of these programs, which `ldd` lists as `NAME => PATH (0xADDRESS)`.
     fn add_libraries(&mut self, programs: &[PathBuf]) -> Result<(), Failure> {
         if programs.is_empty() {
             return Ok(());
@@ -312,8 +319,8 @@ impl Needs {
                 ))
                 .hint("on Debian and Ubuntu: `apt-get install libc-bin`")
             })?;
-        for line in listed.stdout.lines().filter_map(|line| line.rsplit_once(" (0x")) {
-            let library = Path::new(line.0.rsplit("=> ").next().unwrap_or_default().trim());
+        for (line, _) in listed.stdout.lines().filter_map(|line| line.rsplit_once(" (0x")) {
+            let library = Path::new(line.rsplit("=> ").next().unwrap_or_default().trim());
             // The machine has no `ld.so.cache`, which changes with every package of the host.
             if let Some(folder) = library.parent().filter(|folder| folder.starts_with("/usr/local"))
             {

@@ -33,10 +33,12 @@ pub(super) struct Python {
 }
 
 impl Python {
-    /// Returns `None` if `program` is not an interpreter of Python.
+    /// Asks an interpreter for its folders. Returns `None` if `program` is not an interpreter of Python.
     pub(super) fn ask(program: &Path) -> Option<Self> {
         let version = program.file_name()?.to_str()?.strip_prefix("python")?;
-        version.chars().all(|c| c.is_ascii_digit() || c == '.').then_some(())?;
+        if !version.chars().all(|c| c.is_ascii_digit() || c == '.') {
+            return None;
+        }
         let answer =
             call::capture(Command::new(program).args(["-c", QUESTION]), CALL_LIMIT).ok()?.stdout;
         let mut paths = answer.lines().map(PathBuf::from).filter(|path| path.is_absolute());
@@ -119,6 +121,7 @@ pub(super) fn with_fixed_time(path: &Path, mut content: Vec<u8>) -> Vec<u8> {
         let module = path.file_name()?.to_str()?.strip_suffix(".pyc")?.split('.').next()?;
         Some(fs::metadata(folder.join(format!("{module}.py"))).ok()?.mtime() as u32)
     };
+    // The header has four bytes each of magic number, flags and time. Flags of 0 mean that the time is checked.
     if let Some(time) = source_time()
         && content.get(4..12) == Some(&[[0; 4], time.to_le_bytes()].concat())
     {

@@ -80,6 +80,7 @@ impl Past {
         Ok(())
     }
 
+    /// Notes the start or end of a fault that damages a node's files, or replaces them, its program or the member.
     fn add_fault(&mut self, event: &Event) {
         let Some(class) = faults::registry::by_name(&event.f) else { return };
         let nodes = Vec::<NodeId>::deserialize(&event.value["nodes"]).unwrap_or_default();
@@ -105,6 +106,7 @@ impl Past {
         }
     }
 
+    /// Keeps an event of a client under its key. `bytes` is the length of its line.
     fn add(&mut self, event: Event, bytes: usize) {
         let Some(properties) = &self.properties else { return };
         let key = if properties.has_independent_keys { event.key.clone() } else { None };

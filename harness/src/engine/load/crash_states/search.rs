@@ -97,6 +97,7 @@ impl<'a> Search<'a> {
         folder: &RunFolder,
     ) -> Result<Self> {
         let mut history = BufReader::new(File::open(folder.history())?);
+        // The first line is the header.
         history.skip_until(b'\n')?;
         // The least difference is right to far less than the time that a request takes.
         let origins =
@@ -154,6 +155,7 @@ impl<'a> Search<'a> {
         self.settings.cancelled.load(Ordering::Relaxed) || self.has_failed()
     }
 
+    /// Tries one snapshot of each node in turn, until the search is over. A node that is given up leaves `nodes`.
     fn take_turns(&mut self, nodes: &mut Vec<NodeId>) -> Result<()> {
         let seed = self.random.draw();
         self.tell_all(nodes, &StateCommand::Start(seed))?;
@@ -194,6 +196,7 @@ impl<'a> Search<'a> {
                     format!("{node} did not pass on any state of {VAIN_LIMIT} moments in a row");
                 self.links.records.append(&StateRecord::GivenUp { why });
                 self.sandbox.tell(node, StateCommand::Stop)?;
+                // The rotation has put this node last.
                 nodes.pop();
             }
             let rested = Instant::now() + rest;
@@ -305,6 +308,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    /// Notes how long a passed trial took. The first state of a node that passes becomes its baseline.
     fn note_pass(&mut self, case: &Case, took: Duration) -> Result<()> {
         let node = case.state.node;
         self.vain_snapshots.remove(&node);

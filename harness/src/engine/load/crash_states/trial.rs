@@ -24,7 +24,8 @@ use tokio::runtime::Handle;
 use workloads::{Completion, Invocation, KvClient, Workload};
 
 /// The shortest and the longest pause between two looks at the server.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(100));
+const SHORTEST_PAUSE: Duration = Duration::from_millis(3);
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// How long a member must keep running once it listens or has called a peer. Many servers listen before they read
 /// their data.
 const RUNNING_TIME_AFTER_EITHER: Duration = Duration::from_secs(1);
@@ -119,6 +120,7 @@ impl<'a> Trial<'a> {
         }
     }
 
+    /// Waits until a server that no client asks listens or calls a peer, and has then kept running for a while.
     fn watch(&self) -> Progress<TrialResult> {
         let began = Instant::now();
         let mut listened: Option<Instant> = None;
@@ -144,6 +146,7 @@ impl<'a> Trial<'a> {
         }
     }
 
+    /// Performs the recovery operations on a single node. With an `expectation`, also performs and judges its reads.
     fn ask(&mut self, expectation: Option<&Expectation>) -> Progress<TrialResult> {
         let TrialSettings { plan, workload, .. } = self.settings;
         let began = Instant::now();
@@ -265,7 +268,7 @@ impl<'a> Trial<'a> {
     fn drive<T>(&self, step: impl Future<Output = T>) -> Progress<T> {
         tokio::pin!(step);
         loop {
-            match Handle::current().block_on(tokio::time::timeout(PAUSES.1, &mut step)) {
+            match Handle::current().block_on(tokio::time::timeout(LONGEST_PAUSE, &mut step)) {
                 Ok(done) => return Ok(done),
                 Err(_) => self.pause(Instant::now())?,
             }
@@ -310,7 +313,7 @@ impl<'a> Trial<'a> {
         if self.settings.cancelled.load(Ordering::Relaxed) {
             return Err(unknown("the run ended"));
         }
-        let pause = (began.elapsed() / 8).clamp(PAUSES.0, PAUSES.1);
+        let pause = (began.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
         let has_ended = self.server.exit(pause).map_err(unknown)?;
         let panic = self.server.panic();
         let has_panicked = panic.is_some();
