@@ -43,13 +43,16 @@ impl NodeStatus {
     /// Returns the status of a node that reports only its role and term.
     #[must_use]
     pub fn of(role: Role, term: u64) -> Self {
-        let commit = 0;
-        let applied = 0;
-        let durable = 0;
-        let last = 0;
-        let leader = None;
-        let counters = None;
-        Self { role, term, leader, commit, applied, durable, last, counters }
+        Self {
+            role,
+            term,
+            leader: None,
+            commit: 0,
+            applied: 0,
+            durable: 0,
+            last: 0,
+            counters: None,
+        }
     }
 }
 

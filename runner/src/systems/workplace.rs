@@ -38,13 +38,14 @@ impl Account {
 
     /// Returns whether `folder` exists and its mode keeps the user out.
     pub(crate) fn is_locked_out_of(&self, folder: &Path) -> bool {
-        std::fs::metadata(folder).is_ok_and(|about| {
-            let search = match (about.uid() == self.uid, self.groups.contains(&about.gid())) {
-                (true, _) => 0o100,
-                (false, true) => 0o010,
-                (false, false) => 0o001,
-            };
-            about.mode() & search == 0
+        std::fs::metadata(folder).is_ok_and(|metadata| {
+            let search_bit =
+                match (metadata.uid() == self.uid, self.groups.contains(&metadata.gid())) {
+                    (true, _) => 0o100,
+                    (false, true) => 0o010,
+                    (false, false) => 0o001,
+                };
+            metadata.mode() & search_bit == 0
         })
     }
 }

@@ -31,9 +31,9 @@ async fn status(connection: &mut Connection) -> Result<NodeStatus, SqlError> {
         return Err(SqlError::Unanswered(format!("the status {columns:?} is incomplete")));
     };
     let role = if is_read_only == 1 { Role::Follower } else { Role::Leader };
-    if role == Role::Follower
-        && (is_replica == 0 || connection.query(FOLLOWS_NOBODY).await? == ["t"])
-    {
+    let follows_nobody = role == Role::Follower
+        && (is_replica == 0 || connection.query(FOLLOWS_NOBODY).await? == ["t"]);
+    if follows_nobody {
         return Ok(NodeStatus { last: at, ..NodeStatus::of(role, timeline) });
     }
     Ok(NodeStatus {

@@ -65,9 +65,11 @@ impl Sandbox {
                 .kill_on_drop(true)
                 .spawn()
         };
+        // The first attempt fails where the kernel forbids namespaces.
         spawn(true).or_else(|_| spawn(false))
     }
 
+    /// Builds a command that runs as the sandbox's user. If `is_private`, it gets its own shared memory.
     fn command(self, program: &Path, is_private: bool) -> Command {
         let mut command = Command::new(program);
         // Other variables, such as `PGOPTIONS`, would change the server without being in the plan.

@@ -127,6 +127,7 @@ impl Transaction {
         let has_snapshot = isolation != Isolation::ReadCommitted;
         match self {
             Self::Steps { steps, has_lists } => {
+                // The sum stands in for a random draw: it selects the path of reads and the pause.
                 let choice: u64 =
                     steps.iter().map(|(_, key, value)| key + value.unwrap_or(0)).sum();
                 let mut results = Vec::new();
@@ -151,6 +152,7 @@ impl Transaction {
     }
 }
 
+/// Reads a list or a register. `choice` decides between the index and a scan.
 async fn read(
     sql: &mut Connection,
     key: u64,
@@ -169,6 +171,8 @@ async fn read(
     }
 }
 
+/// Appends to a list or sets a register. An even value is an upsert. An odd value is an update, followed by an insert
+/// if the row is missing.
 async fn write(
     sql: &mut Connection,
     key: u64,
@@ -189,6 +193,7 @@ async fn write(
 
 /// Executes the steps of the workload `predicate`, and fills in the rows that each read found.
 async fn on_rows(sql: &mut Connection, mut steps: Vec<Value>) -> Result<Value, SqlError> {
+    // A step is `["insert", row]`, `["delete", row]` or `["r", [low, high], rows]`.
     let choice: u64 =
         steps.iter().filter_map(|step| step[1].as_u64().or(step[1][1].as_u64())).sum();
     let column = if choice.is_multiple_of(TRANSACTIONS_PER_SCAN) { "unindexed" } else { "id" };

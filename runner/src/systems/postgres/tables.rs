@@ -54,17 +54,26 @@ async fn accepted_settings(sql: &mut Connection) -> Result<Vec<&'static str>, Sq
 
 /// Converts the error of a node. `login_advice` says what to do if the node refuses the login.
 pub(super) fn explain(node: NodeId, error: &SqlError, login_advice: &str) -> SetUpError {
+    const INSUFFICIENT_PRIVILEGE: &str = "42501";
+    const DEPENDENT_OBJECTS_EXIST: &str = "2BP01";
+    const INVALID_AUTHORIZATION_CLASS: &str = "28";
     let why = format!("{node}: {error}");
     let SqlError::Server { state, message } = error else {
         return SetUpError { why, is_final: false };
     };
     // PgBouncer has one SQLSTATE for all its errors, so their texts decide.
     let advice = match state.as_str() {
-        "42501" => &format!("the user must be allowed to create the schema `{SCHEMA}`, or own it"),
-        "2BP01" => &format!("nothing may depend on the tables in `{SCHEMA}`"),
+        INSUFFICIENT_PRIVILEGE => {
+            &format!("the user must be allowed to create the schema `{SCHEMA}`, or own it")
+        }
+        DEPENDENT_OBJECTS_EXIST => &format!("nothing may depend on the tables in `{SCHEMA}`"),
         _ if message.contains("statement pooling") => "pool transactions or sessions",
         _ if message.contains("SSL required") => login_advice,
-        _ if state.starts_with("28") || message.contains("authentication failed") => login_advice,
+        _ if state.starts_with(INVALID_AUTHORIZATION_CLASS)
+            || message.contains("authentication failed") =>
+        {
+            login_advice
+        }
         _ => return SetUpError { why, is_final: false },
     };
     SetUpError { why: format!("{why}; {advice}"), is_final: true }

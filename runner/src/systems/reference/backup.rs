@@ -69,7 +69,8 @@ pub(super) fn try_backup(
     })
 }
 
-/// Takes the backup. Returns when the cluster must have had its state, without the keys.
+/// Takes the backup. Returns the interval in which the cluster must have had the backup's state, and the revision to
+/// restore if one was chosen. The keys are left empty.
 async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, BackupError> {
     let first = match trial.first {
         Some(first) => Some(first),
@@ -189,6 +190,7 @@ impl From<io::Error> for RestoreFailure {
     }
 }
 
+/// Restores the backup in `folder`, starts a node on it, and reads all keys page by page.
 async fn restore_and_read(
     folder: Arc<TrialFolder>,
     revision: Option<u64>,
@@ -220,6 +222,7 @@ async fn restore_and_read(
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         keys.extend(page.entries.iter().map(|entry| (text(&entry.key), text(&entry.value))));
         match page.entries.last() {
+            // Appending a zero byte gives the smallest key after the last one.
             Some(last) if page.more => range.start = [&last.key[..], &[0]].concat().into(),
             _ => return Ok(keys),
         }
@@ -277,6 +280,7 @@ impl RestoredNode {
         if let Ok(addresses) = serde_json::from_str::<Addresses>(&line) {
             return Ok(addresses.client);
         }
+        // The node wrote no ready line. Wait for its exit, which says why.
         loop {
             self.check_running()?;
             sleep(READ_PAUSE).await;

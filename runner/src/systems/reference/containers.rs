@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 pub(super) const RECOGNIZER: Recognizer = Recognizer { program: "harness", images: &[], adapt };
 
+/// Sorts the services by node ID, and reads the client port, the timing and the data folders from their flags.
 fn adapt(nodes: &mut [ServiceConfig], _: &Selection) -> Result<Adapter, String> {
     // A client follows a redirect by the ID of the leader, so the IDs must be the numbers of the nodes.
     let id = |node: &ServiceConfig| node.option("--id")?.parse::<usize>().ok();

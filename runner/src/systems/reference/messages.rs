@@ -34,9 +34,10 @@ pub(super) fn describe(bytes: &[u8]) -> Content {
         }
         _ => return notable("unreadable message", String::new()),
     };
-    // An answer refers to a request of its own term.
+    // An answer refers to a request of its own term, so the term goes into the bits above the log index.
+    const INDEX_BITS: u32 = 40;
     for number in content.asks.iter_mut().chain(&mut content.answers) {
-        *number ^= term << 40;
+        *number ^= term << INDEX_BITS;
     }
     content.text = format!("(term {term}) {}", content.text).trim_end().to_owned();
     content
@@ -119,26 +120,26 @@ fn describe_entry(entry: &Entry, values: &mut Vec<String>) -> String {
     let Some(command) = &entry.command else { return "no-op".to_owned() };
     let Some(command) = Command::decode(command) else { return "command".to_owned() };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let mut written = |bytes: &[u8]| {
+    let mut record_written = |bytes: &[u8]| {
         values.extend(numbers(&text(bytes)).map(str::to_owned));
         text(bytes)
     };
     match command.action {
         Action::Write { key, value } | Action::WriteWithLease { key, value, .. } => {
-            format!("write {} {}", text(&key), written(&value))
+            format!("write {} {}", text(&key), record_written(&value))
         }
         Action::Delete { key } => format!("delete {}", text(&key)),
         Action::Cas { key, from, to, .. } => {
             let from = from.map_or_else(|| "nothing".to_owned(), |from| text(&from));
-            format!("cas {} {from} → {}", text(&key), written(&to))
+            format!("cas {} {from} → {}", text(&key), record_written(&to))
         }
         Action::Transaction { transaction, .. } => {
             let steps = transaction.then.iter().filter_map(|step| match step {
                 Operation::Write { key, value, .. } => {
-                    Some(format!("write {} {}", text(key), written(value)))
+                    Some(format!("write {} {}", text(key), record_written(value)))
                 }
                 Operation::Append { key, value } => {
-                    Some(format!("append {} {}", text(key), written(value)))
+                    Some(format!("append {} {}", text(key), record_written(value)))
                 }
                 Operation::Delete(key) => Some(format!("delete {}", text(key))),
                 Operation::Read(_) | Operation::Range(_) => None,

@@ -66,6 +66,9 @@ const SHORT_TAILS: [u64; 2] = [2, 0];
 /// The ratio of the segment size to the maximum message size. With small segments, a node then needs several appends or
 /// snapshot chunks to catch up, as it would with a large data set.
 const MESSAGES_PER_SEGMENT: u64 = 32;
+/// The bounds of the maximum message size.
+const MESSAGE_BYTES_MIN: u64 = 256;
+const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// The least message size with shards. A handover takes a round of consensus for each quarter of it, and must fit into a
 /// round of faults.
 const SHARDED_MESSAGE_BYTES_MIN: u64 = 16 << 10;
@@ -99,29 +102,35 @@ impl System for Reference {
         let settings = &spec.settings;
         let mut args = vec!["node".to_owned()];
         let mut flag = |name: &str, value: String| args.push(format!("--{name}={value}"));
-        let number = |node, life| administrator::encode_id(Member { node, life }).to_string();
-        flag("id", number(spec.node, spec.incarnation));
+        let member_id = |node, life| administrator::encode_id(Member { node, life }).to_string();
+        flag("id", member_id(spec.node, spec.incarnation));
         flag("data", spec.data.display().to_string());
         for (peer, address) in &spec.peers {
             // `--peer` names a voter of a new cluster. A node that joins later only needs the
             // addresses of its peers (`--dial`).
             let name = if spec.incarnation == 0 { "peer" } else { "dial" };
-            flag(name, format!("{}={address}", number(*peer, 0)));
+            flag(name, format!("{}={address}", member_id(*peer, 0)));
             if settings.replaceable {
                 for life in 1..=INCARNATIONS {
-                    flag("dial", format!("{}={address}", number(*peer, life)));
+                    flag("dial", format!("{}={address}", member_id(*peer, life)));
                 }
             }
         }
-        let own = if spec.host.is_some() { netns::address(spec.node) } else { Ipv4Addr::LOCALHOST };
-        flag("listen-peer", format!("{own}:0"));
-        flag("listen-client", format!("{own}:0"));
+        let own_ip =
+            if spec.host.is_some() { netns::address(spec.node) } else { Ipv4Addr::LOCALHOST };
+        flag("listen-peer", format!("{own_ip}:0"));
+        flag("listen-client", format!("{own_ip}:0"));
         flag("ready-fd", READY_FD.to_string());
         flag("heartbeat", format!("{}ms", settings.heartbeat.as_millis()));
         flag("election", format!("{}ms", settings.election.as_millis()));
         flag("segment-size", settings.segment_bytes.to_string());
-        let least = if settings.layers.shards.is_some() { SHARDED_MESSAGE_BYTES_MIN } else { 256 };
-        let message_bytes = (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(least, 1 << 20);
+        let least = if settings.layers.shards.is_some() {
+            SHARDED_MESSAGE_BYTES_MIN
+        } else {
+            MESSAGE_BYTES_MIN
+        };
+        let message_bytes =
+            (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(least, MESSAGE_BYTES_MAX);
         flag("message-size", message_bytes.to_string());
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-every", entries.to_string());
@@ -240,12 +249,12 @@ fn seeded_layer_bug(bug: &LayerBug) -> SeededBug {
     SeededBug { name: bug.name(), about: bug.about(), lease_drift_ppm: None, workloads }
 }
 
+/// Returns the shards or relays that the nodes need to run the code of a seeded bug.
 fn layers_of_bug(name: &str) -> Layers {
     let bug = LayerBug::ALL.iter().copied().find(|bug| bug.name() == name);
-    Layers {
-        shards: bug.filter(|bug| !shards::workloads_for(*bug).is_empty()).and(Some(4)),
-        relays: (bug == Some(LayerBug::RelayAcksForOthers)).then_some(2),
-    }
+    let needs_shards = bug.is_some_and(|bug| !shards::workloads_for(bug).is_empty());
+    let needs_relays = bug == Some(LayerBug::RelayAcksForOthers);
+    Layers { shards: needs_shards.then_some(4), relays: needs_relays.then_some(2) }
 }
 
 /// Returns the workloads that exercise the buggy operation, the most effective first. Empty for bugs that `kv` can

@@ -94,15 +94,16 @@ impl Simulation {
     pub fn complete(&self, Layers { relays, shards }: Layers) -> Result<Layers, Failure> {
         let needs_shards = self.bugs()?.layers().any(is_in_shards);
         let shards = shards.or(needs_shards.then_some(SHARDS_OF_BUGS));
-        let most = self.nodes.max(3) - 2;
+        // The leader and at least one follower are not relays.
+        let max_relays = self.nodes.max(3) - 2;
         let (text, hint) = match (relays, shards, &self.bug) {
             (Some(_), Some(_), _) => (
                 "`--relays` cannot be simulated with shards".to_owned(),
                 "the groups of shards use no relays; leave `--relays` out".to_owned(),
             ),
-            (Some(relays), ..) if u64::from(relays) > most => (
+            (Some(relays), ..) if u64::from(relays) > max_relays => (
                 format!("{relays} in `--relays` leaves no follower to pass entries on to"),
-                format!("{} nodes can have at most {most}", self.nodes),
+                format!("{} nodes can have at most {max_relays}", self.nodes),
             ),
             (_, Some(shards), _) if !(1..=SHARDS_MAX).contains(&shards) => (
                 format!("{shards} in `--shards` is out of range"),
@@ -144,18 +145,15 @@ impl Simulation {
         Ok(Box::new(plans.map(move |plan| episode(plan, layers))))
     }
 
-    /// Rejects bugs that cannot be simulated. These bugs are in code that works with real files, so
-    /// a passing simulation would prove nothing.
+    /// Rejects bugs in code that no simulation runs: a missing layer, an unused operation, or real files. A passing
+    /// simulation would prove nothing about them.
     ///
     /// # Errors
     /// The selected bug cannot be simulated.
     pub fn check_bug_is_simulated(&self) -> Result<(), Failure> {
         let name = self.bug.as_deref().unwrap_or_default();
-        if self
-            .bugs()?
-            .layers()
-            .any(|bug| bug != LayerBug::RelayAcksForOthers && !is_in_shards(bug))
-        {
+        let is_simulated = |bug: LayerBug| bug == LayerBug::RelayAcksForOthers || is_in_shards(bug);
+        if !self.bugs()?.layers().all(is_simulated) {
             let text = format!("`{name}` is in a layer that no simulated node has");
             let hint = format!("real processes have it: `harness hunt --bugs {name}`");
             return Err(Failure::usage(text).hint(hint));

@@ -28,16 +28,18 @@ pub(super) fn decide(
     nodes: usize,
 ) -> Option<RoleChange> {
     let status = seen.get(&own)?;
-    let current = (status.term, Reverse(if status.role == Role::Leader { own } else { source }));
+    let primary = if status.role == Role::Leader { own } else { source };
+    let current = (status.term, Reverse(primary));
     let primaries = seen.iter().filter(|(_, status)| status.role == Role::Leader);
     match primaries.map(|(node, status)| (status.term, Reverse(*node))).max() {
         Some(best) if best == current => None,
         Some(best @ (_, Reverse(node))) if best > current => Some(RoleChange::Follow(node)),
         _ => {
-            let (best, _) = seen
+            let (most_advanced, _) = seen
                 .iter()
                 .max_by_key(|(node, status)| (status.term, status.applied, Reverse(**node)))?;
-            (*best == own && seen.len() > nodes / 2).then_some(RoleChange::Promote)
+            let reaches_majority = seen.len() > nodes / 2;
+            (*most_advanced == own && reaches_majority).then_some(RoleChange::Promote)
         }
     }
 }

@@ -134,6 +134,8 @@ impl<'a> PostgresNode<'a> {
         })
     }
 
+    /// Runs the server, and restarts it on a new copy whenever it must follow another primary. The process is kept in
+    /// `server`, so that the caller can stop it after cancelling this future.
     async fn run(&self, server: &mut Option<Child>) -> io::Result<()> {
         match self.folder.current()? {
             Some(_) => {}
@@ -144,7 +146,7 @@ impl<'a> PostgresNode<'a> {
             }
         }
         let address = self.addresses[&self.args.id];
-        let mut ready = Some(format!("/proc/self/fd/{}", self.args.ready_fd));
+        let mut ready_pipe = Some(format!("/proc/self/fd/{}", self.args.ready_fd));
         loop {
             let (path, source) = self.folder.database()?;
             let mut args = words(&format!(
@@ -157,7 +159,7 @@ impl<'a> PostgresNode<'a> {
             let running = server.insert(self.sandbox.spawn(&self.args.bin, &args)?);
             let serve = async {
                 self.await_server(self.args.id).await;
-                if let Some(pipe) = ready.take() {
+                if let Some(pipe) = ready_pipe.take() {
                     #[expect(clippy::disallowed_methods, reason = "a pipe has no content to lose")]
                     std::fs::write(pipe, format!("{address}\n"))?;
                 }

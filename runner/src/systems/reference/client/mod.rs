@@ -122,6 +122,7 @@ impl ReferenceClient {
         let (pinned, target) = match settings.route {
             Route::Leader => (false, settings.first % nodes.len().max(1)),
             Route::Node(node) => {
+                // An unknown node gets an index past the end, which `stub` reports as an error.
                 (true, nodes.iter().position(|(known, _)| *known == node).unwrap_or(nodes.len()))
             }
         };
@@ -187,7 +188,9 @@ impl ReferenceClient {
                 if error.is_some_and(|error| error.row == answer::SESSION_EXPIRED) {
                     self.session = None;
                 }
-                if end.is_ok() && self.has_shards && request.sequence % 2 == 1 {
+                // Reads have the sequence number 0, so this selects every second write.
+                let is_odd_write = request.sequence % 2 == 1;
+                if end.is_ok() && self.has_shards && is_odd_write {
                     self.repeat_later(request);
                 }
                 return end;
@@ -249,7 +252,7 @@ impl ReferenceClient {
             OpenSessionRequest { deadline_ms: milliseconds(limit), forward: self.forward };
         let mut stub = self.stub(limit)?;
         let answer = tokio::time::timeout(limit, stub.open_session(request)).await;
-        match self.typed(answer)?.outcome {
+        match self.response_or_disconnect(answer)?.outcome {
             Some(Outcome::Session(id)) if id != 0 => Ok(id),
             Some(Outcome::Error(error)) => Err(answer::of_error(error)),
             _ => Err(AttemptError::new(PROTOCOL, "neither a session nor an error")),
@@ -263,7 +266,7 @@ impl ReferenceClient {
     ) -> Result<proto::Response, AttemptError> {
         let mut stub = self.stub(limit)?;
         let answer = tokio::time::timeout(limit, stub.execute(request)).await;
-        self.typed(answer)
+        self.response_or_disconnect(answer)
     }
 
     /// Returns the next changes of a watch. Resumes a broken watch, on another node unless the client is pinned.
@@ -283,12 +286,14 @@ impl ReferenceClient {
         Err(attempt_log.final_error())
     }
 
+    /// Reads one batch, from the open watch if it stands at `from`, or else from a new one.
     async fn read_watch(
         &mut self,
         prefix: &str,
         from: u64,
         left: Duration,
     ) -> Result<WatchBatch, AttemptError> {
+        // Opening and reading may each take this long.
         let limit = (left / 2).min(self.attempt);
         let mut watch = match self.watch.take() {
             Some(open) if open.prefix == prefix && open.from == from => open,
@@ -300,7 +305,7 @@ impl ReferenceClient {
                     node: self.asked,
                     prefix: prefix.to_owned(),
                     from,
-                    stream: self.typed(opened)?,
+                    stream: self.response_or_disconnect(opened)?,
                 }
             }
         };
@@ -321,7 +326,7 @@ impl ReferenceClient {
     }
 
     /// Returns the node's response. If there is none, drops the connection and returns the error.
-    fn typed<T>(
+    fn response_or_disconnect<T>(
         &mut self,
         answer: Result<Result<tonic::Response<T>, tonic::Status>, tokio::time::error::Elapsed>,
     ) -> Result<T, AttemptError> {

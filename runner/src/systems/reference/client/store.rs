@@ -56,14 +56,12 @@ impl Store for ReferenceClient {
             let result =
                 self.ask(Operation::Transaction(transaction), expect!(Transaction)).await?;
             let reads = steps.iter().zip(result.results).filter_map(|(step, done)| {
-                match (step, done.result?) {
-                    (StoreStep::Read(key), operation_result::Result::Read(read)) => {
-                        Some(read.value.map(|value| {
-                            entry(key.as_bytes(), &value, read.revision, read.created)
-                        }))
-                    }
-                    _ => None,
-                }
+                let StoreStep::Read(key) = step else { return None };
+                let Some(operation_result::Result::Read(read)) = done.result else { return None };
+                let found = read
+                    .value
+                    .map(|value| entry(key.as_bytes(), &value, read.revision, read.created));
+                Some(found)
             });
             Ok(result
                 .succeeded
