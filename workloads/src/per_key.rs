@@ -35,8 +35,12 @@ pub(crate) fn judge_keys<'a>(
                 WorkloadVerdict::Unknown(reason)
             }
         });
-        if all.ruling != Verdict::Invalid && ![Verdict::Valid, all.ruling].contains(&of_key.ruling)
-        {
+        let is_worse = matches!(
+            (all.ruling, of_key.ruling),
+            (Verdict::Valid, Verdict::Unknown | Verdict::Invalid)
+                | (Verdict::Unknown, Verdict::Invalid)
+        );
+        if is_worse {
             all.ruling = of_key.ruling;
             all.message = of_key.message;
             all.message.extend(key.map(|key| format!(" (key {})", truncated(key.to_owned()))));
@@ -57,8 +61,10 @@ fn beyond_budget(
 ) -> Option<UnknownKey> {
     let (halt, reason) = if operations as u64 * BYTES_PER_OPERATION > options.limits.bytes {
         (Halt::Bytes, "the memory limit was reached")
+    } else if (options.stop)() {
+        (Halt::Stopped, "the check was stopped")
     } else {
-        (options.stop)().then_some((Halt::Stopped, "the check was stopped"))?
+        return None;
     };
     Some(UnknownKey {
         key: key.map(str::to_owned),

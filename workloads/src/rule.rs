@@ -76,18 +76,20 @@ impl Rule {
     /// Returns the rule that has this code.
     #[must_use]
     pub fn from_code(code: &str) -> Option<Self> {
-        RULES.iter().find(|row| row.1 == code).map(|row| row.0)
+        RULES.iter().find(|(_, known, _)| *known == code).map(|(rule, ..)| *rule)
     }
 
     /// Returns the name of the rule in files and in [`Violation::by`]. It never changes.
     #[must_use]
     pub fn code(self) -> &'static str {
-        RULES[self as usize].1
+        let (_, code, _) = RULES[self as usize];
+        code
     }
 
     /// Says in a few words what went wrong, without keys and values.
     #[must_use]
     pub fn summary(self) -> &'static str {
-        RULES[self as usize].2
+        let (.., summary) = RULES[self as usize];
+        summary
     }
 }

@@ -79,6 +79,7 @@ pub fn workload_coverage(history: &History, functions: &[&str]) -> WorkloadCover
     }
 }
 
+/// Returns the optional functions that never succeeded and were refused as unsupported at least once.
 fn unsupported(operations: &[Operation], counts: &BTreeMap<String, FunctionCounts>) -> Vec<String> {
     let refused = |f: &str| {
         operations.iter().filter(|operation| operation.f.as_str() == f).any(|operation| {

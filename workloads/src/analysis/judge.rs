@@ -39,15 +39,18 @@ fn with_final_reads(history: &History) -> Option<History> {
     if history.order == Order::Time || operations.iter().any(is_marked) {
         return None;
     }
-    let ends = |reads: bool| {
-        let wanted = operations.iter().filter(move |operation| (operation.f == "read") == reads);
-        wanted.filter_map(|operation| Some((operation.start, answer_and_end(operation)?.1)))
-    };
-    let settled = ends(false).map(|(_, end)| end).max().unwrap_or_default();
-    let latest = ends(true).map(|(start, _)| start).max().filter(|start| *start > settled)?;
+    let succeeded = operations.iter().filter(|operation| answer_and_end(operation).is_some());
+    let changes = operations.iter().filter(|operation| operation.f != "read");
+    let last_change_end =
+        changes.filter_map(answer_and_end).map(|(_, end)| end).max().unwrap_or_default();
+    let reads = succeeded.filter(|operation| operation.f == "read");
+    let last_read_start =
+        reads.map(|read| read.start).max().filter(|start| *start > last_change_end)?;
     let mut history = history.clone();
     for read in history.operations.iter_mut().filter(|operation| operation.f == "read") {
-        if read.start > settled && answer_and_end(read).is_some_and(|(_, end)| end >= latest) {
+        if read.start > last_change_end
+            && answer_and_end(read).is_some_and(|(_, end)| end >= last_read_start)
+        {
             read.input = FINAL.into();
         }
     }

@@ -57,9 +57,9 @@ pub fn why_nothing_observed_with(properties: &Properties, history: &History) -> 
 fn observes(properties: &Properties, history: &History, operation: &Operation) -> bool {
     match &operation.outcome {
         Outcome::Ok { value, .. } => match operation.f.as_str() {
-            "read" if reads(&operation.input) => !value.is_null(),
+            "read" if has_read_step(&operation.input) => !value.is_null(),
             "read" => !(value.is_null() && history.null_reads_are_unknown),
-            "txn" => reads(&operation.input) && !value.is_null(),
+            "txn" => has_read_step(&operation.input) && !value.is_null(),
             "contains" => !value.is_null(),
             // A queue without order may answer any dequeue with nothing.
             "dequeue" if properties.object == Object::UnorderedQueue => !value.is_null(),
@@ -71,7 +71,7 @@ fn observes(properties: &Properties, history: &History, operation: &Operation) -
 }
 
 /// Returns whether a transaction contains a read.
-fn reads(transaction: &Value) -> bool {
+fn has_read_step(transaction: &Value) -> bool {
     let read = |operation: &Value| operation.get(0).is_some_and(|f| f == "r");
     transaction.as_array().is_some_and(|operations| operations.iter().any(read))
 }
@@ -79,6 +79,7 @@ fn reads(transaction: &Value) -> bool {
 /// Returns the functions that never succeeded.
 #[must_use]
 pub fn unsuccessful_functions(history: &History) -> Vec<UnsuccessfulFunction> {
+    // A function's entry becomes `None` at its first success.
     let mut functions: BTreeMap<&str, Option<Failures<'_>>> = BTreeMap::new();
     for operation in &history.operations {
         let failures =

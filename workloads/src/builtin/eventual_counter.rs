@@ -163,8 +163,8 @@ impl Workload for EventualCounter {
         let initial = decode::initial(history, initial_sum)?;
         let mut adds: Vec<(&Operation, i128)> = Vec::new();
         let mut failures = Vec::new();
-        let mut wrong = ImpossibleAnswers::default();
-        let mut last = Vec::new();
+        let mut impossible = ImpossibleAnswers::default();
+        let mut final_reads = Vec::new();
         let mut final_read_nodes = FinalReadNodes::default();
         for operation in &history.operations {
             match self.step(operation)? {
@@ -180,16 +180,17 @@ impl Workload for EventualCounter {
                     match sum {
                         Ok(sum) => {
                             if is_final && let Some(sum) = sum {
-                                last.push((operation, sum));
+                                final_reads.push((operation, sum));
                             }
                         }
-                        Err(why) => wrong.record(operation, why),
+                        Err(why) => impossible.record(operation, why),
                     }
                 }
             }
         }
-        let found = verdict(initial, &adds, &failures, &last, &final_read_nodes, options.stop);
-        Ok(wrong.and(found).into())
+        let found =
+            verdict(initial, &adds, &failures, &final_reads, &final_read_nodes, options.stop);
+        Ok(impossible.and(found).into())
     }
 
     fn describe(&self, operation: &Operation) -> String {
@@ -205,27 +206,31 @@ impl Workload for EventualCounter {
     }
 }
 
+/// Checks that every final read shows a possible sum. Each add comes with its amount, and each read with its sum.
 fn verdict(
     initial: i64,
     adds: &[(&Operation, i128)],
     failures: &[(&Operation, i128)],
-    last: &[(&Operation, i128)],
+    final_reads: &[(&Operation, i128)],
     final_read_nodes: &FinalReadNodes,
     stop: &dyn Fn() -> bool,
 ) -> WorkloadVerdict {
-    if last.is_empty() {
+    if final_reads.is_empty() {
         return WorkloadVerdict::Unknown(
             "no final read was answered, so the sum is not known".to_owned(),
         );
     }
-    let reads = pluralized(last.len(), "final read");
+    let reads = pluralized(final_reads.len(), "final read");
     let mut wrong = 0;
-    let mut first = None;
+    let mut first_violation = None;
     // Consecutive reads usually have the same possible sums, so the last result is kept.
     let mut known: Option<(i128, Vec<i128>, PossibleSums)> = None;
-    for &(read, sum) in last {
+    for &(read, sum) in final_reads {
         let (certain, open) = visible_adds(read, adds);
-        if known.as_ref().is_none_or(|known| (known.0, &known.1) != (certain, &open)) {
+        let is_cached = known.as_ref().is_some_and(|(known_certain, known_open, _)| {
+            *known_certain == certain && *known_open == open
+        });
+        if !is_cached {
             match PossibleSums::of(i128::from(initial) + certain, &open, stop) {
                 Err(why) => {
                     return WorkloadVerdict::Unknown(format!(
@@ -239,7 +244,7 @@ fn verdict(
         let Some((.., possible)) = &known else { continue };
         if !possible.has(sum) {
             wrong += 1;
-            first.get_or_insert_with(|| {
+            first_violation.get_or_insert_with(|| {
                 let mut operations: Vec<u64> = adds.iter().map(|(add, _)| add.index).collect();
                 operations.push(read.index);
                 let mut sentences = vec![format!(
@@ -264,7 +269,7 @@ fn verdict(
             });
         }
     }
-    match (first, final_read_nodes.unanswered(), known) {
+    match (first_violation, final_read_nodes.unanswered(), known) {
         (Some(finding), ..) => {
             let message = format!("{wrong} of {reads} shows a wrong sum");
             WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }])
@@ -274,7 +279,7 @@ fn verdict(
         )),
         (None, None, Some((.., possible))) => WorkloadVerdict::Valid(format!(
             "{} in {reads}; expected {possible}",
-            summarize_sums(last)
+            summarize_sums(final_reads)
         )),
         (None, None, None) => WorkloadVerdict::Unknown("no sum is known".to_owned()),
     }

@@ -265,9 +265,9 @@ impl SetHistory<'_> {
         if !wrong.is_empty() {
             return WorkloadVerdict::Invalid(wrong);
         }
-        let last = self.reads.iter().filter(|read| read.last).count();
+        let final_reads = self.reads.iter().filter(|read| read.last).count();
         let kept = pluralized(lost.acknowledged, "acknowledged element");
-        match (last, lost.acknowledged, self.final_read_nodes.unanswered()) {
+        match (final_reads, lost.acknowledged, self.final_read_nodes.unanswered()) {
             (0, ..) => WorkloadVerdict::Unknown(
                 "no final read was answered, so lost elements cannot be detected".to_owned(),
             ),
@@ -275,9 +275,9 @@ impl SetHistory<'_> {
             (.., Some(silent)) => WorkloadVerdict::Unknown(format!(
                 "the contents of {silent} are unknown: no final read was answered there"
             )),
-            (last, _, None) => WorkloadVerdict::Valid(format!(
+            (final_reads, _, None) => WorkloadVerdict::Valid(format!(
                 "{kept}, none missing from {}",
-                pluralized(last, "final read")
+                pluralized(final_reads, "final read")
             )),
         }
     }
@@ -286,29 +286,30 @@ impl SetHistory<'_> {
     fn lost(&self) -> LostElements {
         let mut acknowledged: Vec<(&Datum, &Operation, u64)> = Vec::new();
         for (element, adds) in &self.adds {
-            let ends = adds.iter().filter_map(|add| Some((add, answer_and_end(add)?.1)));
+            let ends = adds.iter().filter_map(|add| answer_and_end(add).map(|(_, end)| (add, end)));
             if let Some((add, end)) = ends.min_by_key(|(_, end)| *end) {
                 acknowledged.push((element, add, end));
             }
         }
         acknowledged.sort_by_key(|(_, add, _)| add.index);
-        let mut elements: HashSet<&Datum> = HashSet::new();
+        let mut missing: HashSet<&Datum> = HashSet::new();
         let mut first = None;
         for read in self.reads.iter().filter(|read| read.last) {
             let shown: HashSet<&Datum> = read.shown.iter().collect();
             for (element, add, end) in &acknowledged {
                 let start = read.operation.start;
-                let is_later = *end > start || *end == start && !self.had_added(element, read);
-                if is_later || shown.contains(element) {
+                let may_be_later =
+                    *end > start || (*end == start && !self.had_added(element, read));
+                if may_be_later || shown.contains(element) {
                     continue;
                 }
-                elements.insert(element);
+                missing.insert(element);
                 first.get_or_insert((*element, *add, read.operation));
             }
         }
         let first = first.map(|(element, add, read)| {
             let element = truncated(element.to_string());
-            let from = match elements.len() {
+            let from = match missing.len() {
                 1 => format!("{element} is"),
                 more => format!("{element} and {} more are", more - 1),
             };
@@ -355,14 +356,15 @@ impl SetHistory<'_> {
                     .is_some_and(|adds| adds.iter().any(|add| !failed(add) && !precedes(read, add)))
         };
         self.reads.iter().find_map(|read| {
-            let stranger = read.shown.iter().find(|element| !may_show(element, read.operation))?;
+            let unexplained =
+                read.shown.iter().find(|element| !may_show(element, read.operation))?;
             // Include the adds of every element that the read shows, this one too. Otherwise the
             // other elements would look as if they had never been added when the counterexample is
             // judged alone.
             let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
             let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
             operations.push(read.operation.index);
-            let (rule, why, advice) = match self.adds.get(stranger) {
+            let (rule, why, advice) = match self.adds.get(unexplained) {
                 None => (Rule::NeverAdded, "which no client added", None),
                 Some(adds) => match adds.iter().find(|add| failed(add)) {
                     Some(add) if adds.iter().all(|add| failed(add)) => {
@@ -371,14 +373,14 @@ impl SetHistory<'_> {
                     _ => (Rule::AddedLater, "which was added only later", None),
                 },
             };
-            let stranger = truncated(stranger.to_string());
+            let unexplained = truncated(unexplained.to_string());
             let sentence = format!(
-                "The read of {} shows {stranger}, {why}.",
+                "The read of {} shows {unexplained}, {why}.",
                 process_and_node(read.operation)
             );
             Some(PromiseViolation {
                 rule,
-                message: format!("a read shows {stranger}, {why}"),
+                message: format!("a read shows {unexplained}, {why}"),
                 operations,
                 sentences: std::iter::once(sentence).chain(advice).collect(),
             })

@@ -81,22 +81,22 @@ impl Workload for OrderedBroadcast {
             let complete = GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
             let reads = operations.iter().filter_map(|read| Some((*read, messages(read)?)));
             let longest = reads.clone().max_by_key(|(_, messages)| messages.len());
-            let early = reads.clone().filter(|(read, _)| read.input != FINAL);
-            let early = early.max_by_key(|(_, messages)| messages.len());
+            let before_final = reads.clone().filter(|(read, _)| read.input != FINAL);
+            let before_final = before_final.max_by_key(|(_, messages)| messages.len());
             let length = longest.map_or(0, |(_, messages)| messages.len());
             delivered += length;
             let found = longest.and_then(|longest| {
                 repetition(longest, initial, &operations)
                     .or_else(|| reads.clone().find_map(|read| disagreement(read, longest)))
-                    .or_else(|| reads.clone().find_map(|read| omission(read, early?)))
+                    .or_else(|| reads.clone().find_map(|read| omission(read, before_final?)))
             });
-            let is_sent =
+            let is_acknowledged =
                 |operation: &&Operation| operation.f == "broadcast" && answer(operation).is_some();
             let lags =
                 |(read, messages): Listing<'_>| read.input == FINAL && messages.len() < length;
             let has_final = reads.clone().any(|(read, _)| read.input == FINAL);
             let has_lagging_final = reads.clone().any(lags);
-            let is_shown = length == 0 || (has_final && !has_lagging_final);
+            let finals_show_all = length == 0 || (has_final && !has_lagging_final);
             Ok(match (found, complete) {
                 (Some(found), _) => WorkloadVerdict::Invalid(vec![found]),
                 (_, WorkloadVerdict::Valid(_)) if has_lagging_final => WorkloadVerdict::Unknown(
@@ -105,7 +105,7 @@ impl Workload for OrderedBroadcast {
                 ),
                 // Without an acknowledged message, a topic can only lose what it has delivered.
                 (_, WorkloadVerdict::Unknown(why))
-                    if is_shown && !operations.iter().any(is_sent) =>
+                    if finals_show_all && !operations.iter().any(is_acknowledged) =>
                 {
                     WorkloadVerdict::Valid(why)
                 }
@@ -163,10 +163,10 @@ fn repetition(
         *copies.entry(message).or_default() += 1;
     }
     let message = messages.iter().find(|message| {
-        Datum::from_json(message).and_then(|datum| copies.get_mut(&datum)).is_some_and(|left| {
-            *left -= 1;
-            *left < 0
-        })
+        let Some(datum) = Datum::from_json(message) else { return false };
+        let Some(left) = copies.get_mut(&datum) else { return false };
+        *left -= 1;
+        *left < 0
     })?;
     let proof =
         Vec::from_iter(broadcasts.filter(|broadcast| broadcast.input == *message).chain([read]));

@@ -68,6 +68,7 @@ impl Workload for Sets {
         options: &JudgeOptions<'_>,
     ) -> Result<CheckResult, DecodeError> {
         let items = decode::initial(history, decode::initial_items)?;
+        // Without reads of a whole set, each element can be judged on its own.
         let is_empty = items.is_empty() && history.header.initial_values.is_empty();
         if is_empty && !history.operations.iter().any(|operation| operation.f == "read") {
             return decode::judge(&SetElementDecoder, &Member(false), history, options);

@@ -125,10 +125,10 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
     ) -> Vec<Call<D::Spec>> {
         let operations = &self.history.operations;
         let mut calls = Vec::with_capacity(places.len());
-        let mut is_wrong = false;
-        for near in places.chunks(PREFETCHED) {
-            prefetch(operations, near);
-            for place in near {
+        let mut has_impossible_answer = false;
+        for batch in places.chunks(PREFETCHED) {
+            prefetch(operations, batch);
+            for place in batch {
                 let operation = &operations[*place as usize];
                 if self.history.null_reads_are_unknown && is_null_read(operation) {
                     continue;
@@ -137,7 +137,8 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
                     Ok(Decoded::Call(call)) => call,
                     Ok(Decoded::DidNotHappen) => continue,
                     Ok(Decoded::Impossible(call, why)) => {
-                        if !std::mem::replace(&mut is_wrong, true) {
+                        if !has_impossible_answer {
+                            has_impossible_answer = true;
                             found.add_wrong(impossible_answer(self.decode, operation, why));
                         }
                         // A read with an impossible answer can be left out, because it changes
@@ -262,6 +263,7 @@ pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u3
 
 /// Hashes the address of a string. Strings that were allocated one after the other differ in the middle bits.
 fn slot(text: *const u8, slots: usize) -> usize {
+    // Fibonacci hashing: the factor is 2^64 divided by the golden ratio, and the top bits select the slot.
     let mixed = (text as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed >> (u64::BITS - slots.trailing_zeros())) as usize
 }

@@ -158,12 +158,12 @@ pub(crate) fn acknowledged<R>(operation: &Operation, ret: R) -> Result<Response<
     if value.is_null() || *value == operation.input || is_acknowledgement(value) {
         return Ok(Response::Answer(ret));
     }
-    let repeats = match operation.f.as_str() {
+    let looks_like_input = match operation.f.as_str() {
         "write" => !value.is_boolean(),
         "cas" => value.is_array(),
         _ => false,
     };
-    match repeats {
+    match looks_like_input {
         true => Ok(Response::Impossible("returns a different value than was written".to_owned())),
         false => Err(format!(
             "an ok {} repeats its value or has none; {} is neither",

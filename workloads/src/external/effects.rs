@@ -25,7 +25,8 @@ pub struct ModelEffects {
 }
 
 impl ModelEffects {
-    /// Follows a legal order of each key. Returns `None` if a step cannot be evaluated.
+    /// Follows a legal order of each key, and notes the answers without an effect and the functions that may wait.
+    /// Returns `None` if a step cannot be evaluated.
     pub(super) fn follow(
         &mut self,
         decoder: &Decoder<'_>,
@@ -77,6 +78,7 @@ pub(super) fn why_nothing_shown(decoder: &Decoder<'_>) -> Option<&'static str> {
         let start = decoder.start_of(operation.key.as_deref());
         let Some(call) = decoder.calls(&[operation]).pop() else { continue };
         let Some(answer) = &call.answer else { continue };
+        // An answer that the initial state does not allow shows that the system kept something.
         if start.after(&call.op, Some(&answer.ret))?.is_empty() {
             return None;
         }

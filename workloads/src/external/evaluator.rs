@@ -86,6 +86,7 @@ impl Tables {
         id
     }
 
+    /// Numbers and sorts the outcomes of a step, and notes whether one result leads to several states.
     fn intern_outcomes(&mut self, outcomes: &Outcomes) -> OutcomeIds {
         let mut ids = Vec::with_capacity(outcomes.len());
         for (result, state) in outcomes {
@@ -105,7 +106,7 @@ impl Tables {
             *requests -= 1;
             *requests > 0
         });
-        let is_second_miss = self.asked.last().is_some_and(|last| last.0 == state);
+        let is_second_miss = self.asked.last().is_some_and(|(last_state, _)| *last_state == state);
         if is_second_miss && position + NEIGHBOURS < self.last_position {
             self.lingering.push((input, LINGERING_REQUESTS));
         } else {
@@ -174,6 +175,7 @@ impl Evaluator {
         work: impl FnOnce() -> T,
     ) -> T {
         std::thread::scope(|scope| {
+            // Dropping `_working` after the work ends the polling thread.
             let (_working, ended) = mpsc::channel::<()>();
             scope.spawn(move || {
                 while ended.recv_timeout(STOP_INTERVAL) == Err(RecvTimeoutError::Timeout) {
@@ -209,6 +211,7 @@ impl Evaluator {
         let id = *input_ids.entry(fields).or_insert_with_key(|fields| {
             let id = inputs.len() as u32;
             let (text, is_read) = describe();
+            // The fields are stored twice: in the input, and as the key of its number.
             *bytes += 2 * (ENTRY_BYTES + fields.len() as u64) + text.len() as u64;
             inputs.push(Arc::new(Input { id, fields: fields.clone(), text, is_read }));
             id
@@ -238,9 +241,9 @@ impl Evaluator {
         let (request, count) = tables.request(&steps);
         for (step, outcomes) in steps.into_iter().zip(self.program.ask(&request, count)?) {
             let outcomes = tables.intern_outcomes(&outcomes);
-            if tables.inputs[step.1 as usize].is_read
-                && outcomes.iter().any(|outcome| outcome.1 != state)
-            {
+            let (_, asked_input) = step;
+            let is_read = tables.inputs[asked_input as usize].is_read;
+            if is_read && outcomes.iter().any(|(_, next)| *next != state) {
                 let step = tables.describe(step);
                 let outcomes = tables.describe_outcomes(&outcomes);
                 self.program.fail(format!(

@@ -105,6 +105,7 @@ fn without_bystanders(
     let effects = calls.iter().zip(refute(&calls)?.has_effect);
     let bystanders = effects.filter(|(call, has_effect)| !has_effect && call.index != stuck.index);
     let bystanders = Vec::from_iter(bystanders.map(|(call, _)| call.index));
+    // Try to drop all bystanders at once, and halve each group that is needed.
     let mut groups = vec![&bystanders[..]];
     while let Some(group) = groups.pop() {
         let rest = calls.iter().filter(|call| !group.contains(&call.index));

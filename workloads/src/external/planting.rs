@@ -40,6 +40,7 @@ impl Prefix<'_> {
     }
 }
 
+/// Returns the first calls of the first keys. One more operation is kept, whose start ends the prefix.
 fn prefixes<'a>(decoder: &Decoder<'a>) -> Vec<Prefix<'a>> {
     let mut keys: Vec<Vec<&Operation>> = Vec::new();
     for operation in &decoder.history.operations {

@@ -45,12 +45,14 @@ impl Program {
     /// Sends a list of `count` steps, and returns the outcomes of each. Returns `None` if the program has failed.
     pub(super) fn ask(&self, request: &str, count: usize) -> Option<Vec<Outcomes>> {
         let mut program = self.lock();
-        let answer = program.as_mut().ok()?(request).and_then(|line| {
+        let ask = program.as_mut().ok()?;
+        let answer = ask(request).and_then(|line| {
             parse(&line, count).map_err(|why| format!("wrote {}, which {why}", quoted(&line)))
         });
-        answer
-            .map_err(|why| *program = Err(format!("{why}; it was asked {}", quoted(request))))
-            .ok()
+        if let Err(why) = &answer {
+            *program = Err(format!("{why}; it was asked {}", quoted(request)));
+        }
+        answer.ok()
     }
 }
 

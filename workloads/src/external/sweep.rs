@@ -89,6 +89,7 @@ struct Sweeper<'a> {
 }
 
 impl Sweeper<'_> {
+    /// Returns the bit and the position of each open call.
     fn open(&self) -> Vec<(Slots, usize)> {
         let open = |(slot, call): (usize, &Option<usize>)| Some((1 << slot, (*call)?));
         self.slots.iter().enumerate().filter_map(open).collect()
@@ -104,6 +105,7 @@ impl Sweeper<'_> {
     fn admit(&mut self, time: u64) -> Option<()> {
         while let Some(call) = self.calls.get(self.found.started).filter(|call| call.start <= time)
         {
+            // An unanswered read neither changes nor shows anything, so it needs no slot.
             if call.answer.is_some() || !call.op.input.is_read {
                 let slot = self.slots.iter().position(Option::is_none).unwrap_or(self.slots.len());
                 let bit = Slots::checked_shl(1, slot as u32)?;
@@ -181,7 +183,8 @@ impl Sweeper<'_> {
 
     /// Adds a configuration to the frontier, which keeps none that another one makes superfluous.
     fn add(&mut self, new: Configuration) -> Option<()> {
-        self.spend(self.frontier.len() / 8)?;
+        const CONFIGURATIONS_PER_STEP: usize = 8;
+        self.spend(self.frontier.len() / CONFIGURATIONS_PER_STEP)?;
         let unknown = self.unknown;
         let covers = |a: &Configuration, b: &Configuration| {
             let places_same_known_calls = (a.placed ^ b.placed) & !unknown == 0;
@@ -196,6 +199,7 @@ impl Sweeper<'_> {
         Some(())
     }
 
+    /// Records a cut if all legal orders have led to one state, with the same answered calls.
     fn note_cut(&mut self) {
         let first = &self.frontier[0];
         let all = &self.frontier;

@@ -100,7 +100,9 @@ impl Worker {
 
     /// Records that `key` holds `value`. `None` means that the key is empty or its value is unknown.
     fn learn(&mut self, key: String, value: Option<i64>) {
-        let before = self.known_value.take_if(|(of, before)| *of == key && Some(*before) != value);
+        let before = self
+            .known_value
+            .take_if(|(known_key, before)| *known_key == key && Some(*before) != value);
         if before.is_some() {
             self.old_value = before;
         }
@@ -122,6 +124,7 @@ impl SharedState {
         }
     }
 
+    /// Draws a worker's next operation. A compare-and-set becomes a read if the worker has no value to expect.
     fn invocation(&mut self, reads_only: bool, worker: &mut Worker) -> Invocation {
         // Positions in `weights`.
         const WRITE: usize = 1;
@@ -139,7 +142,7 @@ impl SharedState {
         ];
         let drawn = worker.draw.weighted(weights.into_iter());
         let key = self.keys.draw(&mut worker.draw);
-        let is_active = |value: &(String, i64)| self.keys.is_active(&value.0);
+        let is_active = |(key, _): &(String, i64)| self.keys.is_active(key);
         let known_value = worker.known_value.clone().filter(is_active);
         let old_value = worker.old_value.clone().filter(is_active);
         let is_old = drawn == CAS && worker.draw.below(100) < OLD_VALUE_PERCENT;
@@ -207,6 +210,7 @@ impl Generator for KeyedGenerator {
             self.shared.last_changed = Some(key.clone());
             if let (Some(count), "write") = (&mut self.shared.acknowledged, invocation.f) {
                 *count += 1;
+                // Retiring the key keeps later operations from overwriting this write.
                 if count.is_power_of_two() {
                     self.shared.keys.retire(&key);
                 }

@@ -79,10 +79,9 @@ fn key(attempt: u32) -> String {
 
 impl<G: Generator> Generator for Opening<G> {
     fn next(&mut self, caller: &Caller) -> Invocation {
-        let can_take_over = !(self.has_one_player
-            || self.is_step_open
-            || caller.reads_only
-            || self.failing.contains(&caller.worker));
+        let is_step_free = !self.has_one_player && !self.is_step_open;
+        let can_take_over =
+            is_step_free && !caller.reads_only && !self.failing.contains(&caller.worker);
         while let OpeningState::Playing { worker, answers } = &mut self.state
             && (*worker == caller.worker || can_take_over)
         {
@@ -121,6 +120,7 @@ impl<G: Generator> Generator for Opening<G> {
                 return match completion {
                     Completion::Ok(answer) => answers.push(answer.clone()),
                     Completion::Fail { error } if error == MISMATCH => answers.push(Value::Null),
+                    // `next` skips the step, because its function is now excluded.
                     _ if is_lacking => {}
                     _ => self.state = OpeningState::Waiting(2_u64.saturating_pow(self.attempts)),
                 };

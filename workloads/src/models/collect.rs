@@ -36,6 +36,7 @@ pub(super) struct Collected<'a> {
     pub(super) impossible: Option<Violation>,
 }
 
+/// Returns the number of an item. Items are numbered from 0, in the order of their first use.
 pub(super) fn number<T: Eq + Hash>(numbers: &mut HashMap<T, u32>, item: T) -> u32 {
     let next = numbers.len() as u32;
     *numbers.entry(item).or_insert(next)
@@ -66,6 +67,7 @@ impl<'a> Collected<'a> {
             };
             let (end, answer) = call.answer.map(|answer| (answer.end, answer.ret)).unzip();
             let is_refused = matches!(answer, Some(Ret::Mismatch));
+            // `None` is no access, and `Some(None)` reads or writes the absence of a value.
             let (read, write) = match (call.op, answer) {
                 (_, Some(Ret::Value(None))) if history.null_reads_are_unknown => continue,
                 (_, Some(Ret::Value(value))) => (Some(value), None),
@@ -181,6 +183,7 @@ pub(crate) fn early_values(operations: &[Operation]) -> BTreeMap<String, Value> 
         !value.is_null()
             && answer_and_end(read).is_some_and(|(_, end)| start.is_none_or(|start| end < *start))
     };
+    // The map keeps the last entry of a key, so the reverse order makes the first read win.
     let early = operations.iter().rev().filter_map(|read| {
         let value = found(read).filter(|value| is_early(read, value))?;
         Some((read.key.as_deref().unwrap_or_default().to_owned(), value.clone()))

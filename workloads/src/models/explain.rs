@@ -24,6 +24,7 @@ pub(super) fn rule(anomaly: &Anomaly) -> Rule {
     }
 }
 
+/// Converts an anomaly to a violation, with a description of each operation and a summary.
 pub(super) fn violation(
     collected: &Collected<'_>,
     anomaly: &Anomaly,
@@ -166,6 +167,7 @@ impl Words<'_> {
         }
     }
 
+    /// Tells how `read` contradicts the operation `other`, by the steps that order the two.
     fn contradiction(&self, anomaly: &Anomaly, read: &Operation, other: &Operation) -> Story {
         let did = reading(read);
         let old = found_text(read);
@@ -200,7 +202,8 @@ impl Words<'_> {
                 },
             ),
             _ => {
-                let after = match (other.process == read.process, written, path.last()) {
+                let is_own = other.process == read.process;
+                let after = match (is_own, written, path.last()) {
                     (true, ..) if is_delete => "it had deleted the key itself".to_owned(),
                     (_, _, Some(Step { link: Link::RealTime, .. })) if is_delete => "its deletion had been acknowledged".to_owned(),
                     _ if is_delete => "it had seen an effect of its deletion".to_owned(),
@@ -218,6 +221,7 @@ impl Words<'_> {
         (headline, objection, path.iter().map(|step| self.step(step)).chain([conclusion]).collect())
     }
 
+    /// Tells of a read whose value nothing stored. `refused` is a failed write of that value.
     fn unwritten(&self, read: &Operation, refused: Option<&Operation>) -> Story {
         let value = text(found(read));
         let first = match refused {
@@ -235,6 +239,7 @@ impl Words<'_> {
         )
     }
 
+    /// Tells the cycle of each case, with the order of writes that the case assumes.
     fn cycles(&self, anomaly: &Anomaly) -> Story {
         let assumption = |step: &Step| {
             let [from, to] = self.ends(step);

@@ -8,6 +8,7 @@ use history::{Header, Outcome, Process};
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 
+/// Rewrites each operation as a transaction, and judges these as `rw-register`. A process has one session per node.
 pub(super) fn judge(
     collected: &Collected<'_>,
     options: &JudgeOptions<'_>,

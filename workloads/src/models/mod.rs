@@ -106,6 +106,7 @@ pub(crate) fn judge(
     if let ModelOutcome::Halted(_) = outcome {
         outcome = decide(&collected, model, options);
     }
+    // The model holds with one session per node. Clients changed nodes, so check their whole sessions too.
     if matches!(outcome, ModelOutcome::Holds(_)) && collected.has_moves {
         if model.has_sessions()
             && let Some(verdict) = if_linearizable()
@@ -150,14 +151,14 @@ fn judge_level(
         // Without sessions, any committed value explains a refusal.
         let model = if is_sequential { Model::Sequential } else { Model::Eventual };
         let outcome = decide(collected, model, options);
-        let counts = match &outcome {
+        let applies_to_level = match &outcome {
             ModelOutcome::Violated(anomaly) if anomaly.kind == AnomalyKind::Unwritten => {
                 level.implies(Level::ReadCommitted)
             }
             ModelOutcome::Violated(_) | ModelOutcome::Halted(_) => is_sequential,
             ModelOutcome::Holds(_) | ModelOutcome::Unclear(_) => false,
         };
-        if counts {
+        if applies_to_level {
             return Ok(conclude(collected, promise, outcome));
         }
     }
@@ -174,7 +175,10 @@ fn warn_of_last_reads(
     options: &JudgeOptions<'_>,
 ) {
     let IsolationResult { promise, judgement, .. } = &mut verdict.isolation;
-    let headline = |anomaly: &Anomaly| explain::violation(collected, anomaly).2.headline;
+    let headline = |anomaly: &Anomaly| {
+        let (.., summary) = explain::violation(collected, anomaly);
+        summary.headline
+    };
     let missing =
         |all: &[Operation]| missing_write(all, options.limits, options.stop).ok().flatten();
     let is_long = |anomaly: &Anomaly| {
@@ -206,10 +210,15 @@ fn warn_of_last_reads(
 
 /// Limits the search to what histories with unique values need.
 fn with_short_search<'a>(options: &JudgeOptions<'a>, history: &History) -> JudgeOptions<'a> {
-    let steps = options.limits.steps.min(10_000_000 + 300 * history.operations.len() as u64);
+    const BASE_STEPS: u64 = 10_000_000;
+    const STEPS_PER_OPERATION: u64 = 300;
+    let enough = BASE_STEPS + STEPS_PER_OPERATION * history.operations.len() as u64;
+    let steps = options.limits.steps.min(enough);
     JudgeOptions { limits: Limits { steps, ..options.limits }, ..options.clone() }
 }
 
+/// Checks one model. If no read is marked as final, `eventual` takes the last reads instead, which cannot prove a loss
+/// or a divergence.
 fn decide(collected: &Collected<'_>, model: Model, options: &JudgeOptions<'_>) -> ModelOutcome {
     let is_eventual = model == Model::Eventual;
     let guessed = (is_eventual && !collected.has_marks).then(|| collected.with_last_reads_final());
@@ -233,14 +242,17 @@ fn decide(collected: &Collected<'_>, model: Model, options: &JudgeOptions<'_>) -
 /// Counts the written keys whose final reads agree, in a history that does not violate `eventual`.
 fn converged_keys(operations: &[Operation]) -> ModelOutcome {
     let mut values = HashMap::new();
-    if operations.iter().any(|operation| {
-        operation.is_final
-            && *values.entry(operation.key).or_insert(operation.read) != operation.read
-    }) {
+    let mut final_reads = operations.iter().filter(|operation| operation.is_final);
+    let reads_disagree = final_reads.any(|operation| {
+        let first_value = *values.entry(operation.key).or_insert(operation.read);
+        first_value != operation.read
+    });
+    if reads_disagree {
         return ModelOutcome::Unclear(
             "the last reads disagree, but a write may have arrived between them",
         );
     }
+    // Removing a key makes it count only once.
     match operations
         .iter()
         .filter(|operation| operation.write.is_some() && values.remove(&operation.key).is_some())
@@ -312,8 +324,9 @@ fn broken_by_moves(
         model.name()
     );
     let mut verdict = verdict(model.name(), collected.result(Verdict::Unknown, message));
+    let (.., summary) = explain::violation(collected, anomaly);
     verdict.warnings = vec![
-        format!("across nodes: {}", explain::violation(collected, anomaly).2.headline),
+        format!("across nodes: {}", summary.headline),
         "record no `node` if a session follows its client, and otherwise a new process on each node".to_owned(),
     ];
     verdict

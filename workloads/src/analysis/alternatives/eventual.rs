@@ -80,7 +80,7 @@ impl LastReads {
         reads: impl Iterator<Item = &'a Operation>,
         changes: impl Iterator<Item = &'a Operation>,
     ) -> Self {
-        let settled = changes.filter_map(|change| Some(answer_and_end(change)?.1)).max();
+        let settled = changes.filter_map(answer_and_end).map(|(_, end)| end).max();
         let mut last = Self { marked: false, start: 0, settled: settled.unwrap_or_default() };
         for read in reads {
             last.marked |= read.input == FINAL;
@@ -97,7 +97,7 @@ impl LastReads {
     }
 
     /// Returns whether `read` must show the effect of `change`.
-    fn shows(&self, read: &Operation, change: &Operation) -> bool {
+    fn must_show(&self, read: &Operation, change: &Operation) -> bool {
         let Outcome::Ok { time, .. } = change.outcome else { return false };
         let waited =
             || u128::from(read.invoked.0.saturating_sub(time.0)) >= QUIET_PERIOD.as_nanos();
@@ -124,6 +124,7 @@ enum ReadResult {
 }
 
 impl<'a> SetOperations<'a> {
+    /// Sorts the operations into changes and reads. Returns `None` if one of them does not fit a set.
     fn of(history: &'a History) -> Option<Self> {
         let held = initial_elements(history).into_iter().collect();
         let mut set = Self { held, changes: HashMap::new(), reads: Vec::new() };
@@ -168,7 +169,7 @@ impl<'a> SetOperations<'a> {
         }
         let whole = self.reads.iter().filter(|(_, shown)| matches!(shown, ReadResult::All(_)));
         let last =
-            LastReads::of(whole.map(|read| read.0), self.changes.values().flatten().copied());
+            LastReads::of(whole.map(|(read, _)| *read), self.changes.values().flatten().copied());
         self.reads.iter().all(|(read, shown)| match shown {
             // On timeout, treat the history as valid to avoid a false alarm.
             _ if stop() => true,
@@ -192,42 +193,47 @@ impl<'a> SetOperations<'a> {
     fn may_be(&self, read: &Operation, element: &Datum, there: bool, last: LastReads) -> bool {
         let changes = self.changes.get(element).into_iter().flatten();
         let begun: Vec<&&Operation> = changes.filter(|change| !precedes(read, change)).collect();
-        let certain = begun.iter().filter(|change| last.shows(read, change));
-        let latest = certain.map(|change| change.start).max();
-        let as_at_first = latest.is_none() && self.held.contains(element) == there;
-        let is_over = |change: &Operation| match (change.end, latest) {
-            (Some(end), Some(latest)) => end < latest,
+        let certain = begun.iter().filter(|change| last.must_show(read, change));
+        let latest_certain_start = certain.map(|change| change.start).max();
+        let matches_initial =
+            latest_certain_start.is_none() && self.held.contains(element) == there;
+        let is_superseded = |change: &Operation| match (change.end, latest_certain_start) {
+            (Some(end), Some(latest_certain_start)) => end < latest_certain_start,
             _ => false,
         };
-        as_at_first || begun.iter().any(|change| (change.f == "add") == there && !is_over(change))
+        matches_initial
+            || begun.iter().any(|change| (change.f == "add") == there && !is_superseded(change))
     }
 }
 
+/// Returns whether every read shows a sum of adds that had begun, and the last reads include the adds that they must
+/// show. Returns `None` if an operation does not fit a counter.
 fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> {
     let amount = |value| number(value, "").map(i128::from).ok();
-    let start = if history.header.initial.is_null() { 0 } else { amount(&history.header.initial)? };
+    let initial =
+        if history.header.initial.is_null() { 0 } else { amount(&history.header.initial)? };
     let mut adds = Vec::new();
     let mut reads = Vec::new();
     for operation in history.operations.iter().filter(|operation| !failed(operation)) {
         match (operation.f.as_str(), answer_and_end(operation)) {
             ("add", _) => adds.push((operation, amount(&operation.input)?)),
-            ("read", Some((answer, _))) => reads.push((operation, sum(answer).ok()? - start)),
+            ("read", Some((answer, _))) => reads.push((operation, sum(answer).ok()? - initial)),
             ("read", None) => {}
             _ => return None,
         }
     }
-    let last = LastReads::of(reads.iter().map(|read| read.0), adds.iter().map(|add| add.0));
+    let last = LastReads::of(reads.iter().map(|(read, _)| *read), adds.iter().map(|(add, _)| *add));
     // All sums that a stale read may show at this time.
-    let mut any = Some(PossibleSums::of(0, &[], stop).ok()?);
-    let mut begun = adds.iter().peekable();
+    let mut stale_sums = Some(PossibleSums::of(0, &[], stop).ok()?);
+    let mut later_adds = adds.iter().peekable();
     reads.sort_by_key(|(read, _)| read.end);
     for (read, sum) in reads {
         while let Some((_, amount)) =
-            begun.next_if(|(add, _)| read.end.is_none_or(|end| add.start <= end))
+            later_adds.next_if(|(add, _)| read.end.is_none_or(|end| add.start <= end))
         {
-            any = any.and_then(|any| any.with(*amount, stop).ok());
+            stale_sums = stale_sums.and_then(|stale_sums| stale_sums.with(*amount, stop).ok());
         }
-        if any.as_ref().is_some_and(|any| !any.has(sum)) {
+        if stale_sums.as_ref().is_some_and(|stale_sums| !stale_sums.has(sum)) {
             return Some(false);
         }
         if !last.is_last(read) {
@@ -236,7 +242,7 @@ fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> 
         let mut certain = 0;
         let mut open = Vec::new();
         for (add, amount) in &adds {
-            if last.shows(read, add) {
+            if last.must_show(read, add) {
                 certain += amount;
             } else if !precedes(read, add) {
                 open.push(*amount);

@@ -81,14 +81,17 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option
             Verdict::Invalid => {}
         }
     };
-    if let Some((value, sure)) = same_value(case, &explained, &rest) {
-        return Some(InitialValues { values: KeyValues::Same(value), decided: decided && sure });
+    if let Some((value, is_proven)) = same_value(case, &explained, &rest) {
+        return Some(InitialValues {
+            values: KeyValues::Same(value),
+            decided: decided && is_proven,
+        });
     }
     let mut values = BTreeMap::new();
     for (key, (_, legal)) in &explained {
-        let (value, sure) = legal.first()?;
+        let (value, is_proven) = legal.first()?;
         values.insert(key.as_ref()?.to_string(), value.clone());
-        decided &= sure;
+        decided &= is_proven;
     }
     Some(InitialValues { values: KeyValues::ByKey(values), decided })
 }
@@ -119,12 +122,14 @@ fn of_all_keys(
 pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> Vec<Value> {
     let mut operations = case.of_key(key).operations;
     let enqueued = first_starts(&operations, "enqueue");
-    let last = operations.iter().find_map(|operation| {
+    let first_answer_end = operations.iter().find_map(|operation| {
         let (answer, end) = answer_and_end(operation)?;
         let is_new = || Datum::from_json(answer).is_none_or(|item| enqueued.contains_key(&item));
         (operation.f == "read" || operation.f == "dequeue" && is_new()).then_some(end)
     });
-    operations.retain(|operation| last.is_none_or(|last| operation.start <= last));
+    operations.retain(|operation| {
+        first_answer_end.is_none_or(|first_answer_end| operation.start <= first_answer_end)
+    });
     match case.object {
         Object::Set => of_set(&operations),
         Object::Counter => of_counter(&operations, case.options.stop),
@@ -134,18 +139,20 @@ pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> V
 }
 
 /// Finds one initial value that fits every key, including the keys that are valid without it.
+/// The flag is true if all keys are proven valid with it.
 fn same_value(
     case: &InvalidHistory<'_>,
     explained: &BTreeMap<Option<&Name>, (History, ExplainingValues)>,
     rest: &History,
 ) -> Option<(Value, bool)> {
     let (_, values) = explained.values().next()?;
-    values.iter().find_map(|(value, sure)| {
-        let mut sure = *sure;
+    values.iter().find_map(|(value, is_proven)| {
+        let mut is_proven = *is_proven;
         for (part, known) in explained.values() {
-            let known = known.iter().find(|(known, _)| known == value).map(|(_, sure)| *sure);
-            sure &= match known {
-                Some(sure) => sure,
+            let known =
+                known.iter().find(|(known, _)| known == value).map(|(_, is_proven)| *is_proven);
+            is_proven &= match known {
+                Some(is_proven) => is_proven,
                 None => is_valid_from(case, part, value)?,
             };
         }
@@ -153,11 +160,11 @@ fn same_value(
             let judged = judge_from(case, rest, value, case.null_may_be_unknown)?;
             match judged {
                 Verdict::Valid => {}
-                Verdict::Unknown => sure = false,
+                Verdict::Unknown => is_proven = false,
                 Verdict::Invalid => return None,
             }
         }
-        Some((value.clone(), sure))
+        Some((value.clone(), is_proven))
     })
 }
 
@@ -237,7 +244,7 @@ fn of_register(operations: &[Operation]) -> Vec<Value> {
         operation.f == "read" && answer_and_end(operation).is_none_or(|(value, _)| value.is_null())
     };
     let certain = operations.iter().filter(|operation| !null_read(operation));
-    let first_end = certain.filter_map(|operation| Some(answer_and_end(operation)?.1)).min();
+    let first_end = certain.filter_map(answer_and_end).map(|(_, end)| end).min();
     let first_end = first_end.unwrap_or(u64::MAX);
     let mut values: Vec<Value> = Vec::new();
     let mut propose = |value: &Value| {
@@ -274,13 +281,13 @@ fn numbers(operation: &Operation) -> Vec<i64> {
     pair.chain([input]).chain(answer).filter_map(Value::as_i64).collect()
 }
 
-/// Returns the possible initial elements of a set: elements that a read shows before their first add began. If there
-/// are no such elements and nothing is ever removed, returns the elements that every read shows.
+/// Returns up to two candidates for the initial elements of a set: those that a read shows before their first add
+/// began, and, if nothing is ever removed, those that every read shows.
 fn of_set(operations: &[Operation]) -> Vec<Value> {
     let begun = first_starts(operations, "add");
     let removes = operations.iter().any(|operation| operation.f == "remove");
-    let mut early: BTreeMap<Datum, Value> = BTreeMap::new();
-    let mut always: Option<BTreeMap<Datum, Value>> = None;
+    let mut shown_before_add: BTreeMap<Datum, Value> = BTreeMap::new();
+    let mut in_every_read: Option<BTreeMap<Datum, Value>> = None;
     for operation in operations {
         let Some((answer, end)) = answer_and_end(operation) else { continue };
         let mut shown: BTreeMap<Datum, Value> = BTreeMap::new();
@@ -293,22 +300,25 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
         }
         for (element, value) in &shown {
             if begun.get(element).is_none_or(|begun| *begun > end) {
-                early.insert(element.clone(), value.clone());
+                shown_before_add.insert(element.clone(), value.clone());
             }
         }
         if operation.f == "read" && !removes {
-            match &mut always {
-                Some(always) => always.retain(|element, _| shown.contains_key(element)),
-                None => always = Some(shown),
+            match &mut in_every_read {
+                Some(in_every_read) => {
+                    in_every_read.retain(|element, _| shown.contains_key(element))
+                }
+                None => in_every_read = Some(shown),
             }
         }
     }
-    let mut always = always.unwrap_or_default();
+    let mut in_every_read = in_every_read.unwrap_or_default();
     let timed_out = operations.iter().filter(|add| add.f == "add" && is_timeout(add));
     for element in timed_out.filter_map(|add| Datum::from_json(&add.input)) {
-        always.remove(&element);
+        in_every_read.remove(&element);
     }
-    let lists = [early, always].map(|held| held.into_values().collect::<Vec<Value>>());
+    let lists =
+        [shown_before_add, in_every_read].map(|held| held.into_values().collect::<Vec<Value>>());
     let mut candidates: Vec<Value> =
         lists.into_iter().filter(|held| !held.is_empty()).map(Value::Array).collect();
     candidates.dedup();
@@ -364,9 +374,10 @@ fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
     let adds = operations.iter().filter(|operation| operation.f == "add" && !failed(operation));
     let adds: Vec<(&Operation, i128)> =
         adds.filter_map(|add| Some((add, amount(&add.input).ok()?))).collect();
-    let first_end = adds.iter().filter_map(|(add, _)| Some(answer_and_end(add)?.1)).min();
-    let first_end = first_end.unwrap_or(u64::MAX);
-    let mut starts: Option<BTreeSet<i128>> = None;
+    let first_add_end =
+        adds.iter().filter_map(|(add, _)| answer_and_end(add)).map(|(_, end)| end).min();
+    let first_add_end = first_add_end.unwrap_or(u64::MAX);
+    let mut candidates: Option<BTreeSet<i128>> = None;
     let reads = operations.iter().filter(|operation| operation.f == "read");
     for read in reads.filter(|read| answer_and_end(read).is_some()).take(READS) {
         let Some(sum) = answer_and_end(read).and_then(|(value, _)| sum(value).ok()) else {
@@ -374,20 +385,23 @@ fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
         };
         let (certain, open) = visible_adds(read, &adds);
         let Ok(possible) = PossibleSums::of(certain, &open, stop) else { return Vec::new() };
-        let is_early = read.start <= first_end;
-        match &mut starts {
-            Some(starts) => starts.retain(|start| possible.has(sum - start)),
+        let is_early = read.start <= first_add_end;
+        match &mut candidates {
+            Some(candidates) => candidates.retain(|initial| possible.has(sum - initial)),
             None => {
                 let added = possible.sums().take(READS * MAX_SUMS);
                 let held = added.map(|added| sum - added);
-                starts = Some(held.filter(|start| *start >= 0 || is_early).collect());
+                candidates = Some(held.filter(|initial| *initial >= 0 || is_early).collect());
             }
         }
     }
-    let mut starts: Vec<i128> = starts.unwrap_or_default().into_iter().collect();
-    starts.sort_by_key(|start| start.abs());
-    let starts = starts.into_iter().filter(|start| *start != 0).take(MAX_SUMS);
-    starts.filter_map(|start| i64::try_from(start).ok()).map(|start| json!(start)).collect()
+    let mut candidates: Vec<i128> = candidates.unwrap_or_default().into_iter().collect();
+    candidates.sort_by_key(|initial| initial.abs());
+    let candidates = candidates.into_iter().filter(|initial| *initial != 0).take(MAX_SUMS);
+    candidates
+        .filter_map(|initial| i64::try_from(initial).ok())
+        .map(|initial| json!(initial))
+        .collect()
 }
 
 /// Returns the initial elements or items of a history.

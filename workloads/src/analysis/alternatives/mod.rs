@@ -109,12 +109,13 @@ pub fn alternatives(
 /// header. Sets, counters and locks are only checked for linearizability, so that model may
 /// allow the history, unless some operation is impossible on its own.
 fn weaker_model(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<Alternatives> {
-    let judged = match case.object {
-        Object::UnorderedQueue => return None,
-        _ if models::has_models(case.workload) => return None,
-        _ if case.workload.check() == "linearizable" => "linearizable",
-        _ => return None,
-    };
+    let judged = "linearizable";
+    if case.object == Object::UnorderedQueue
+        || models::has_models(case.workload)
+        || case.workload.check() != judged
+    {
+        return None;
+    }
     let promised = models::weaker_promise(&case.history.header)?;
     let has_one_order = matches!(promised, "serializable" | "sequential");
     let is_impossible = |found: &Violation| {
@@ -279,10 +280,12 @@ fn other_start_and_promise(
     case: &InvalidHistory<'_>,
     judgement: &CheckResult,
 ) -> Option<(Assumption, DefaultAssumption)> {
-    if !(case.history.initial_assumed && case.history.workload_assumed) {
+    let states_neither = case.history.initial_assumed && case.history.workload_assumed;
+    if !states_neither {
         return None;
     }
-    let key = case.operation(*judgement.violations.first()?.operations.first()?)?.key.as_ref();
+    let violation = judgement.violations.first()?;
+    let key = case.operation(*violation.operations.first()?)?.key.as_ref();
     initial_values::shown_at_first(case, key).into_iter().find_map(|value| {
         let mut history = case.history.clone();
         history.header.initial.clone_from(&value);

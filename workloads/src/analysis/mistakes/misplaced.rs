@@ -39,7 +39,9 @@ impl Explainer<'_> {
             return Some((vec![advice], vec![writer.index]));
         }
         if case.history.operations.len() > MANY_OPERATIONS {
-            self.searches.set(self.searches.get().checked_sub(1)?);
+            // The search below scans the whole history, so a large history gets only a few.
+            let searches_left = self.searches.get().checked_sub(1)?;
+            self.searches.set(searches_left);
         }
         let may_write_elsewhere = |operation: &&Operation| {
             if operation.key == case.operation.key {

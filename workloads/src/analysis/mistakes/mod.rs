@@ -78,17 +78,17 @@ pub fn explain_mistakes(
     let violations = std::mem::take(&mut judgement.violations);
     let mut ranked: Vec<_> =
         violations.into_iter().map(|violation| (violation, (false, 0))).collect();
-    for (violation, found) in ranked.iter_mut().take(MAX_EXPLAINED) {
+    for (violation, (has_mistake, advice_count)) in ranked.iter_mut().take(MAX_EXPLAINED) {
         if properties.object == Object::Set && violation.blocked.is_empty() {
             missing_element::reduce(history, violation);
         }
         // An impossible answer needs no explanation. If the counterexample is large, the checker does not say which
         // operations are blocked, so there is nothing to explain.
         if violation.by == IMPOSSIBLE || violation.blocked.is_empty() {
-            *found = (false, violation.sentences.len());
+            *advice_count = violation.sentences.len();
             continue;
         }
-        *found = if violation.earlier.is_some() {
+        (*has_mistake, *advice_count) = if violation.earlier.is_some() {
             let later = without_earlier(history, violation);
             let peers = by_key(&later, std::slice::from_ref(violation));
             explainer.explain(&later, &peers, violation)
@@ -173,6 +173,7 @@ impl Explainer<'_> {
         None
     }
 
+    /// Finds the first mistake that explains a blocked operation, and the operations to show with the violation.
     fn find_explanation<'a>(
         &self,
         history: &'a History,
@@ -208,6 +209,7 @@ impl Explainer<'_> {
         context.extend(&named);
         let suspects =
             blocked.iter().map(|operation| operation.index).chain(named.iter().copied()).collect();
+        // Add the named operations with their context. If that is unsound, try the named ones alone.
         for more in [context, named] {
             let all: BTreeSet<u64> = explanation.operations.union(&more).copied().collect();
             if all.len() > explanation.operations.len() && self.is_sound(history, &all, &suspects) {
@@ -332,6 +334,7 @@ impl Explainer<'_> {
         if failures.is_empty() || !explains(&failures) {
             return Vec::new();
         }
+        // Drop each failure without which the others still explain the violation.
         let mut place = 0;
         while place < failures.len() {
             let failure = failures.remove(place);
@@ -349,17 +352,18 @@ impl Explainer<'_> {
     /// Returns the values that an operation requires but no operation wrote in time.
     fn unwritten_values<'a>(&self, case: &BlockedOperation<'a>) -> Vec<WrittenValue<'a>> {
         let mut required_values = self.required_values(case.operation);
-        let may_bring = |peer: &&&Operation| !failed(peer) && !precedes(case.operation, peer);
-        let brought: HashSet<WrittenValue<'a>> = match required_values.is_empty() {
+        let may_have_written =
+            |peer: &&&Operation| !failed(peer) && !precedes(case.operation, peer);
+        let written: HashSet<WrittenValue<'a>> = match required_values.is_empty() {
             true => HashSet::new(),
             false => case
                 .peers
                 .iter()
-                .filter(may_bring)
+                .filter(may_have_written)
                 .flat_map(|peer| self.written_values(peer))
                 .collect(),
         };
-        required_values.retain(|item| !case.held_at_first(item) && !brought.contains(item));
+        required_values.retain(|item| !case.held_at_first(item) && !written.contains(item));
         required_values
     }
 
@@ -369,12 +373,12 @@ impl Explainer<'_> {
         case: &BlockedOperation<'a>,
         item: &WrittenValue<'_>,
     ) -> Option<&'a Operation> {
-        let may_bring = |peer: &&&Operation| {
+        let may_have_written = |peer: &&&Operation| {
             !failed(peer)
                 && !precedes(case.operation, peer)
                 && self.written_values(peer).contains(item)
         };
-        case.peers.iter().rev().find(may_bring).copied()
+        case.peers.iter().rev().find(may_have_written).copied()
     }
 
     /// Finds the writers of the required values that no `kept` operation wrote. If a writer is a
@@ -383,9 +387,9 @@ impl Explainer<'_> {
         let mut missing_writers = Vec::new();
         for item in self.required_values(case.operation).into_iter().take(MAX_VALUES) {
             let is_kept = |peer: &&Operation| kept.contains(&peer.index) && !failed(peer);
-            let mut brought = case.peers.iter().copied().filter(is_kept);
+            let mut kept_peers = case.peers.iter().copied().filter(is_kept);
             if case.held_at_first(&item)
-                || brought.any(|peer| self.written_values(peer).contains(&item))
+                || kept_peers.any(|peer| self.written_values(peer).contains(&item))
             {
                 continue;
             }
@@ -480,7 +484,8 @@ impl BlockedOperation<'_> {
     /// Returns whether a value was part of the initial state.
     fn held_at_first(&self, item: &WrittenValue<'_>) -> bool {
         let initial = self.history.header.initial_of(self.operation.key.as_deref());
-        initial == item.1 || initial.as_array().is_some_and(|items| items.contains(item.1))
+        let (_, value) = *item;
+        initial == value || initial.as_array().is_some_and(|items| items.contains(value))
     }
 }
 
@@ -510,6 +515,7 @@ fn make_outcomes_unknown(operations: &mut [Operation], failures: &[&Operation]) 
     }
 }
 
+/// Groups the operations by key, for the keys on which a violation has a blocked operation.
 fn by_key<'a>(history: &'a History, violations: &[Violation]) -> OperationsByKey<'a> {
     let blocked = violations.iter().flat_map(|violation| &violation.blocked);
     let blocked = blocked.filter_map(|blocked| find(history, blocked.operation));

@@ -117,6 +117,7 @@ impl ExpectedForms {
             }
             ("watch", "write") => Some(answer.is_u64()),
             ("watch", "watch") => match answer["changes"].as_array() {
+                // One change of the form `[revision, key, value]` is enough.
                 Some(changes) if answer["through"].is_u64() => changes
                     .iter()
                     .map(|change| {
@@ -136,7 +137,9 @@ impl ExpectedForms {
                 Form::of(answer).map(|form| form == Form::Boolean || *answer == 0 || *answer == 1)
             }
             (_, "acquire") if *answer == operation.input => None,
-            (_, "acquire") => Form::of(answer).map(|form| form <= Form::Integer),
+            (_, "acquire") => {
+                Form::of(answer).map(|form| matches!(form, Form::Boolean | Form::Integer))
+            }
             (_, "generate") => Some(!answer.is_null()),
             (_, "echo") => {
                 Some(Form::of(answer_field(answer, "echo")) == Form::of(&operation.input))
@@ -177,6 +180,8 @@ impl ExpectedForms {
         Form::of(value).map(|form| self.written.contains(&form))
     }
 
+    /// Returns whether a value is a list in which some item has a written form. Returns `None` for null, and for a list
+    /// without an item other than null.
     fn lists_written(&self, value: &Value) -> Option<bool> {
         match value {
             Value::Null => None,
@@ -185,6 +190,8 @@ impl ExpectedForms {
         }
     }
 
+    /// Returns whether some read, `["r", key, result]`, has a result of the expected form. Returns `None` if no result
+    /// shows a form.
     fn fits_transaction(&self, answer: &Value) -> Option<bool> {
         let steps = match answer {
             Value::Null => return None,

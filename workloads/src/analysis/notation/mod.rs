@@ -111,6 +111,7 @@ fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Fi
         let input = &operation.input;
         let answer = answer(operation).unwrap_or(&Value::Null);
         match operation.f.as_str() {
+            // This looks like `[key, [from, to]]`.
             "cas" => input[1].is_array() && expected.is_written(&input[0]) == Some(false),
             _ if input.is_array() || input.is_object() => input != answer,
             _ => !input.is_null() && (answer.is_null() || answer[0] == *input),
@@ -135,19 +136,22 @@ fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Fi
 
 /// Finds a word such as `:empty` that stands for null. No answer is then null, and no client wrote the word.
 fn for_nothing(history: &History) -> Option<Finding<'_>> {
-    let takes = |operation: &Operation| matches!(operation.f.as_str(), "read" | "dequeue");
+    let is_read_or_dequeue =
+        |operation: &Operation| matches!(operation.f.as_str(), "read" | "dequeue");
     let is_word = |value: &Value| {
         let word = value.as_str().unwrap_or_default();
         WORDS_FOR_NOTHING.iter().any(|known| known.eq_ignore_ascii_case(word))
     };
     let all = || history.operations.iter();
-    let example =
-        all().find(|operation| takes(operation) && answer(operation).is_some_and(is_word))?;
+    let example = all().find(|operation| {
+        is_read_or_dequeue(operation) && answer(operation).is_some_and(is_word)
+    })?;
     let word = answer(example)?;
     let is_written =
         |operation: &Operation| operation.input == *word || operation.input[1] == *word;
-    let returns =
-        |operation: &Operation, value: &Value| takes(operation) && answer(operation) == Some(value);
+    let returns = |operation: &Operation, value: &Value| {
+        is_read_or_dequeue(operation) && answer(operation) == Some(value)
+    };
     if all().any(|operation| is_written(operation) || returns(operation, &Value::Null)) {
         return None;
     }
@@ -174,19 +178,20 @@ fn in_write_steps<'a>(history: &'a History, expected: &ExpectedForms) -> Option<
 
 /// Finds a counter whose reads return a row such as `[3]`, so that it was taken for a set.
 fn in_rows(history: &History) -> Option<Finding<'_>> {
-    let of = |f: &'static str| history.operations.iter().filter(move |operation| operation.f == f);
+    let calls_of =
+        |f: &'static str| history.operations.iter().filter(move |operation| operation.f == f);
     let is_row = |value: &Value| value[0].is_i64() && value.get(1).is_none();
-    let example = of("read").rfind(|read| answer(read).is_some())?;
-    let second_add = of("add").nth(1)?;
-    let rows = || of("read").filter_map(answer);
-    if !rows().all(is_row) || !of("add").all(|add| add.input.is_i64()) {
+    let example = calls_of("read").rfind(|read| answer(read).is_some())?;
+    let second_add = calls_of("add").nth(1)?;
+    let rows = || calls_of("read").filter_map(answer);
+    if !rows().all(is_row) || !calls_of("add").all(|add| add.input.is_i64()) {
         return None;
     }
-    let added: HashSet<Option<i64>> = of("add").map(|add| add.input.as_i64()).collect();
-    let repeats_amount = of("add").all(|add| add.input == second_add.input);
+    let added: HashSet<Option<i64>> = calls_of("add").map(|add| add.input.as_i64()).collect();
+    let repeats_amount = calls_of("add").all(|add| add.input == second_add.input);
     // A set that has lost elements may show a sum by chance, but it shows only what was added.
     let shows_new_number = rows().any(|row| !added.contains(&row[0].as_i64()));
-    let is_counter = repeats_amount || (shows_new_number && may_be_sum(example, of("add")));
+    let is_counter = repeats_amount || (shows_new_number && may_be_sum(example, calls_of("add")));
     let what = "every read returns a list of one number, like the row of a counter".to_owned();
     is_counter.then_some(Finding { what, example, remainder: None })
 }

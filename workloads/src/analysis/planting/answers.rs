@@ -39,6 +39,7 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
                     && let Some(fields) = answer.as_object()
                 {
                     for (name, value) in fields {
+                        // A JSON pointer escapes `~` and `/`.
                         let pointer = format!("/{}", name.replace('~', "~0").replace('/', "~1"));
                         add(name.clone(), pointer, value);
                     }
@@ -46,6 +47,7 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
                 false
             }
             AnswerSource::Transactions => {
+                // A read is `["r", key, result]`.
                 let steps = answer.as_array().into_iter().flatten().enumerate();
                 for (number, step) in steps.filter(|(_, step)| step[0] == "r") {
                     add(step[1].to_string(), format!("/{number}/2"), &step[2]);

@@ -95,9 +95,13 @@ impl<'a> EditLocation<'a> {
     /// Returns the acknowledged operation that stored the value of this answer.
     fn writer(self) -> Option<&'a Operation> {
         let value = self.value();
+        // In a transaction, the answer is the last item of `["r", key, value]`, and the key stands before it.
         let key_pointer =
             self.answers[self.at].pointer.strip_suffix("/2").map(|step| format!("{step}/1"));
-        let key = key_pointer.and_then(|at| answer_and_end(self.operation())?.0.pointer(&at));
+        let key = key_pointer.and_then(|at| {
+            let (answer, _) = answer_and_end(self.operation())?;
+            answer.pointer(&at)
+        });
         self.acknowledged().find(|earlier| match earlier.f.as_str() {
             "write" | "enqueue" => earlier.input == *value,
             "cas" => earlier.input[1] == *value,
@@ -116,15 +120,12 @@ fn lose_value<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
     let old = location
         .previous()
         .filter(|old| old.operation().index == writer.index || precedes(old.operation(), writer))?;
-    let same = old
+    let until_next_value = old
         .onwards()
         .skip(1)
         .take_while(|later| later.at < location.at || later.value() == location.value());
-    Some(
-        same.filter(|later| later.value() == location.value())
-            .map(|later| later.edit(old.value().clone()))
-            .collect(),
-    )
+    let with_lost_value = until_next_value.filter(|later| later.value() == location.value());
+    Some(with_lost_value.map(|later| later.edit(old.value().clone())).collect())
 }
 
 /// Makes a read return an old state after an earlier read has observed the next one.
@@ -142,9 +143,12 @@ fn repeat_answer<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
     Some(vec![location.edit(location.previous()?.value().clone())])
 }
 
+/// Flips a high bit of a number, which moves it far from the values that generators write.
 fn invent_value<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
     location.previous()?;
-    Some(vec![location.edit((location.value().as_i64()? ^ (1 << (40 + random.below(2)))).into())])
+    let value = location.value().as_i64()?;
+    let high_bit = 1_i64 << (40 + random.below(2));
+    Some(vec![location.edit((value ^ high_bit).into())])
 }
 
 /// Makes a dequeue return null instead of an acknowledged item.
@@ -154,8 +158,9 @@ fn lose_item<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
 
 /// Swaps the dequeues of two items that were enqueued one after the other.
 fn swap_items<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
-    precedes(location.previous()?.writer()?, location.writer()?)
-        .then(|| swap_answers(location, random))?
+    let first_enqueue = location.previous()?.writer()?;
+    let second_enqueue = location.writer()?;
+    if precedes(first_enqueue, second_enqueue) { swap_answers(location, random) } else { None }
 }
 
 fn lose_amount<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
@@ -172,13 +177,18 @@ fn shift_sums<'a>(
     random: &mut Random,
     shift: fn(i64, i64) -> Option<i64>,
 ) -> Edits<'a> {
+    const RECENT_AMOUNTS: u64 = 8;
     let amounts = location
         .acknowledged()
         .filter_map(|operation| operation.input.as_i64().or(operation.input["amount"].as_i64()));
-    let amount = amounts.filter(|amount| *amount != 0).nth(random.below(8) as usize)?;
+    let amount = amounts.filter(|amount| *amount != 0).nth(random.below(RECENT_AMOUNTS) as usize)?;
     location
         .onwards()
-        .map(|later| Some(later.edit(shift(later.value().as_i64()?, amount)?.into())))
+        .map(|later| {
+            let sum = later.value().as_i64()?;
+            let shifted = shift(sum, amount)?;
+            Some(later.edit(shifted.into()))
+        })
         .collect()
 }
 
@@ -215,11 +225,10 @@ fn lose_member<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
         .acknowledged()
         .find(|earlier| earlier.f == "add" && members.contains(&earlier.input))?
         .input;
-    let without =
-        |later: EditLocation<'a>| {
-            Some(later.edit(
-                later.value().as_array()?.iter().filter(|item| *item != lost).cloned().collect(),
-            ))
-        };
+    let without = |later: EditLocation<'a>| {
+        let items = later.value().as_array()?;
+        let others = items.iter().filter(|item| *item != lost);
+        Some(later.edit(others.cloned().collect()))
+    };
     Some(location.onwards().filter_map(without).collect())
 }

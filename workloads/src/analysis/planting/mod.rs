@@ -58,6 +58,7 @@ pub fn plant_violations(
     let sites: Vec<EditLocation<'_>> = sites.collect();
     let mut counts: Vec<PlantedCounts> =
         kinds.iter().map(|(kind, _)| PlantedCounts { kind, planted: 0, caught: 0 }).collect();
+    // The kinds take turns. A kind drops out when no new violation is found for it.
     let mut turns: std::collections::VecDeque<usize> = (0..kinds.len()).collect();
     let mut random = Random::new(0, 0);
     let mut planted = Vec::new();
@@ -65,9 +66,10 @@ pub fn plant_violations(
         if planted.len() as u64 == PLANTED_VIOLATIONS || (options.stop)() {
             break;
         }
+        let (_, plant) = kinds[kind];
         let drawn = (0..ATTEMPTS).find_map(|_| {
             let location = sites.get(random.below(sites.len() as u64) as usize)?;
-            let edits = kinds[kind].1(location, &mut random)?;
+            let edits = plant(location, &mut random)?;
             let identity = (edits.first()?.clone(), edits.len());
             (!planted.contains(&identity)).then_some((identity, edits))
         });
@@ -80,6 +82,7 @@ pub fn plant_violations(
     counts
 }
 
+/// Returns whether the edited history is invalid, and no other assumption excuses it.
 fn is_caught(
     workload: &dyn Workload,
     history: &History,

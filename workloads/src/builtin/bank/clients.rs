@@ -47,7 +47,10 @@ impl Generator for BankGenerator {
         }
         let accounts = ACCOUNTS.len() as u64;
         let from = random.below(accounts);
-        transfer(from, from + 1 + random.below(accounts - 1), 1 + random.below(LARGEST_AMOUNT))
+        // `transfer` wraps the number around, so this is any account other than `from`.
+        let to = from + 1 + random.below(accounts - 1);
+        let amount = 1 + random.below(LARGEST_AMOUNT);
+        transfer(from, to, amount)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
@@ -71,10 +74,12 @@ pub(super) async fn perform(
     let amount: i64 = store::argument(&input["amount"])?;
     let (entries, guards) = store::read_for_update(store, &keys).await?;
     let before = balances(&entries)?;
-    if before[0] < amount && !allows_overdraft {
+    let from_balance = before[0];
+    let to_balance = before[1];
+    if from_balance < amount && !allows_overdraft {
         return Err(ClientError::definite("insufficient-funds", "insufficient funds"));
     }
-    let after = [before[0].saturating_sub(amount), before[1].saturating_add(amount)];
+    let after = [from_balance.saturating_sub(amount), to_balance.saturating_add(amount)];
     let writes =
         keys.into_iter().zip(after).map(|(key, sum)| StoreStep::Write(key, sum.to_string()));
     store::commit(store, guards, writes.collect()).await?;

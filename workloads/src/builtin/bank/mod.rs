@@ -160,6 +160,7 @@ impl Workload for Bank {
                 "transfer" => {
                     let (from, to, amount) =
                         transfer(operation).map_err(|why| DecodeError::new(operation, why))?;
+                    // An amount that is not an `i64` counts as large enough to empty any account.
                     let amount = amount.parse::<i64>().map_or(u64::MAX.into(), i128::from);
                     let amount = if failed(operation) { 0 } else { amount };
                     for (account, change) in [(from, -amount), (to, amount)] {
@@ -205,11 +206,12 @@ impl Workload for Bank {
 fn opening_balances(history: &History) -> Value {
     let header = &history.header;
     let reads = history.operations.iter().filter(|operation| operation.f == "read");
-    let mut shown = reads.filter_map(|read| answer_and_end(read)?.0.as_object()).flatten();
+    let mut shown =
+        reads.filter_map(answer_and_end).filter_map(|(answer, _)| answer.as_object()).flatten();
     let mut opening = header.initial.clone();
-    if opening.is_object()
-        || opening.is_null() && shown.all(|(name, _)| header.initial_values.contains_key(name))
-    {
+    let states_all_accounts = opening.is_object()
+        || (opening.is_null() && shown.all(|(name, _)| header.initial_values.contains_key(name)));
+    if states_all_accounts {
         for (account, balance) in &header.initial_values {
             opening[account] = balance.clone();
         }
@@ -233,16 +235,16 @@ impl Bank {
         };
         let (wrong, right) = different(&all, &|read| names(&read.balances), initial.map(names));
         if let Some((count, read, other)) = wrong {
-            findings.push(accounts(count, read, other, initial));
+            findings.push(wrong_accounts(count, read, other, initial));
         }
         // A read that lacks an account also has a different total, so leave those reads out here.
         let total = initial.map(|initial| initial.values().sum::<i128>());
         let (wrong, _) = different(&right, &|read| read.total(), total);
         if let Some((count, read, other)) = wrong {
-            findings.push(totals(count, read, other, total));
+            findings.push(wrong_total(count, read, other, total));
         }
         if self == Self::Covered {
-            findings.extend(negative(reads));
+            findings.extend(find_negative_balance(reads));
         }
         if !findings.is_empty() {
             return WorkloadVerdict::Invalid(findings);
@@ -318,7 +320,10 @@ fn different<'a, T: Clone + Eq + std::hash::Hash>(
 ) -> (Option<MismatchedReads<'a>>, Vec<&'a Read<'a>>) {
     let mut counts: HashMap<T, (usize, usize)> = HashMap::new();
     for (place, read) in reads.iter().enumerate() {
-        counts.entry(property(read)).or_insert((0, reads.len() - place)).0 += 1;
+        // Of two equally common values, the one that was read first ranks higher.
+        let earliness = reads.len() - place;
+        let (count, _) = counts.entry(property(read)).or_insert((0, earliness));
+        *count += 1;
     }
     let usual = || counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(value, _)| value);
     let is_known = expected.is_some();
@@ -334,7 +339,8 @@ fn finding(rule: Rule, message: String, reads: &[&Read<'_>], sentence: String) -
     PromiseViolation { rule, message, operations, sentences: vec![sentence] }
 }
 
-fn accounts(
+/// Reports `count` reads with wrong accounts, by comparing `read` with `other`, or else with the initial balances.
+fn wrong_accounts(
     count: usize,
     read: &Read<'_>,
     other: Option<&Read<'_>>,
@@ -362,7 +368,8 @@ fn accounts(
     finding(Rule::WrongAccounts, message, &[first, second], sentence)
 }
 
-fn totals(
+/// Reports `count` reads with a wrong total, by comparing `read` with `other`, or else with the initial `total`.
+fn wrong_total(
     count: usize,
     read: &Read<'_>,
     other: Option<&Read<'_>>,
@@ -390,10 +397,10 @@ fn totals(
     }
 }
 
-fn negative(reads: &[Read<'_>]) -> Option<PromiseViolation> {
+fn find_negative_balance(reads: &[Read<'_>]) -> Option<PromiseViolation> {
     let below = |read: &Read<'_>| {
-        let account = read.balances.iter().find(|(_, balance)| **balance < 0)?;
-        Some((account.0.clone(), *account.1))
+        let (account, balance) = read.balances.iter().find(|(_, balance)| **balance < 0)?;
+        Some((account.clone(), *balance))
     };
     let count = reads.iter().filter(|read| below(read).is_some()).count();
     let (read, (account, balance)) = reads.iter().find_map(|read| Some((read, below(read)?)))?;

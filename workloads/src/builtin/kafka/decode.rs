@@ -165,7 +165,7 @@ impl<'a> LogHistory<'a> {
         Ok(())
     }
 
-    /// Returns `None` if the answer has the wrong form.
+    /// Records a poll in each log that it `asked` for. Returns `None` if the answer has the wrong form.
     fn add_poll(&mut self, by: &'a Operation, asked: Vec<(&'a str, i64)>) -> Option<()> {
         for (log, from) in asked {
             let messages = placements(answer(by).map_or(&Value::Null, |answer| &answer[log]), by)?;

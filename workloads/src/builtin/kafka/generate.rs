@@ -37,6 +37,8 @@ impl Generator for LogGenerator {
         let [log, other] = keys.each_ref().map(|key| key.trim_start_matches('k'));
         let cursors = self.cursors.entry(caller.worker).or_default();
         let cursor = |log: &str| cursors.get(log).copied().unwrap_or(0);
+        // Of 20 operations, 9 are sends, 3 commits and 1 a listing. The rest are polls, as is a draw that does not
+        // apply.
         let (f, value) = match random.below(20) {
             0..9 if !caller.reads_only => {
                 self.last_message += 1;

@@ -113,6 +113,7 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
         ("poll", None) => Some(false),
         ("poll", Some(logs)) => {
             let filled = logs.values().filter(|pairs| **pairs != json!([]));
+            // One well-formed log is enough.
             filled.map(|pairs| decode::placements(pairs, operation).is_some()).max()
         }
         ("list_committed_offsets", None) => Some(false),

@@ -34,7 +34,7 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
         false => Default::default(),
     };
     let LogHistory { logs, has_transactions, impossible } = history;
-    let each = |check: &dyn Fn(&LogOperations<'_>) -> Checked| {
+    let check_each_log = |check: &dyn Fn(&LogOperations<'_>) -> Checked| {
         logs.iter().find_map(|(name, log)| {
             let mut found = check(log).err()?;
             found.message += &format!(" in log {}", truncated(name.clone()));
@@ -42,9 +42,11 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
         })
     };
     let found = cycle
-        .or_else(|| if has_transactions { each(&check_aborted) } else { None })
-        .or_else(|| each(&|log| check_offsets(log).map_err(|found| with_commits(found, &commits))))
-        .or_else(|| each(&|log| check_sources(log, isolated)));
+        .or_else(|| if has_transactions { check_each_log(&check_aborted) } else { None })
+        .or_else(|| {
+            check_each_log(&|log| check_offsets(log).map_err(|found| with_commits(found, &commits)))
+        })
+        .or_else(|| check_each_log(&|log| check_sources(log, isolated)));
     let mut seen = 0;
     let mut unseen = 0;
     for log in logs.values().filter(|log| !log.polls.is_empty()) {
@@ -98,7 +100,7 @@ fn check_offsets(log: &LogOperations<'_>) -> Checked {
     check_committed(log, &contents)
 }
 
-/// Checks rule 1.
+/// Checks rule 1: offsets increase.
 fn check_order(log: &LogOperations<'_>) -> Checked {
     for Poll { from, after, messages } in &log.polls {
         let mut least = *from;
@@ -127,7 +129,7 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
     Ok(())
 }
 
-/// Checks rule 2.
+/// Checks rule 2: offsets and messages match one to one. Returns the message at each offset.
 fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
     let mut contents = Contents::new();
     let mut by_message = HashMap::new();
@@ -145,7 +147,7 @@ fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
     Ok(contents)
 }
 
-/// Checks rule 3.
+/// Checks rule 3: a poll skips no known message.
 fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
     for Poll { from, after, messages } in &log.polls {
         let mut pairs = contents.range(from..).zip(messages);
@@ -162,12 +164,13 @@ fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
     Ok(())
 }
 
-/// Checks rule 4.
+/// Checks rule 4: resuming from a listed offset skips only committed messages.
 fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
     for (offset, list) in &log.listed {
         let Some((_, skipped)) = contents.range(..offset).next_back() else { continue };
-        if !log.commits.iter().any(|(to, commit)| *to >= skipped.offset && !precedes(list, commit))
-        {
+        let may_be_committed =
+            log.commits.iter().any(|(to, commit)| *to >= skipped.offset && !precedes(list, commit));
+        if !may_be_committed {
             let sentence = format!(
                 "{}, and no client had committed that far. But {} was told to continue at offset {offset}.",
                 skipped.text(),
@@ -179,7 +182,7 @@ fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked 
     Ok(())
 }
 
-/// Checks rule 5.
+/// Checks rule 5: every polled message was sent.
 fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
     let is_hidden = |send: &Operation| failed(send) && (isolated || !has_steps(send));
     for Poll { messages, .. } in &log.polls {
@@ -196,6 +199,7 @@ fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
                     &proof,
                     format!("{}. {why}", placement.text()),
                 );
+                // `judge` completes the message with the name of the log.
                 let message = "a message that was not sent is".to_owned();
                 return Err(PromiseViolation { message, ..found });
             }

@@ -81,11 +81,12 @@ impl<'a> StepReader<'a> {
         match by.f.as_str() {
             "send" | "poll" | "txn" => {}
             f @ ("assign" | "subscribe") => {
-                let seeks = by.input.get("from-beginning").and(answer(by));
-                let stays = answer(by).is_none()
+                let seeks_to_start =
+                    by.input.get("from-beginning").is_some() && answer(by).is_some();
+                let may_stay_subscribed = answer(by).is_none()
                     && self.consumers.get(&by.process).is_some_and(|old| old.is_subscribed);
-                let rewind = seeks.map(|_| by);
-                let is_subscribed = f == "subscribe" || stays;
+                let rewind = seeks_to_start.then_some(by);
+                let is_subscribed = f == "subscribe" || may_stay_subscribed;
                 let consumer = Consumer { rewind, is_subscribed, ..Consumer::default() };
                 self.consumers.insert(by.process, consumer);
                 return Ok(());
@@ -113,6 +114,7 @@ impl<'a> StepReader<'a> {
         Ok(())
     }
 
+    /// Records a send step. `result` is the completed step, which ends with `[offset message]` or the bare message.
     fn send(
         &mut self,
         by: &'a Operation,
@@ -138,6 +140,7 @@ impl<'a> StepReader<'a> {
         Ok(())
     }
 
+    /// Records a poll step, and advances the consumer's position in each log that returned messages.
     fn poll(&mut self, by: &'a Operation, result: Option<&'a Value>) {
         let Some(logs) = result.and_then(|result| polled(result, by)) else {
             if result.is_some() {
@@ -154,6 +157,7 @@ impl<'a> StepReader<'a> {
         }
         for (name, messages) in logs {
             if moved.is_some_and(|moved| moved.iter().any(|log| log_name(log) == name)) {
+                // A rebalance may change the position between any two messages, so each counts as its own poll.
                 let alone = |message| Poll { from: UNKNOWN, after: None, messages: vec![message] };
                 self.history.log(name).polls.extend(messages.into_iter().map(alone));
                 continue;

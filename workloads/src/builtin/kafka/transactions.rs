@@ -58,6 +58,7 @@ pub(super) fn infer_commits<'a>(history: &mut LogHistory<'a>) -> BTreeMap<u64, D
         for (at, step) in steps.filter(|(_, step)| step[0] == "send") {
             let log = history.log(&log_name(&step[1]));
             let message = value_text(&step[2]);
+            // `[:send log message]` completes as `[:send log [offset message]]`.
             let pair = &results(by)[at][2];
             let offset = if pair[1] == step[2] { pair[0].as_i64() } else { None };
             match offset {
@@ -137,6 +138,7 @@ pub(super) fn find_cycle(history: &LogHistory<'_>) -> Option<PromiseViolation> {
     None
 }
 
+/// Returns a dependency for each message that `reader` polled and whose send is known.
 fn dependencies<'a>(history: &LogHistory<'a>, reader: &'a Operation) -> Vec<Dependency<'a>> {
     let steps = results(reader).as_array().into_iter().flatten();
     let mut reads = Vec::new();
@@ -149,6 +151,7 @@ fn dependencies<'a>(history: &LogHistory<'a>, reader: &'a Operation) -> Vec<Depe
     reads
 }
 
+/// Builds the violation for polls that form a cycle.
 fn cycle<'a>(reads: impl Iterator<Item = &'a Dependency<'a>>) -> PromiseViolation {
     let (operations, mut sentences): (Vec<_>, Vec<_>) =
         reads.map(|read| (read.reader.index, format!("{}.", read.text()))).unzip();

@@ -31,7 +31,8 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
     let mut newest: HashMap<&str, Vec<_>> = HashMap::new();
     for read in operations.iter().filter(|call| call.function == LockFunction::Read) {
         while let Some(state) = states.pop_if(|(.., call)| precedes(call.recorded, read.recorded)) {
-            let seen = newest.entry(state.2.lock()).or_default();
+            let (.., observer) = state;
+            let seen = newest.entry(observer.lock()).or_default();
             seen.push(state);
             seen.sort_by_key(|(token, ..)| Reverse(*token));
             seen.dedup_by_key(|(_, value, _)| *value);
@@ -61,7 +62,7 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
     None
 }
 
-/// Returns the guarded value that a write leaves or a read shows.
+/// Returns the guarded value that a write leaves or a read shows, or `Some(None)` if a read shows no value.
 fn value_after(operation: &LockOperation<'_>) -> Option<Option<u64>> {
     match operation.function {
         LockFunction::Write { value, .. } => Some(Some(value)),

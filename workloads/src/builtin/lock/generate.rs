@@ -15,6 +15,10 @@ const TTL_MS: u64 = 1500;
 /// How long the final reads wait, so that they see abandoned leases expire. Each new leader restarts the timers, so no
 /// lease may have expired during frequent faults.
 pub(super) const EXPIRY_TIME: std::time::Duration = std::time::Duration::from_millis(TTL_MS + 500);
+/// A client with an old token uses it in one of this many operations.
+const OPERATIONS_PER_STALE_USE: u64 = 6;
+/// One in this many operations is a read.
+const OPERATIONS_PER_READ: u64 = 20;
 /// One in this many holders lets its lease expire.
 const HOLDERS_PER_EXPIRY: u64 = 12;
 
@@ -45,7 +49,7 @@ impl LockClient {
         random: &mut Random,
         excluded: &[String],
     ) -> (&'static str, Option<&(String, u64)>) {
-        let uses_stale = self.stale.is_some() && random.below(6) == 0;
+        let uses_stale = self.stale.is_some() && random.below(OPERATIONS_PER_STALE_USE) == 0;
         let (mix, lock): (&[(&str, u64)], _) = match (&self.held, &self.lease) {
             _ if uses_stale => (&[("write", 2), ("release", 1)], &self.stale),
             (_, None) => return ("grant", None),
@@ -53,9 +57,11 @@ impl LockClient {
             _ if self.awaits_expiry => (&[("write", 1)], &self.held),
             _ => (&[("write", 8), ("renew", 2), ("release", 2), ("revoke", 1)], &self.held),
         };
-        let weights =
-            mix.iter().map(|(f, weight)| weight * u64::from(excluded.iter().all(|name| name != f)));
-        (mix[random.weighted(weights)].0, lock.as_ref())
+        let weights = mix
+            .iter()
+            .map(|(f, weight)| if excluded.iter().any(|name| name == f) { 0 } else { *weight });
+        let (f, _) = mix[random.weighted(weights)];
+        (f, lock.as_ref())
     }
 
     fn lose_lock(&mut self) {
@@ -89,7 +95,7 @@ impl Generator for LockGenerator {
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
         let drawn = self.keys.draw(random);
-        if caller.reads_only || random.below(20) == 0 {
+        if caller.reads_only || random.below(OPERATIONS_PER_READ) == 0 {
             return read(&drawn);
         }
         let client = self.clients.entry(caller.worker).or_default();

@@ -100,6 +100,7 @@ impl Workload for Locks {
             _ => fencing::late_write(&operations)?,
         };
         let blameless = [Rule::IssuedTwice, Rule::ReleasedTwice, Rule::ImpossibleAnswer];
+        // Under the other rules, the proof ends with the wrong answer.
         if blameless.contains(&found.rule) { None } else { found.operations.pop() }
     }
 
@@ -128,6 +129,7 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
     }
 }
 
+/// Judges the tenures, then the guarded values as registers, then the fencing tokens.
 fn judge_with_leases(
     history: &History,
     options: &JudgeOptions<'_>,

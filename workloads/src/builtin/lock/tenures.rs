@@ -115,6 +115,7 @@ impl<'a> LockHistory<'a> {
         &self,
         leases: &BTreeMap<String, Lifetime<'a>>,
     ) -> Vec<(u64, Lifetime<'a>, Lifetime<'a>)> {
+        // The earliest evidence of a greater token. The loop visits the greatest token first.
         let mut successor = None;
         let mut resolved = Vec::new();
         for (token, mut tenure) in
@@ -128,8 +129,8 @@ impl<'a> LockHistory<'a> {
             };
             let acquired =
                 tenure.creation.and_then(|acquire| acquire.recorded.end).unwrap_or(u64::MAX);
-            let free = self.free.partition_point(|read| read.recorded.start <= acquired);
-            for evidence in [successor, lease.first_over, self.free.get(free).copied()] {
+            let first_free_read = self.free.partition_point(|read| read.recorded.start <= acquired);
+            for evidence in [successor, lease.first_over, self.free.get(first_free_read).copied()] {
                 tenure.record_over(evidence);
             }
             successor = first_ended(successor, tenure.creation.or(tenure.last_in_force));
@@ -152,6 +153,7 @@ impl<'a> Lifetimes<'a> {
         let lock = self.locks.entry(operation.lock()).or_default();
         let tenures = &mut lock.tenures;
         let leases = &mut self.leases;
+        // An earlier operation that got the same token or lease, or released the same token.
         let mut twin = None;
         match operation.function {
             LockFunction::Grant { .. } => {
@@ -190,16 +192,17 @@ impl<'a> Lifetimes<'a> {
                 None => lock.free.push(operation),
             },
         }
+        let twin = twin?;
         let sentence = format!(
             "Both {} and {} succeeded, but only one of them may.",
-            named(twin?),
+            named(twin),
             named(operation)
         );
         let rule = match operation.function {
             LockFunction::Release { .. } => Rule::ReleasedTwice,
             _ => Rule::IssuedTwice,
         };
-        Some(PromiseViolation::new(rule, &[twin?.recorded, operation.recorded], sentence))
+        Some(PromiseViolation::new(rule, &[twin.recorded, operation.recorded], sentence))
     }
 }
 
@@ -250,7 +253,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     })
 }
 
-/// Checks rule 2.
+/// Checks rule 2: nothing is in force after it was over. To check a lease, pass it as both arguments.
 fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<PromiseViolation> {
     let over = lifetime.first_over?;
     let in_force = lifetime.last_in_force?;
@@ -279,7 +282,7 @@ fn expiry<'a>(lifetime: &Lifetime<'a>, lease: &Lifetime<'a>) -> Evidence<'a> {
         .filter(|over| !lifetime.may_be_ended_by(over) && !lease.may_be_ended_by(over))
 }
 
-/// Checks rule 3.
+/// Checks rule 3: a tenure or lease does not expire before its TTL.
 fn ended_early(
     name: &str,
     lifetime: &Lifetime<'_>,

@@ -52,6 +52,7 @@ impl<'a> Explainer<'a> {
         Some((txn as usize, key as usize))
     }
 
+    /// Explains the counterexample. If the cases have different proofs, each proof is given with its assumptions.
     pub(super) fn explain(&self) -> (Violation, TransactionProof, AnomalySummary) {
         let proofs: Vec<Vec<String>> = self.cases.iter().map(|case| self.sentences(case)).collect();
         let mut sentences = proofs[0].clone();
@@ -87,7 +88,7 @@ impl<'a> Explainer<'a> {
         let proof = TransactionProof {
             operations: self.shown.iter().map(|txn| self.describe(*txn)).collect(),
             cycle: if proofs.len() == 1 {
-                cycle.iter().map(|step| self.dependency(step).0).collect()
+                cycle.iter().map(|step| self.dependency(step)).map(|(edge, _)| edge).collect()
             } else {
                 Vec::new()
             },
@@ -116,8 +117,11 @@ impl<'a> Explainer<'a> {
 
     /// Describes a transaction as it was recorded, and marks the reads that the proof uses.
     fn describe(&self, txn: usize) -> String {
-        let used =
-            self.cases.iter().flat_map(|case| reads(&case.anomaly)).filter(|read| read.0 == txn);
+        let used = self
+            .cases
+            .iter()
+            .flat_map(|case| reads(&case.anomaly))
+            .filter(|(reader, _)| *reader == txn);
         let rows: Vec<Row> = used.map(|(_, key)| self.table.rows[key].0).collect();
         let (steps, _) = step::decode(self.table.operation(txn)).unwrap_or_default();
         let texts = steps.iter().map(|step| match step {
@@ -143,22 +147,25 @@ impl<'a> Explainer<'a> {
         )
     }
 
+    /// Says which version of an absent row a case assumes.
     fn choice(&self, (absence, version): (Absence, Access)) -> String {
         let read = self.table.transactions[absence.txn].steps[absence.step].request();
         let state =
             if version == Access::AlreadyDeleted { "already deleted" } else { "not inserted yet" };
-        format!(
-            "row {} was {state} when {} {read}",
-            self.table.rows[absence.key].0,
-            self.txn(absence.txn)
-        )
+        let (row, _) = self.table.rows[absence.key];
+        format!("row {row} was {state} when {} {read}", self.txn(absence.txn))
     }
 
+    /// Explains one case: a sentence for each edge of its cycle, or else why its read is forbidden.
     fn sentences(&self, Case { anomaly, .. }: &Case) -> Vec<String> {
         if let Proof::Cycle(steps) = &anomaly.proof {
-            let mut sentences: Vec<String> =
-                steps.iter().map(|step| self.dependency(step).1).collect();
-            sentences.rotate_left((0..steps.len()).min_by_key(|at| steps[*at].from).unwrap_or(0));
+            let mut sentences: Vec<String> = steps
+                .iter()
+                .map(|step| self.dependency(step))
+                .map(|(_, sentence)| sentence)
+                .collect();
+            let earliest = (0..steps.len()).min_by_key(|at| steps[*at].from).unwrap_or(0);
+            sentences.rotate_left(earliest);
             sentences.push("No order of these transactions fits all of this.".to_owned());
             return sentences;
         }

@@ -58,21 +58,26 @@ pub(super) fn is_recovery_row(row: Row) -> bool {
 
 impl Generator for PredicateGenerator {
     fn next(&mut self, caller: &Caller) -> Invocation {
+        // Two of the four kinds of step. The other two insert, as does a delete without a deletable row.
+        const READ: u64 = 0;
+        const DELETE: u64 = 1;
         let random = self.streams.of(caller.worker);
         let mut steps = Vec::new();
         let mut place = 0;
-        for _ in 0..2 + random.below(3) {
-            if random.below(3) == 0 {
+        let step_count = 2 + random.below(3);
+        for _ in 0..step_count {
+            let draws_block = random.below(3) == 0;
+            if draws_block {
                 place = random.below(self.blocks.len() as u64) as usize;
             }
             let block = &mut self.blocks[place];
-            let kind = if caller.reads_only || steps.is_empty() { 0 } else { random.below(4) };
-            steps.push(if kind == 0 {
+            let kind = if caller.reads_only || steps.is_empty() { READ } else { random.below(4) };
+            steps.push(if kind == READ {
                 let half = BLOCK_ROWS / 2;
                 let (from, to) =
                     [(0, BLOCK_ROWS), (0, half), (half, BLOCK_ROWS)][random.below(3) as usize];
                 Step::Read(block.first + from..=block.first + to - 1, None)
-            } else if let Some(row) = block.deletable.pop_if(|_| kind == 1) {
+            } else if let Some(row) = block.deletable.pop_if(|_| kind == DELETE) {
                 Step::Delete(row)
             } else {
                 Step::Insert(
@@ -88,6 +93,7 @@ impl Generator for PredicateGenerator {
 
     fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {
         for step in invocation.value.as_array().into_iter().flatten().filter_map(Step::parse) {
+            // An even row can be deleted once its insert is acknowledged, and again after a failed delete.
             if let (Step::Insert(row), Completion::Ok(_))
             | (Step::Delete(row), Completion::Fail { .. }) = (step, completion)
                 && row % 2 == 0

@@ -50,6 +50,8 @@ pub(super) fn judge(
     Ok(found)
 }
 
+/// Judges the promise. If it demands more than replicas offer, their reads need only be read-atomic. Otherwise, with
+/// `lists_levels` and no stated promise, adds a verdict for every level.
 fn judge_levels(
     decoded: &Decoded<'_>,
     to_check: &LevelsToCheck,

@@ -13,6 +13,7 @@ use history::{History, Nanos, Operation};
 /// Marks the reads from `from` on as final, if all `nodes` nodes answered them, and some node showed a row of the recovery.
 pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
     let shows_recovery = |operation: &Operation| {
+        // A read of the recovery is answered with `[["r", range, [row]]]`.
         answer(operation).and_then(|steps| steps[0][2][0].as_i64()).is_some_and(is_recovery_row)
     };
     if history.operations.iter().any(shows_recovery) {
@@ -24,6 +25,7 @@ pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
 /// lost, because the last read of its row lacks it and is not final.
 pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<String>) {
     let is_final = |operation: &Operation| Marks::of(operation).is_final;
+    // For each row, the last read that covers it, and all final reads that do.
     let mut last_reads: Vec<Vec<(&Operation, &Step)>> = vec![Vec::new(); table.rows.len()];
     for read in table.transactions.iter().rev().filter(|txn| marks::is_answered_read(txn.operation))
     {

@@ -29,7 +29,8 @@ fn refute(
     promise: &Promise,
     options: &JudgeOptions<'_>,
 ) -> Result<Vec<Case>, Halt> {
-    let versions = Versions::new(table, promise.name == Level::RepeatableRead.name(), options)?;
+    let allows_phantoms = promise.name == Level::RepeatableRead.name();
+    let versions = Versions::new(table, allows_phantoms, options)?;
     Search { versions, promise, options, chosen: BTreeMap::new(), branches: 0 }.run()
 }
 
@@ -42,6 +43,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Returns cases that cover every version of the absences that are not `chosen` yet, or no case if the promise
+    /// holds with some of these versions.
     fn run(&mut self) -> Result<Vec<Case>, Halt> {
         let Some(guessed) = self.check(true)? else { return Ok(Vec::new()) };
         if let Some(certain) = self.check(false)? {
@@ -113,9 +116,9 @@ impl Search<'_> {
         let guesses = case.transactions.iter().flat_map(|txn| self.versions.guesses(*txn));
         guesses.filter(|(absence, _)| !self.chosen.contains_key(absence)).max_by_key(
             |(absence, _)| {
-                let deleter = self.versions.table.rows[absence.key].1.deleter;
+                let (_, writers) = self.versions.table.rows[absence.key];
                 let is_used = reads(&case.anomaly).contains(&(absence.txn, absence.key));
-                (is_used, deleter.is_some_and(|txn| case.transactions.contains(&txn)))
+                (is_used, writers.deleter.is_some_and(|txn| case.transactions.contains(&txn)))
             },
         )
     }
@@ -168,6 +171,7 @@ impl<'a> Counterexample<'a> {
     pub(super) fn shrink(&mut self, promise: &Promise, options: &JudgeOptions<'_>) {
         let involved = self.involved();
         self.reduce(self.table.with_transactions(|txn| involved.contains(&txn)), promise, options);
+        // Each attempt below is a whole search, so they are made only if the table is down to the proof.
         let is_small = self.table.transactions.len() == involved.len();
         let goes_on = || is_small && !(options.stop)();
         for dropped in (0..involved.len()).rev().take_while(|_| goes_on()) {

@@ -104,6 +104,7 @@ pub(super) fn decode(operation: &Operation) -> Result<(Vec<Step>, Option<String>
     Ok((steps, impossible))
 }
 
+/// Stores in each read the rows that `answer` gives for it. The error says why the answer is impossible.
 fn fill_in(steps: &mut [Step], answer: &Value) -> Result<(), String> {
     let repeats =
         |all: &&Vec<Value>| all.iter().map(Step::parse).eq(steps.iter().cloned().map(Some));
@@ -112,8 +113,8 @@ fn fill_in(steps: &mut [Step], answer: &Value) -> Result<(), String> {
     for (step, answer) in steps.iter_mut().zip(answers) {
         let Step::Read(range, found) = step else { continue };
         let rows = Option::<Vec<Row>>::deserialize(&answer[2]);
-        let rows = found
-            .insert(rows.map_err(|_| "has a read that is not a list of rows")?.unwrap_or_default());
+        let rows = rows.map_err(|_| "has a read that is not a list of rows")?;
+        let rows = found.insert(rows.unwrap_or_default());
         rows.sort_unstable();
         if let Some(row) = rows.iter().find(|row| !range.contains(row)) {
             return Err(format!("has row {row}, which does not fit the condition of its read"));

@@ -65,6 +65,7 @@ pub(super) fn decode(history: &History) -> Result<Decoded<'_>, DecodeError> {
 }
 
 impl<'a> Table<'a> {
+    /// Removes the rows that `keeps` rejects from all steps, and finds the writers of the other rows.
     fn new(mut transactions: Vec<Transaction<'a>>, keeps: impl Fn(Row) -> bool) -> Self {
         let mut rows: BTreeMap<Row, Writers> = BTreeMap::new();
         for (txn, Transaction { operation, steps }) in transactions.iter_mut().enumerate() {

@@ -64,8 +64,10 @@ impl<'a> Versions<'a> {
         {
             return Err(Halt::Bytes);
         }
-        let of = |txn| (!(options.stop)()).then(|| accesses(table, txn, allows_phantoms));
-        let accesses: Option<_> = (0..table.transactions.len()).map(of).collect();
+        let accesses_unless_stopped =
+            |txn| (!(options.stop)()).then(|| accesses(table, txn, allows_phantoms));
+        let accesses: Option<_> =
+            (0..table.transactions.len()).map(accesses_unless_stopped).collect();
         Ok(Self { table, accesses: accesses.ok_or(Halt::Stopped)? })
     }
 
@@ -89,24 +91,25 @@ impl<'a> Versions<'a> {
         let choose = &choose;
         let chosen = |txn: usize| {
             self.accesses[txn].iter().filter_map(move |row_access| {
-                Some((
-                    row_access.key,
-                    if row_access.is_guess {
-                        choose(row_access.absence(txn), row_access.access)?
-                    } else {
-                        row_access.access
-                    },
-                ))
+                let access = if row_access.is_guess {
+                    choose(row_access.absence(txn), row_access.access)?
+                } else {
+                    row_access.access
+                };
+                Some((row_access.key, access))
             })
         };
         let is_ok = |txn: &usize| answer(table.operation(*txn)).is_some();
         let mut witnesses = HashMap::new();
         let mut committed: Vec<usize> = (0..self.accesses.len()).filter(is_ok).collect();
         while let Some(txn) = committed.pop() {
-            let seen = chosen(txn).filter_map(|(key, access)| match access {
-                Access::Found | Access::Delete => table.rows[key as usize].1.inserter,
-                Access::AlreadyDeleted => table.rows[key as usize].1.deleter,
-                Access::Insert | Access::NotYetInserted => None,
+            let seen = chosen(txn).filter_map(|(key, access)| {
+                let (_, writers) = table.rows[key as usize];
+                match access {
+                    Access::Found | Access::Delete => writers.inserter,
+                    Access::AlreadyDeleted => writers.deleter,
+                    Access::Insert | Access::NotYetInserted => None,
+                }
             });
             for writer in seen.filter(|txn| !is_ok(txn) && !failed(table.operation(*txn))) {
                 witnesses.entry(writer).or_insert_with(|| {
@@ -170,6 +173,8 @@ fn in_order(table: &Table<'_>, complete: impl Fn(&mut History, usize)) -> Histor
     history
 }
 
+/// Returns what each step of a transaction did to each row. The version of an absent row is a guess if another
+/// transaction deletes that row.
 fn accesses(table: &Table<'_>, txn: usize, allows_phantoms: bool) -> Vec<KeyAccess> {
     let steps = &table.transactions[txn].steps;
     let mut all = Vec::new();
@@ -207,6 +212,7 @@ fn guess(table: &Table<'_>, txn: usize, accesses: &mut [KeyAccess]) {
             Access::Insert | Access::AlreadyDeleted => {}
         }
     }
+    // The snapshot was probably taken before the reader, or any writer that it missed, had ended.
     let later = missed.iter().chain([&txn]).map(|txn| table.operation(*txn));
     let latest_snapshot =
         later.filter(|operation| !failed(operation)).filter_map(|operation| operation.end).min();

@@ -64,8 +64,9 @@ impl Broker {
         let mut result = judge_keys(history, options, |initial, operations| {
             let mut impossible = ImpossibleAnswers::default();
             let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
-            let doubts =
-                |of: &MessageCounts| of.ambiguous + if may_lose { 0 } else { of.undrained };
+            let doubts = |counted: &MessageCounts| {
+                counted.ambiguous + if may_lose { 0 } else { counted.undrained }
+            };
             let earlier_doubts = doubts(&counts);
             let [lost, repeated, unexpected] = counts.add(&queue);
             // A counterexample omits most enqueues, so unexpected messages come last.
@@ -144,6 +145,7 @@ impl Workload for Broker {
         };
         let (promise, violations) = match self.queues {
             Queues::Ordered => (Some(ordered), violations),
+            // Each list starts with `SwappedItems`, which is legal without an order.
             Queues::Unordered => (Some(unordered), &violations[1..]),
         };
         let queues = self.queues.properties();
@@ -176,7 +178,8 @@ impl Workload for Broker {
     }
 
     fn facts(&self, history: &History, options: &JudgeOptions<'_>) -> Vec<(&'static str, Value)> {
-        let complete = self.examine(history, options).ok().filter(|all| all.0.unknown.is_empty());
+        let complete =
+            self.examine(history, options).ok().filter(|(result, _)| result.unknown.is_empty());
         let counts = complete.into_iter().flat_map(|(_, counts)| counts.facts());
         let counts = counts.map(|(name, count)| (name, count.into()));
         counts.chain([("promise", self.model().into())]).collect()

@@ -39,6 +39,8 @@ impl MessageCounts {
         [self.add_lost(queue), self.add_repeated(queue), self.add_unexpected(queue)]
     }
 
+    /// Counts the messages that the queue had and no consumer acknowledged, and proves one loss. A dequeue of unknown
+    /// outcome may have taken one message, and such a drain all of them.
     fn add_lost(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
         let certain = queue.messages.iter().filter(|message| message.is_certain());
         let missing =
@@ -82,7 +84,7 @@ impl MessageCounts {
     fn add_unexpected(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
         let (item, by) = queue.unexpected.first()?;
         self.unexpected +=
-            queue.unexpected.iter().map(|delivery| &delivery.0).collect::<HashSet<_>>().len();
+            queue.unexpected.iter().map(|(item, _)| item).collect::<HashSet<_>>().len();
         let mut enqueues =
             queue.operations.iter().copied().filter(|operation| operation.f == "enqueue");
         let enqueue =
@@ -137,6 +139,7 @@ impl MessageCounts {
     }
 }
 
+/// Builds the violation for a message that is still missing after the final `drain`.
 fn loss(message: &Message<'_>, drain: &Operation) -> PromiseViolation {
     let abandon = message.deliveries.last().map(|delivery| delivery.by);
     let before = abandon.map_or_else(

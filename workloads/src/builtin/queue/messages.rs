@@ -133,6 +133,7 @@ impl<'a> QueueHistory<'a> {
         Ok(())
     }
 
+    /// Records the items that `by` received. An item is unexpected unless it can have been in the queue by then.
     fn deliver(&mut self, items: impl IntoIterator<Item = Datum>, by: &'a Operation) {
         let mut after = None;
         for item in items {

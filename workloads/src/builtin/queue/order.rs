@@ -22,6 +22,7 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, may_lose: bool) -> Option<Pro
         }
         let newer = first_newer(queue, position);
         let Some(arrival @ (first, _)) = earliest[newer] else { continue };
+        // A delivery is late if a newer message came out before it began, or earlier in the same drain.
         let is_late =
             |own: &Delivery<'_>| first.end < Some(own.by.start) || own.after >= Some(newer);
         if message.deliveries.iter().all(is_late) {
@@ -33,6 +34,7 @@ pub(super) fn overtaking(queue: &QueueHistory<'_>, may_lose: bool) -> Option<Pro
     overtaken.sort_by_key(|(deadline, ..)| *deadline);
     for (excused, (deadline, position, arrival)) in overtaken.into_iter().enumerate() {
         match queue.unanswered.get(excused).filter(|request| Some(request.start) <= deadline) {
+            // A drain may have received any number of messages.
             Some(request) if request.f == "drain" => return None,
             Some(_) => {}
             None => return Some(violation(queue, position, arrival, excused)),
@@ -59,6 +61,7 @@ fn first_newer(queue: &QueueHistory<'_>, position: usize) -> usize {
     })
 }
 
+/// Reports that the message at `newer` overtook the one at `older`, after `excused` other overtakings.
 fn violation(
     queue: &QueueHistory<'_>,
     older: usize,

@@ -71,7 +71,7 @@ pub(super) fn collect_primary(
 ) -> Result<Collected, DecodeError> {
     let rewrites = Rewrites::new();
     let converter = HistoryConverter::new(data_type, history, &rewrites, Attribution::Initial);
-    HistoryConverter { is_primary: true, ..collector }.run()
+    HistoryConverter { is_primary: true, ..converter }.run()
 }
 
 /// The invocation or completion of the operation at this position in the history.
@@ -255,6 +255,7 @@ impl<'a> HistoryConverter<'a> {
             return match is_initial {
                 true => Some(None),
                 false if self.history.null_reads_are_unknown => None,
+                // The key started with a value, so null counts as a value of its own.
                 false => Some(Some(self.collected.names.value(&Datum::Text("null".into())))),
             };
         };

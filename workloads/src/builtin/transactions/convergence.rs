@@ -75,6 +75,7 @@ impl Convergence {
     }
 }
 
+/// Returns the final readers of each key, with the values that they found.
 fn final_reads(history: &History, finals: &[TxnId]) -> BTreeMap<KeyId, Vec<(TxnId, Vec<ValueId>)>> {
     let mut reads = BTreeMap::<_, Vec<_>>::new();
     for txn in finals.iter().copied() {
@@ -88,7 +89,7 @@ fn final_reads(history: &History, finals: &[TxnId]) -> BTreeMap<KeyId, Vec<(TxnI
         }
     }
     for (txn, key, list) in
-        history.diverging_reads().filter(|read| finals.binary_search(&read.0).is_ok())
+        history.diverging_reads().filter(|(txn, ..)| finals.binary_search(txn).is_ok())
     {
         reads.entry(key).or_default().push((txn, list.to_vec()));
     }
@@ -96,6 +97,7 @@ fn final_reads(history: &History, finals: &[TxnId]) -> BTreeMap<KeyId, Vec<(TxnI
 }
 
 impl Divergence {
+    /// Adds the divergence to `verdict`, as a violation of every level.
     pub(super) fn add_to(&self, verdict: &mut TransactionVerdict, findings: &Findings<'_>) {
         let key = findings.names.key_text(self.key);
         let mut focus = Focus { keys: vec![key.to_owned()], ..Focus::default() };

@@ -54,6 +54,7 @@ fn missing_writers(data_type: DataType, history: &History) -> Option<Vec<Operati
             }
         }
     }
+    // Keep the first read of each value that has no writer.
     reads.retain(|(key, value, ..)| known.insert((key.clone(), value.clone())));
     // Each operation is an invocation and a completion with consecutive indexes.
     let last_index = history.operations.last()?.index + 1;

@@ -155,6 +155,7 @@ pub(super) fn is_plain_name(name: &str) -> bool {
         && !matches!(name, "true" | "false" | "null")
 }
 
+/// Parses a micro-operation, without the result of a read.
 fn micro(data_type: DataType, value: &Value) -> Result<Micro<'_>, String> {
     let write = write_function(data_type);
     match value.as_array().map(Vec::as_slice) {
@@ -273,6 +274,7 @@ pub(super) fn key_words(key: &str) -> String {
     if key.is_empty() { "the register".to_owned() } else { format!("key {key}") }
 }
 
+/// Joins the elements of a list, and leaves out the middle of a long one.
 fn listed(items: &[Datum]) -> String {
     let texts = |items: &[Datum]| items.iter().map(Datum::to_string).collect::<Vec<_>>().join(", ");
     match items.len().saturating_sub(2 * SHOWN) {

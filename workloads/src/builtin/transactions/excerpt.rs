@@ -20,12 +20,14 @@ pub(super) fn excerpt(
     operations: &BTreeSet<u64>,
 ) -> Option<History> {
     let mut part = select(history, |operation| operations.contains(&operation.index));
-    let shown = values(data_type, &part.operations, false);
-    let own = values(data_type, &part.operations, true);
+    let read_by = |operations: &[Operation]| values(data_type, operations, false);
+    let written_by = |operations: &[Operation]| values(data_type, operations, true);
+    let shown = read_by(&part.operations);
+    let own = written_by(&part.operations);
     let mut removed = HashSet::new();
     for operation in &history.operations {
         if !operations.contains(&operation.index) {
-            let written = values(data_type, std::slice::from_ref(operation), true);
+            let written = written_by(std::slice::from_ref(operation));
             removed.extend(written.into_iter().filter(|value| shown.contains(value)));
         }
     }
@@ -82,6 +84,7 @@ fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyVal
             _ => true,
         });
     }
+    // A dropped read leaves the request too, because the answer must repeat the request.
     for micros in [asked, answered] {
         let mut kept = kept.iter();
         micros.retain(|_| kept.next().copied().unwrap_or(true));

@@ -170,6 +170,7 @@ impl<'a> Findings<'a> {
         TransactionVerdict { summaries, ..isolation.into() }
     }
 
+    /// Returns the verdict on the promise with its message. If only a stronger level fails, the verdict is unknown.
     fn verdict(&self, promise: &Promise) -> (Verdict, String) {
         let name = &promise.name;
         let (verdict, reason) = self.level_verdict(promise.level);

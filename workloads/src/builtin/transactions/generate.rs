@@ -117,7 +117,9 @@ impl Generator for MixedTransactions {
             let writes = may_write && random.below(factors.write + factors.read) < factors.write;
             // The version order of a register can only be inferred if each writer first reads the version that it
             // overwrites.
-            if !writes || self.write == "w" && !steps.iter().any(|step| step[1] == key) {
+            let reads_first =
+                writes && self.write == "w" && !steps.iter().any(|step| step[1] == key);
+            if !writes || reads_first {
                 steps.push(read(key));
             }
             if !writes {
@@ -125,7 +127,7 @@ impl Generator for MixedTransactions {
             }
             self.last_value += 1;
             steps.push(json!([self.write, key, self.last_value]));
-            self.active[place].1 -= 1;
+            self.active[place] = (key, writes_left - 1);
             if writes_left == 1 {
                 let allowed_writes = 1 << random.below(MOST_WRITES_LOG2 + 1);
                 self.active[place] = (self.next_key, allowed_writes);

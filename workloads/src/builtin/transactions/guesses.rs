@@ -62,16 +62,17 @@ fn judge_from_any_start(
     options: &JudgeOptions<'_>,
 ) -> Result<TransactionVerdict, DecodeError> {
     let data_type = workload.data_type();
-    let (plain, may_start_otherwise) = judge_collected(workload, history, &collected, options)?;
+    let (as_written, may_start_otherwise) =
+        judge_collected(workload, history, &collected, options)?;
     drop(collected);
-    if plain.isolation.judgement.ruling != Verdict::Invalid {
-        return Ok(plain);
+    if as_written.isolation.judgement.ruling != Verdict::Invalid {
+        return Ok(as_written);
     }
     let start = may_start_otherwise.then(|| initial::start(data_type, history)).flatten();
     if let Some(whole) = cut::with_writers(data_type, history, start.as_ref()) {
         return judge_excerpt(workload, &whole, options);
     }
-    let Some(Start { history, assumption }) = start else { return Ok(plain) };
+    let Some(Start { history, assumption }) = start else { return Ok(as_written) };
     let (mut verdict, _) =
         judge_collected(workload, &history, &collect(data_type, &history)?, options)?;
     match (verdict.isolation.judgement.ruling, data_type) {
@@ -80,7 +81,7 @@ fn judge_from_any_start(
              suggest"
         )),
         // The caller's search for alternatives names the flag that settles it.
-        (_, DataType::Register) => return Ok(plain),
+        (_, DataType::Register) => return Ok(as_written),
         (_, DataType::List) => verdict.isolation.leave_undecided(format!(
             "illegal if the lists were empty at first, but no violation is known if {assumption}; record their first \
              elements as appends"

@@ -47,6 +47,7 @@ pub(super) fn may_start_otherwise(history: &transactions::History, report: &Repo
 
 /// Returns whether a register was read as 0 before the first write of 0 to it began.
 fn reads_zero_early(history: &transactions::History) -> bool {
+    // For each key, the first transaction that began after a read of 0 had ended. The first write of 0 clears it.
     let mut first_after_read = vec![Some(TxnId::MAX); history.key_count()];
     for txn in 0..history.len() as TxnId {
         for (key, access) in history.accesses(txn) {
@@ -101,7 +102,10 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
                         });
                         reads.push(((key, value), operation, is_late));
                     }
-                    None => _ = empty.insert(key.1.into_owned()),
+                    None => {
+                        let (_, name) = key;
+                        empty.insert(name.into_owned());
+                    }
                 },
             }
         }
@@ -114,11 +118,14 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
     for (read, reader, is_late) in reads {
         let writer = first_writes.get(&read);
         let ((_, key), value) = read;
-        if !writer.is_none_or(|writer| (value == ZERO || starts_filled) && precedes(reader, writer))
-        {
+        let may_be_initial = writer
+            .is_none_or(|writer| (value == ZERO || starts_filled) && precedes(reader, writer));
+        if !may_be_initial {
             continue;
         }
-        early.extend((!is_late).then(|| (key.to_string(), value.clone())));
+        if !is_late {
+            early.insert((key.to_string(), value.clone()));
+        }
         if seen.insert((key.clone(), value.clone())) {
             values.entry(key.into_owned()).or_default().push(value);
         }
@@ -139,6 +146,7 @@ pub(super) fn to_json(value: &Datum) -> Option<Value> {
     serde_json::from_str(&value.to_string()).ok()
 }
 
+/// Gives each register the unwritten value that it shares with the most keys, if that is a plausible start.
 fn of_registers(history: &History) -> Option<Start> {
     let Unwritten { values, empty, early } = unwritten(&history.operations)?;
     let mut keys_with: HashMap<&Datum, usize> = HashMap::new();

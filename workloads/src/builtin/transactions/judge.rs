@@ -46,6 +46,8 @@ pub(super) fn judge_collected(
         convergence = Convergence::of(transactions, finals);
         *has_final_reads = !matches!(convergence, Convergence::Untested);
     }
+    // With reads on replicas, the whole history need only be read-atomic. If it is, the promised level is then checked
+    // on the transactions as the primary ordered them.
     let on_primary = spares_replicas
         .then(|| std::mem::replace(&mut to_check, stated(Level::ReadAtomic, &history.header)));
     let ((mut report, mut cases), losses) = match rewrites.is_empty() {
@@ -138,6 +140,7 @@ fn check_with_losses(
     const FRESH: Level = Level::StrongSnapshotIsolation;
     let levels = to_check.levels();
     let check = || to_check.promise.check(lost.transactions, &levels, options);
+    // No level that is checked can rule out losses, so the search need not wait for the check.
     if options.threads > 1
         && lost.transactions.len() >= MANY_TRANSACTIONS
         && !levels.iter().any(|level| level.implies(FRESH))
@@ -169,19 +172,20 @@ fn check_rewritten(
     };
     let (mut report, cases) = check_with(Attribution::Unknown, &to_check.levels())?;
     let valid = report.levels.iter().filter(|found| found.ruling == Verdict::Valid);
-    let mut open: Vec<Level> = valid.map(|found| found.level).collect();
+    let mut unconfirmed: Vec<Level> = valid.map(|found| found.level).collect();
     for guess in
         [Attribution::WrittenOnceBegun, Attribution::WrittenOnceEnded, Attribution::Initial]
     {
-        if !open.is_empty() {
-            let found = check_with(guess, &open)?.0.levels.into_iter();
-            open = found
+        if !unconfirmed.is_empty() {
+            let (guessed, _) = check_with(guess, &unconfirmed)?;
+            let found = guessed.levels.into_iter();
+            unconfirmed = found
                 .filter(|result| result.ruling != Verdict::Valid)
                 .map(|result| result.level)
                 .collect();
         }
     }
-    for found in report.levels.iter_mut().filter(|found| open.contains(&found.level)) {
+    for found in report.levels.iter_mut().filter(|found| unconfirmed.contains(&found.level)) {
         found.ruling = Verdict::Unknown;
     }
     Ok((report, cases))

@@ -43,6 +43,7 @@ impl Habit {
             let mut count = 0;
             for (asked, answered) in history.operations.iter().filter_map(exchange) {
                 match (repeats(asked, answered), habit.places(asked, answered).is_some()) {
+                    // The habit would have changed this answer, so the recorder does not have it.
                     (true, false) => return None,
                     (false, true) => count += 1,
                     // An answer that fits neither is wrong in any notation.
@@ -64,6 +65,7 @@ impl Habit {
         is_shuffled.then_some(Self::Shuffled)
     }
 
+    /// Returns where each answered micro-operation stands in the request, or `None` if the habit does not fit.
     fn places(self, asked: &[Value], answered: &[Value]) -> Option<Places> {
         let mut places: Places = (0..asked.len()).collect();
         match self {
@@ -81,6 +83,7 @@ impl Habit {
 
 /// Returns the history with its answers matched to their requests, or `None` if no answer can be matched anew.
 pub(super) fn reordered(history: &History) -> Option<Reordered> {
+    // A seed marks a run of the harness, in which every difference is a wrong answer.
     if history.header.seed.is_some() {
         return None;
     }

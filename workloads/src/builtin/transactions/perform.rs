@@ -34,6 +34,7 @@ pub(super) async fn perform(
             (DataType::Register, None) => Value::Null,
             (DataType::Register, Some(text)) => store::parse_text(&text)?,
             (DataType::List, None) => json!([]),
+            // The stored `,1,2` becomes `[1,2]`.
             (DataType::List, Some(text)) => store::parse_text(&(text.replacen(',', "[", 1) + "]"))?,
         };
     }

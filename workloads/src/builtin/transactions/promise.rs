@@ -79,7 +79,8 @@ impl Promise {
             }
             _ => return check_with_cases(history, levels, limits, stop),
         };
-        let anomaly = anomalies.first().map(|_| 0);
+        // The ruling refers to its anomaly by position.
+        let anomaly = if anomalies.is_empty() { None } else { Some(0) };
         (
             Report {
                 levels: vec![LevelRuling {

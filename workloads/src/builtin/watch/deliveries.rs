@@ -42,7 +42,8 @@ impl Sighting<'_> {
     /// Describes the sighting: `c1 on n2 wrote k1 = 7 at revision 5`.
     fn text(&self) -> String {
         let verb = if self.by.f == "write" { "wrote" } else { "was sent" };
-        let write = truncated(format!("{} = {}", self.write.0, self.write.1));
+        let (key, value) = &self.write;
+        let write = truncated(format!("{key} = {value}"));
         format!("{} {verb} {write} at revision {}", process_and_node(self.by), self.revision)
     }
 }
@@ -58,6 +59,7 @@ struct Delivery<'a> {
 }
 
 impl<'a> Delivery<'a> {
+    /// Parses the answer to a watch from revision `asked`. Returns `None` if it is malformed or ends before `until`.
     fn decode(watch: &'a Operation, asked: u64, answer: &'a Value) -> Option<Self> {
         let change = |change: &'a Value| {
             let write = (change[1].as_str()?, value_text(change.get(2)?));
@@ -73,7 +75,7 @@ impl<'a> Delivery<'a> {
         Some(Self { watch, from, through, changes, is_shortened: from > asked })
     }
 
-    /// Checks rule 1.
+    /// Checks rule 1: the revisions increase, and lie within the range of the answer.
     fn check_order(&self) -> Result<(), PromiseViolation> {
         let from = self.from;
         let through = self.through;
@@ -92,7 +94,7 @@ impl<'a> Delivery<'a> {
         Err(PromiseViolation::new(Rule::ChangeRepeated, &[self.watch], sentence))
     }
 
-    /// Checks rule 3.
+    /// Checks rule 3: the answer has every change of `log` in its range.
     fn check_complete(&self, log: &BTreeMap<u64, &Sighting<'_>>) -> Result<(), PromiseViolation> {
         let mut due = log.range(self.from..).take_while(|(revision, _)| **revision <= self.through);
         let mut delivered = self.changes.iter().map(|change| change.revision);
@@ -220,7 +222,7 @@ impl<'a> WatchHistory<'a> {
         Ok(log)
     }
 
-    /// Checks rule 4.
+    /// Checks rule 4: a write that began after a revision was known has a greater revision.
     fn check_real_time(&self, log: &BTreeMap<u64, &Sighting<'a>>) -> Result<(), PromiseViolation> {
         // For each revision, the latest-starting write at or below that revision.
         let mut latest_up_to = HashMap::new();
@@ -246,7 +248,7 @@ impl<'a> WatchHistory<'a> {
         Ok(())
     }
 
-    /// Checks rule 5.
+    /// Checks rule 5: every change comes from a write that may have happened.
     fn check_sources(&self, delivery: &Delivery<'a>) -> Result<(), PromiseViolation> {
         let mut proof = vec![delivery.watch];
         for change in &delivery.changes {

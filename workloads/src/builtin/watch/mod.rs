@@ -126,7 +126,8 @@ impl Generator for WatchGenerator {
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
         // The first workers follow the leader, so their watches move between nodes.
-        if !caller.reads_only && (caller.worker > 1 || random.below(2) == 0) {
+        let only_writes = caller.worker > 1;
+        if !caller.reads_only && (only_writes || random.below(2) == 0) {
             self.last_value += 1;
             let key = format!("k{}", 1 + random.below(self.keys));
             return Invocation::on_key("write", key, json!(self.last_value));
@@ -149,7 +150,10 @@ impl Generator for WatchGenerator {
             (_, Completion::Ok(answer)) => {
                 *cursor = answer["through"].as_u64().unwrap_or(*cursor);
                 self.idle.remove(&caller.worker);
-                self.idle.extend(answer["changes"][0].is_null().then_some(caller.worker));
+                let has_no_changes = answer["changes"][0].is_null();
+                if has_no_changes {
+                    self.idle.insert(caller.worker);
+                }
             }
             (_, Completion::Fail { error }) if error == COMPACTED => *cursor = self.last_revision,
             _ => {}

@@ -11,8 +11,8 @@ struct MergeNode {
     start: u64,
     /// The number of predecessors that have not been taken yet.
     waits_for: u8,
-    /// The next operation on the same key, and the next one of the same process.
-    next: [Option<usize>; 2],
+    next_on_key: Option<usize>,
+    next_of_process: Option<usize>,
     is_taken: bool,
 }
 
@@ -35,7 +35,7 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
             ends.extend(operations[place].end.map(|end| (end, place)));
             places.push(place);
             if let Some(before) = before.replace(place) {
-                nodes[before].next[0] = Some(place);
+                nodes[before].next_on_key = Some(place);
                 nodes[place].waits_for += 1;
             }
         }
@@ -45,7 +45,7 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     let mut last: HashMap<Process, usize> = HashMap::new();
     for &place in &places {
         if let Some(before) = last.insert(operations[place].process, place) {
-            nodes[before].next[1] = Some(place);
+            nodes[before].next_of_process = Some(place);
             nodes[place].waits_for += 1;
         }
     }
@@ -55,13 +55,14 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     let mut ends = ends.into_iter().peekable();
     let mut taken = 0;
     while let Some(Reverse((start, place))) = free.pop() {
+        // This is the earliest free operation. If one that is not taken ended before it began, none can come next.
         while ends.next_if(|(_, place)| nodes[*place].is_taken).is_some() {}
         if ends.peek().is_some_and(|(end, _)| *end < start) {
             return false;
         }
         nodes[place].is_taken = true;
         taken += 1;
-        for next in nodes[place].next.into_iter().flatten() {
+        for next in [nodes[place].next_on_key, nodes[place].next_of_process].into_iter().flatten() {
             nodes[next].waits_for -= 1;
             if nodes[next].waits_for == 0 {
                 free.push(Reverse((nodes[next].start, next)));

@@ -86,22 +86,24 @@ pub(super) fn judge<D: Decode>(
     options: &JudgeOptions<'_>,
 ) -> Result<CheckResult, DecodeError> {
     let steps = options.limits.steps.min(MAX_STEPS);
-    let few = JudgeOptions { limits: Limits { steps, ..options.limits }, ..*options };
-    let judgement = keys.judge(parts.to_vec(), Some(spans), &few)?;
+    let with_step_limit = JudgeOptions { limits: Limits { steps, ..options.limits }, ..*options };
+    let judgement = keys.judge(parts.to_vec(), Some(spans), &with_step_limit)?;
     if judgement.ruling == Verdict::Valid {
         return Ok(judgement);
     }
-    let ordered = JudgeOptions { certify: true, ..*options };
-    let mut judgement = keys.judge(parts.to_vec(), None, &ordered)?;
+    let certifying = JudgeOptions { certify: true, ..*options };
+    let mut judgement = keys.judge(parts.to_vec(), None, &certifying)?;
     if judgement.ruling == Verdict::Valid && !merge::can_merge(&judgement.orders, keys.operations())
     {
-        let together = judge_together(keys, parts, &few)?;
+        let together = judge_together(keys, parts, &with_step_limit)?;
         match together.ruling {
             Verdict::Valid => {
                 judgement = with_orders(judgement, parts, &together, keys.operations())
             }
             Verdict::Unknown => return Ok(together),
-            Verdict::Invalid => return fewest_keys(keys, parts.to_vec(), together, &few),
+            Verdict::Invalid => {
+                return fewest_keys(keys, parts.to_vec(), together, &with_step_limit);
+            }
         }
     }
     if !options.certify {
@@ -118,21 +120,21 @@ fn fewest_keys<D: Decode>(
     mut judgement: CheckResult,
     options: &JudgeOptions<'_>,
 ) -> Result<CheckResult, DecodeError> {
-    let mut removed = parts.len() / 2;
-    while removed > 0 {
+    let mut group_size = parts.len() / 2;
+    while group_size > 0 {
         let mut at = 0;
         while at < parts.len() && !(options.stop)() {
             let mut fewer = parts.clone();
-            fewer.drain(at..parts.len().min(at + removed));
+            fewer.drain(at..parts.len().min(at + group_size));
             let without = judge_together(keys, &fewer, options)?;
             if without.ruling == Verdict::Invalid {
                 parts = fewer;
                 judgement = without;
             } else {
-                at += removed;
+                at += group_size;
             }
         }
-        removed /= 2;
+        group_size /= 2;
     }
     Ok(judgement)
 }

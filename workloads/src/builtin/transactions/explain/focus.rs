@@ -9,6 +9,8 @@ use history::Operation;
 const WHOLE_LIMIT: usize = 60;
 /// A list with at most this many elements is shown whole.
 const SHORT_LIST: usize = 4;
+/// How many elements are shown at the end of a longer list.
+const LAST_ELEMENTS: usize = 2;
 /// The maximum number of steps that are shown only because of their keys.
 const STEPS_LIMIT: usize = 5;
 
@@ -40,7 +42,7 @@ pub(in crate::builtin::transactions) enum Which {
 }
 
 impl Which {
-    /// `reads` has the place of each read in its transaction, and its values.
+    /// Returns the place of the chosen read. `reads` has the place of each read in its transaction, and its values.
     fn choose(&self, reads: &[(usize, Vec<String>)]) -> Option<usize> {
         let agreement =
             |read: &[String], wanted: &[String]| (read == wanted, read.starts_with(wanted));
@@ -49,6 +51,7 @@ impl Which {
             Self::With(value) => {
                 reads.filter(|(_, read)| read.contains(value)).min_by_key(|(_, read)| read.len())
             }
+            // `max_by_key` returns the last of equal elements.
             Self::First(wanted) => reads.rev().max_by_key(|(_, read)| agreement(read, wanted)),
             Self::Last(wanted) => reads.max_by_key(|(_, read)| agreement(read, wanted)),
         };
@@ -129,7 +132,7 @@ impl Focus {
         let is_named = |place: usize| items.get(place).is_some_and(|item| self.names(key, item));
         let is_shown = |place: usize| {
             items.len() <= SHORT_LIST
-                || place + 2 >= items.len()
+                || place + LAST_ELEMENTS >= items.len()
                 || is_named(place)
                 || is_named(place + 1)
         };

@@ -53,7 +53,9 @@ pub(super) fn conclusion(anomaly: &Anomaly) -> String {
         }
         _ => "",
     };
-    format!("In short: {}.{blame}", meaning(anomaly.kind, anomaly.name() != anomaly.kind.name()))
+    // The name then has the suffix `-realtime` or `-process`.
+    let needs_times = anomaly.name() != anomaly.kind.name();
+    format!("In short: {}.{blame}", meaning(anomaly.kind, needs_times))
 }
 
 /// `needs_times` says whether the proof relies on when the transactions ran.

@@ -45,12 +45,12 @@ impl Explainer<'_> {
         anomaly: &Anomaly,
         promises_fresh_reads: bool,
     ) -> Option<Summary> {
-        let supposes = self.cases.supposes(anomaly, self.data_type);
+        let is_one_of_cases = self.cases.supposes(anomaly, self.data_type);
         let is_simple = match &anomaly.proof {
             Proof::Cycle(steps) => {
                 let misses =
                     steps.iter().filter(|step| matches!(step.reason, Reason::Overwrite { .. }));
-                steps.len() == 2 && misses.count() == 1 && !supposes
+                steps.len() == 2 && misses.count() == 1 && !is_one_of_cases
             }
             _ if anomaly.kind == AnomalyKind::IncompatibleOrder => false,
             _ => return None,
@@ -58,9 +58,10 @@ impl Explainer<'_> {
         let (reads, writes) = accesses(self.transactions, &anomaly.transactions);
         let pairs = reads.iter().flat_map(|read| writes.iter().map(move |write| (read, *write)));
         let misses = pairs.filter_map(|(read, write)| self.miss(read, write, &reads, &writes));
+        // Prefer a miss that real time alone proves.
         let miss = misses.min_by_key(|miss| miss.seen.is_some())?;
         let later_misses = self.later_misses(&miss);
-        let is_partial_read = supposes && miss.seen.is_some() && miss.replaced.is_none();
+        let is_partial_read = is_one_of_cases && miss.seen.is_some() && miss.replaced.is_none();
         let is_lost_write = || {
             later_misses > 0
                 && matches!(anomaly.kind, AnomalyKind::G0 | AnomalyKind::IncompatibleOrder)
@@ -83,6 +84,8 @@ impl Explainer<'_> {
         self.transactions.first_after(earlier).is_some_and(|first| first <= later)
     }
 
+    /// Returns a miss if `read` lacks `write`, although the writer had ended or the reader saw another of its writes. A
+    /// register must have returned its initial value, or that of a writer that had ended earlier.
     fn miss<'a>(
         &self,
         read: &'a Read,
@@ -179,6 +182,7 @@ impl Explainer<'_> {
         )
     }
 
+    /// Writes the headline of a miss, and marks its read.
     fn story(&self, anomaly: &Anomaly, miss: &Miss<'_>, seems_lost: bool) -> Summary {
         let Write { txn, key, value } = miss.write;
         let [reader, writer] = [miss.read.txn, txn].map(|txn| number(anomaly, txn));
@@ -217,6 +221,7 @@ impl Explainer<'_> {
         }
     }
 
+    /// Says why the reader had to see the write, and what it read instead.
     fn reasons(&self, anomaly: &Anomaly, miss: &Miss<'_>, later_misses: usize) -> Vec<String> {
         let Write { txn, key, value } = miss.write;
         let [reader, writer] = [miss.read.txn, txn].map(|txn| number(anomaly, txn));

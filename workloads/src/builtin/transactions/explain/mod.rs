@@ -56,9 +56,9 @@ impl Explainer<'_> {
         let sentences = self.sentences(&anomaly, promise);
         let supposes = self.cases.supposes(&anomaly, self.data_type);
         let mut summary = Summarizer::run(self, &anomaly, supposes);
-        let is_fresh = promise.criterion == Criterion::Level
+        let promises_fresh_reads = promise.criterion == Criterion::Level
             && promise.level.implies(Level::StrongSnapshotIsolation);
-        if let Some(mut simpler) = self.missed_write(&anomaly, is_fresh) {
+        if let Some(mut simpler) = self.missed_write(&anomaly, promises_fresh_reads) {
             // The sentences of the violation still refer to the steps of the anomaly.
             simpler.focus.keys.extend(summary.focus.keys);
             simpler.focus.values.extend(summary.focus.values);
@@ -87,6 +87,8 @@ impl Explainer<'_> {
         (direct_violation(rule.code(), operations, sentences), proof, summary)
     }
 
+    /// Returns the steps of the proof, followed by their meaning, hints at recording mistakes and the name of the
+    /// anomaly.
     fn sentences(&self, anomaly: &Anomaly, promise: &Promise) -> Vec<String> {
         let number = |txn| number(anomaly, txn);
         let mut sentences = self.cases.explain(
@@ -159,7 +161,11 @@ impl Explainer<'_> {
             };
             read[0] == "r" && key_text(&read[1]) == key && shows(&earlier) && !shows(&later)
         };
-        let steps_of = |txn| answer_and_end((self.operation)(txn)?)?.0.as_array();
+        let steps_of = |txn| {
+            let operation = (self.operation)(txn)?;
+            let (answer, _) = answer_and_end(operation)?;
+            answer.as_array()
+        };
         let has_evidence =
             |txn: &TxnId| steps_of(*txn).is_some_and(|steps| steps.iter().any(is_evidence));
         let reader = anomaly.transactions.iter().copied().find(has_evidence)?;

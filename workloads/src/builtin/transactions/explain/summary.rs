@@ -73,7 +73,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
     }
 
     /// Returns the text of a value, and keeps the value in sight in the transactions.
-    fn value(&mut self, key: KeyId, value: ValueId) -> String {
+    fn focus_value(&mut self, key: KeyId, value: ValueId) -> String {
         let names = self.explainer.names;
         self.summary.focus.values.push((names.key_text(key).to_owned(), names.value_text(value)));
         names.value_text(value)
@@ -81,7 +81,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
 
     /// Returns words such as `append of 1 to key x`.
     fn write(&mut self, key: KeyId, value: ValueId) -> String {
-        self.value(key, value);
+        self.focus_value(key, value);
         self.explainer.write_words(key, value)
     }
 
@@ -94,6 +94,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         self.summary.focus.wrong.push(WrongRead { txn, key, which });
     }
 
+    /// Returns the headline and the objection for an anomaly about one value, and marks the read that shows it.
     fn access(
         &mut self,
         txn: TxnId,
@@ -101,7 +102,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         id: ValueId,
         other: Option<TxnId>,
     ) -> (String, String) {
-        let value = self.value(key, id);
+        let value = self.focus_value(key, id);
         let reader = match self.anomaly.kind {
             AnomalyKind::DirtyUpdate => None,
             AnomalyKind::IncompatibleOrder => other,
@@ -109,14 +110,14 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         };
         self.mark(reader, key, Which::With(value.clone()));
         let own = self.name(txn);
-        let place = self.key(key);
+        let key_name = self.key(key);
         let other = other.map_or("another transaction".to_owned(), |other| self.name(other));
         let (wrote, written) =
             if self.is_list() { ("appended", "appended") } else { ("wrote", "written") };
-        let read = format!("Transaction {own} read {value} from {place}");
+        let read = format!("Transaction {own} read {value} from {key_name}");
         match self.anomaly.kind {
             AnomalyKind::DuplicateElements => (
-                format!("Transaction {own} found element {value} twice in {place}"),
+                format!("Transaction {own} found element {value} twice in {key_name}"),
                 format!("{value} appears twice"),
             ),
             AnomalyKind::G1a => (
@@ -125,19 +126,19 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             ),
             AnomalyKind::G1b => (
                 format!(
-                    "Transaction {own} saw {other} half done: it read {value} from {place}, but not what {other} {wrote} to that key next"
+                    "Transaction {own} saw {other} half done: it read {value} from {key_name}, but not what {other} {wrote} to that key next"
                 ),
-                format!("{other} had not finished with {place}"),
+                format!("{other} had not finished with {key_name}"),
             ),
             AnomalyKind::DirtyUpdate => (
                 format!(
-                    "Transaction {own} appended to {place} and kept {value} in it, although {other}, which appended {value}, failed"
+                    "Transaction {own} appended to {key_name} and kept {value} in it, although {other}, which appended {value}, failed"
                 ),
                 format!("{value} was never committed"),
             ),
             AnomalyKind::IncompatibleOrder => (
                 format!(
-                    "The elements of {place} were read in another order than transaction {own} appended them"
+                    "The elements of {key_name} were read in another order than transaction {own} appended them"
                 ),
                 format!("{value} comes too early"),
             ),
@@ -153,7 +154,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                     ),
                     None => (
                         format!("{read}, although no transaction {wrote} it there"),
-                        format!("{value} was never {written} to {place}"),
+                        format!("{value} was never {written} to {key_name}"),
                     ),
                 }
             }
@@ -172,6 +173,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         keys.next().filter(|first| keys.all(|key| key == *first))
     }
 
+    /// Returns the headline and the objection for two updates of one version, and marks the reads of both.
     fn lost_update(&mut self, a: TxnId, key: KeyId, b: TxnId) -> (String, String) {
         let both = [a.min(b), a.max(b)];
         for txn in both {
@@ -187,6 +189,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         )
     }
 
+    /// Returns the headline and the objection for a read that contradicts another access to its key.
     fn conflict(
         &mut self,
         key: KeyId,
@@ -195,15 +198,15 @@ impl<'a, 'h> Summarizer<'a, 'h> {
     ) -> (String, String) {
         let first_name = self.name(*first_txn);
         let second_name = self.name(*second_txn);
-        let place = self.key(key);
+        let key_name = self.key(key);
         let read: &[ValueId] = if let Access::Read(read) = second_access { read } else { &[] };
         self.mark(Some(*second_txn), key, Which::Last(self.texts(read)));
         let changed =
-            format!("The value of {place} changed in the middle of transaction {first_name}");
+            format!("The value of {key_name} changed in the middle of transaction {first_name}");
         match first_access {
             Access::Write(value) if !read.contains(value) => {
                 let write = self.write(key, *value);
-                let objection = format!("its own {} is missing", self.value(key, *value));
+                let objection = format!("its own {} is missing", self.focus_value(key, *value));
                 (format!("Transaction {first_name} did not see its own {write}"), objection)
             }
             Access::Write(value) => {
@@ -211,8 +214,8 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             }
             Access::Read(earlier) => {
                 let same = earlier.iter().zip(read).take_while(|(a, b)| a == b).count();
-                let [a, b] =
-                    [&earlier[..], read].map(|list| list.get(same).map(|id| self.value(key, *id)));
+                let [a, b] = [&earlier[..], read]
+                    .map(|list| list.get(same).map(|id| self.focus_value(key, *id)));
                 let (AnomalyKind::IncompatibleOrder, Some(a), Some(b)) = (self.anomaly.kind, a, b)
                 else {
                     return (changed, "this does not agree with its earlier read".to_owned());
@@ -221,7 +224,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                 let at = same + 1;
                 (
                     format!(
-                        "Two reads disagree on the order of the list in {place}: position {at} holds {a} for transaction {first_name}, but {b} for {second_name}"
+                        "Two reads disagree on the order of the list in {key_name}: position {at} holds {a} for transaction {first_name}, but {b} for {second_name}"
                     ),
                     format!("only one of {a} and {b} can be at position {at}"),
                 )
@@ -229,6 +232,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         }
     }
 
+    /// Returns the headline and the objection for a cycle. The objection is empty unless one step is to blame.
     fn cycle(&mut self, steps: &[Step]) -> (String, String) {
         let is_miss = |step: &&Step| matches!(step.reason, Reason::Overwrite { .. });
         let missed: Vec<&Step> = steps.iter().filter(is_miss).collect();
@@ -268,17 +272,17 @@ impl<'a, 'h> Summarizer<'a, 'h> {
     fn focus_on(&mut self, step: &Step, has_no_miss: bool) {
         match &step.reason {
             Reason::Overwrite { key, read, written } => {
-                self.value(*key, *written);
+                self.focus_value(*key, *written);
                 self.mark(Some(step.from), *key, Which::First(self.texts(read)));
             }
             Reason::Read { key, value } => {
-                let value = self.value(*key, *value);
+                let value = self.focus_value(*key, *value);
                 if has_no_miss {
                     self.mark(Some(step.to), *key, Which::With(value));
                 }
             }
             Reason::Write { key, earlier, later } => {
-                let [earlier, _] = [*earlier, *later].map(|value| self.value(*key, value));
+                let [earlier, _] = [*earlier, *later].map(|value| self.focus_value(*key, value));
                 if self.anomaly.kind == AnomalyKind::G0 {
                     self.mark(None, *key, Which::With(earlier));
                 }
@@ -307,7 +311,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             _ => format!("{writer} came first"),
         };
         let write = self.write(key, written);
-        let value = self.value(key, written);
+        let value = self.focus_value(key, written);
         let objection = match self.is_list() {
             true => format!("{writer}'s {value} is missing"),
             false => format!("this is older than {writer}'s {value}"),
@@ -334,8 +338,8 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             )),
             Reason::Write { key, earlier, later } => {
                 let write = self.write(key, earlier);
-                let first = self.value(key, earlier);
-                let second = self.value(key, later);
+                let first = self.focus_value(key, earlier);
+                let second = self.focus_value(key, later);
                 Some((
                     format!(
                         "Transaction {late}'s {write} did not come after {early}'s {second}, {although}"

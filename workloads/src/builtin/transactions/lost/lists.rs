@@ -67,9 +67,10 @@ fn for_each_append(search: &Search<'_>, mut visit: impl FnMut(TxnId, KeyId, Valu
 fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
     let mut last: Vec<(TxnId, &[ValueId])> = vec![(0, &[]); search.transactions.key_count()];
     for_each_read(search, |key, read| {
-        let last = &mut last[key as usize];
-        if read.txn >= last.0 {
-            *last = (read.txn, read.list);
+        let (last_reader, last_list) = &mut last[key as usize];
+        if read.txn >= *last_reader {
+            *last_reader = read.txn;
+            *last_list = read.list;
         }
     });
     // The elements of all last reads, sorted within each key.
@@ -84,7 +85,8 @@ fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
     let mut suspects: BTreeMap<KeyId, Suspect<'_>> = BTreeMap::new();
     for_each_append(search, |txn, key, value| {
         let place = key as usize;
-        if search.precedes(txn, last[place].0)
+        let (last_reader, _) = last[place];
+        if search.precedes(txn, last_reader)
             && shown[starts[place]..starts[place + 1]].binary_search(&value).is_err()
         {
             suspects.entry(key).or_default().missing.push((txn, value));
@@ -97,6 +99,7 @@ impl Suspect<'_> {
     /// Returns the last transaction that read each element.
     fn last_sightings(&self) -> HashMap<ValueId, TxnId> {
         let mut sightings = HashMap::new();
+        // How many elements of the longest list the later reads have shown already.
         let mut covered = 0;
         for read in self.reads.iter().rev() {
             let mut new = read.list;
@@ -111,6 +114,8 @@ impl Suspect<'_> {
         sightings
     }
 
+    /// Adds the missing appends to `losses`: as proven if the final reads lack them, or else if they were overtaken or
+    /// have been missing for long.
     fn judge(&self, search: &Search<'_>, key: KeyId, losses: &mut Losses) {
         let sightings = self.last_sightings();
         let mut readers: Vec<TxnId> = self.reads.iter().map(|read| read.txn).collect();

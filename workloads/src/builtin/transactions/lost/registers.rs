@@ -35,6 +35,7 @@ struct Register<'a> {
     reads: Vec<Option<Version>>,
 }
 
+/// Groups the accesses by register, and adds the missing writes of each register to `losses`.
 pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
     let mut keys: Vec<Vec<Visit>> = vec![Vec::new(); search.transactions.key_count()];
     for txn in search.txns() {
@@ -111,6 +112,7 @@ impl<'a> Register<'a> {
     fn newer_than(&self, version: Version, causes: &Causes) -> Vec<bool> {
         let count = self.visits.len();
         let Some(version) = version else { return vec![true; count] };
+        // Whether each visit was built on `version`. A visit shares the answer with its lineage, up to a known one.
         let mut known: Vec<Option<bool>> = vec![None; count];
         known[version] = Some(true);
         for place in 0..count {
@@ -122,6 +124,7 @@ impl<'a> Register<'a> {
                 known[earlier] = Some(is_built_on);
             }
         }
+        // A version is not newer than itself.
         known[version] = Some(false);
         let effects = self.effects(version, causes);
         (0..count)
@@ -146,17 +149,19 @@ impl<'a> Register<'a> {
         }
     }
 
+    /// Adds the missing writes of this register to `losses`. The writes that the last read was built on have survived.
     fn judge(&self, causes: &Causes, losses: &mut Losses) {
         let places = 0..self.visits.len();
-        let reading = places.clone().filter(|place| self.visits[*place].read.is_some());
-        let Some(last) = reading.clone().next_back() else { return };
-        let mut surviving: Vec<usize> = self.lineage(last).collect();
+        let read_places = places.clone().filter(|place| self.visits[*place].read.is_some());
+        let Some(last_read) = read_places.clone().next_back() else { return };
+        let mut surviving: Vec<usize> = self.lineage(last_read).collect();
         surviving.sort_unstable();
-        let readers: Vec<TxnId> = reading.clone().map(|place| self.txn(place)).collect();
+        let readers: Vec<TxnId> = read_places.clone().map(|place| self.txn(place)).collect();
         let finals: Vec<usize> =
-            reading.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
+            read_places.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
         let is_lost = self.newer_than_all(&finals, causes);
-        let last_differing = reading.rev().find(|place| self.reads[*place] != self.reads[last]);
+        let last_differing =
+            read_places.rev().find(|place| self.reads[*place] != self.reads[last_read]);
         for place in places.filter(|place| surviving.binary_search(place).is_err()) {
             let Visit { txn: writer, written: Some(value), .. } = self.visits[place] else {
                 continue;
@@ -168,12 +173,12 @@ impl<'a> Register<'a> {
                 });
                 continue;
             }
-            let later = |other: &usize| self.search.precedes(writer, self.txn(*other));
-            let next = surviving.get(surviving.partition_point(|other| !later(other)));
+            let began_after_write = |other: &usize| self.search.precedes(writer, self.txn(*other));
+            let next = surviving.get(surviving.partition_point(|other| !began_after_write(other)));
             let overtaken = next.filter(|next| self.misses(**next, place));
             let evidence = match overtaken.and_then(|next| self.visits[*next].written) {
                 Some(value) => Some(Evidence::Overtaken(value)),
-                None if self.misses(last, place) => {
+                None if self.misses(last_read, place) => {
                     let shown_by = last_differing.map(|read| self.txn(read));
                     self.search.long_absence(writer, shown_by, &readers)
                 }

@@ -18,6 +18,7 @@ pub(in crate::builtin::transactions) struct LossReport<'a> {
 }
 
 impl LossReport<'_> {
+    /// Adds a violation if a loss is proven, and otherwise a warning if a write seems lost.
     pub(in crate::builtin::transactions) fn add_to(&self, verdict: &mut TransactionVerdict) {
         let all = &self.losses.all;
         if let Some((loss, transactions)) = &self.losses.proof {

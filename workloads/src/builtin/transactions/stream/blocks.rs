@@ -117,6 +117,7 @@ impl Block {
                 continue;
             }
             let event = parse(line)?;
+            // A block cannot borrow from its own text, so it keeps the offset of the value.
             let value = event.value.as_ptr() as usize - self.text.as_ptr() as usize;
             self.events.push(Parsed {
                 value: value..value + event.value.len(),

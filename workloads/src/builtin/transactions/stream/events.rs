@@ -55,6 +55,7 @@ pub(super) fn edn(line: &str) -> Option<EventLine<'_>> {
     edn_with(line, Cursor::value).or_else(|| edn_with(line, Cursor::any_value))
 }
 
+/// Parses the EDN map of a transaction or of the nemesis, with `read_value` for its `:value`.
 #[inline]
 fn edn_with<'a>(
     line: &'a str,
@@ -65,6 +66,7 @@ fn edn_with<'a>(
     cursor.expect("{")?;
     let mut index = None;
     let mut time = 0;
+    // `Some(None)` is the nemesis.
     let mut process = None;
     let mut found_kind = None;
     let mut value = &line[..0];

@@ -249,6 +249,7 @@ fn read(
 fn word_length(text: &[u8]) -> Option<usize> {
     let is_string = *text.first()? == b'"';
     let end = match is_string {
+        // The length includes both quotes.
         true => text[1..].iter().position(|byte| *byte == b'"').map(|end| end + 2),
         false => text.iter().position(|byte| b" ,\t".contains(byte)),
     };
@@ -262,8 +263,9 @@ fn value(word: Word<'_>, names: &mut Names) -> Option<ValueId> {
         return Some(names.value(&Datum::Text(format!("\"{}\"", word.text).into())));
     }
     let mut cursor = Cursor::new(word.text.strip_prefix('-').unwrap_or(word.text));
-    let size = i64::try_from(cursor.natural()?).ok()?;
+    let magnitude = i64::try_from(cursor.natural()?).ok()?;
     let is_negative = word.text.starts_with('-');
-    let is_plain = cursor.rest.is_empty() && !(is_negative && size == 0);
-    is_plain.then(|| names.value(&Datum::Integer(if is_negative { -size } else { size })))
+    let is_minus_zero = is_negative && magnitude == 0;
+    let is_plain = cursor.rest.is_empty() && !is_minus_zero;
+    is_plain.then(|| names.value(&Datum::Integer(if is_negative { -magnitude } else { magnitude })))
 }
