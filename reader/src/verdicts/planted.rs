@@ -35,6 +35,7 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
     judge_counts(&counts, advice, (options.stop)())
 }
 
+/// Judges the share of planted violations that were caught. `is_stopped` says that the planting was cut short.
 fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> Check {
     let planted: u64 = counts.iter().map(|count| count.planted).sum();
     let caught: u64 = counts.iter().map(|count| count.caught).sum();

@@ -66,9 +66,9 @@ pub(crate) fn name_known_bug(
             && fault.is_some_and(|fault| fault.power() == Capability::Pause)
     };
     let was_paused = injections.iter().filter(is_pause).any(|pause| pause.start <= first.end);
-    if !was_paused
-        || found.iter().any(|(_, later)| !Properties::DEFAULT.reads.contains(&later.f.as_str()))
-    {
+    let is_read = |answer: &Revision| Properties::DEFAULT.reads.contains(&answer.f.as_str());
+    let is_explained = was_paused && found.iter().all(|(_, later)| is_read(later));
+    if !is_explained {
         return;
     }
     let names = [CheckName::Linearizable, CheckName::Isolation, CheckName::Revisions];
@@ -147,9 +147,8 @@ fn duplicate_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
 }
 
 fn describe_contradiction(earlier: &Revision, later: &Revision) -> String {
-    let seconds = |answer: &Revision| (answer.begin.as_seconds(), answer.end.as_seconds());
-    let (_, read) = seconds(earlier);
-    let (asked, _) = seconds(later);
+    let read = earlier.end.as_seconds();
+    let asked = later.begin.as_seconds();
     let did = if later.wrote { "made" } else { "found" };
     format!(
         "{} {} through {}, asked at {asked:.6} s, {did} revision {}; {} {} through {} had {} {}, answered at {read:.6} s",

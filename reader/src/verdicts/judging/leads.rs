@@ -36,6 +36,7 @@ impl Check {
     }
 }
 
+/// Lists the first leads in the check `crashes`, if the run is valid.
 pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
     let crashes = document.checks.iter_mut().find(|check| check.is(CheckName::Crashes));
     let (Verdict::Valid, Some(check), Some(folder)) = (document.verdict, crashes, evidence.folder)
@@ -91,6 +92,7 @@ impl<'a> CalmPeriod<'a> {
     }
 }
 
+/// Returns the calm periods between the faults, and between the last fault and the stop.
 fn calm_periods<'a>(facts: &Facts<'a>) -> Vec<CalmPeriod<'a>> {
     let never = Nanos(u64::MAX);
     let faults = facts.injections.iter().map(|fault| (fault.began, fault.end.unwrap_or(never)));
@@ -114,6 +116,7 @@ struct Occurrences {
     times: Vec<Nanos>,
 }
 
+/// Returns the errors in the nodes' logs, by their kind and then by node.
 fn read_errors(folder: &RunFolder, nodes: u16) -> BTreeMap<Moment, BTreeMap<NodeId, Occurrences>> {
     let mut kinds = BTreeMap::<_, BTreeMap<_, _>>::new();
     for node in (1..=nodes).map(NodeId) {
@@ -145,13 +148,14 @@ fn lasting_errors(folder: &RunFolder, facts: &Facts<'_>) -> Vec<String> {
         let period = periods.iter().find(|period| {
             period.is_filled_by(times.iter().copied()) && !period.has_client_errors(node)
         })?;
+        let first_logged = times[0];
         let [since, from, to] =
-            [times[0], period.from.max(times[0]), period.to].map(Nanos::as_seconds);
+            [first_logged, period.from.max(first_logged), period.to].map(Nanos::as_seconds);
         let text = format!(
             "{node} logged a new error at {since:.1} s, and went on without a fault from {from:.1} to {to:.1} s: {}",
             label(&first_message, QUOTED_CHARACTERS)
         );
-        Some((times[0], text))
+        Some((first_logged, text))
     };
     let kinds = read_errors(folder, facts.nodes).into_values();
     let new = kinds.filter(|kind| kind.values().all(|lines| lines.times[0] >= new_from));

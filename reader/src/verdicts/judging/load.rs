@@ -26,6 +26,9 @@ use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+/// The format version of the records that are read here, unless they have a constant of their own.
+const RECORD_FORMAT: u32 = 1;
+
 /// The input of the checks: what was recorded about one run, or a history from a file.
 #[derive(Debug)]
 pub struct CheckInput {
@@ -160,13 +163,13 @@ impl CheckInput {
         limits: &ReadLimits<'_>,
     ) -> Result<Self, Failure> {
         let plan: PlanRecord = read_plan_to_judge(folder)?;
-        let nothing = || {
+        let empty_history = || {
             History::from_events(Header::new(&plan.workload), Vec::new(), Order::Time)
                 .map_err(|error| malformed(&folder.history(), &error))
         };
         let history = if folder.history().exists() {
             Record::Present(match open_history(&folder.history(), limits)? {
-                Err(HistoryError::Empty) => nothing()?,
+                Err(HistoryError::Empty) => empty_history()?,
                 other => other.map_err(|error| malformed(&folder.history(), &error))?,
             })
         } else {
@@ -174,7 +177,7 @@ impl CheckInput {
         };
         let mut loaded = LoadedRecords::default();
         let history = loaded.take(folder.history(), Dependents::All, history, history_entries);
-        let mut recorded = Self::of_history(folder.name(), history.map_or_else(nothing, Ok)?);
+        let mut recorded = Self::of_history(folder.name(), history.map_or_else(empty_history, Ok)?);
         recorded.notes.splice(..0, plan.warning.clone());
         recorded.read_records(folder, &plan, &mut loaded);
         recorded.read_figures(folder);
@@ -190,7 +193,8 @@ impl CheckInput {
         };
         use Dependents::{All, Only};
         self.receipts = lines(loaded, folder.faults(), All).unwrap_or_default();
-        let observations = read_json_lines(&folder.cluster(), "cluster", 1).map(until_check);
+        let observations =
+            read_json_lines(&folder.cluster(), "cluster", RECORD_FORMAT).map(until_check);
         self.observations =
             loaded.take(folder.cluster(), All, observations, Vec::len).unwrap_or_default();
         self.waits = lines(loaded, folder.waits(), Only(&[Crashes, Recovery, Coverage]));
@@ -219,7 +223,7 @@ impl CheckInput {
             Ok(moments) => self.further.moments = moments,
             Err(error) => self.notes.push(error.to_string()),
         }
-        match read_json::<serde_json::Value>(&folder.network_json(), "network", 1) {
+        match read_json::<serde_json::Value>(&folder.network_json(), "network", RECORD_FORMAT) {
             Record::Present(network) => self.further.messages = network["messages"].as_u64(),
             Record::Absent => {}
             Record::Unreadable(why) => self.notes.push(format!("network.json was not used: {why}")),
@@ -231,6 +235,7 @@ impl CheckInput {
         self.further.inventory = loaded.inventory();
         let verdict =
             read_json::<VerdictDocument>(&folder.verdict(), "format", VerdictDocument::FORMAT);
+        // Each of these two documents counts as one entry, and no check depends on it.
         let verdict = loaded.take(folder.verdict(), Dependents::Only(&[]), verdict, |_| 1);
         let expected =
             loaded.take(folder.inventory(), Dependents::Only(&[]), inventory::read(folder), |_| 1);
@@ -257,8 +262,8 @@ fn until_check(mut observations: Vec<Observation>) -> Vec<Observation> {
 
 /// Reads the receipts and observations of a run without its history. An unreadable file counts as empty.
 pub fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Observation>) {
-    let receipts = read_json_lines(&folder.faults(), "faults", 1).present();
-    let observations = read_json_lines(&folder.cluster(), "cluster", 1).present();
+    let receipts = read_json_lines(&folder.faults(), "faults", RECORD_FORMAT).present();
+    let observations = read_json_lines(&folder.cluster(), "cluster", RECORD_FORMAT).present();
     (receipts.unwrap_or_default(), observations.unwrap_or_default())
 }
 
@@ -349,6 +354,7 @@ fn unreadable(folder: &RunFolder, why: String) -> Failure {
     Failure::usage(format!("cannot read the plan {}: {why}", folder.plan_json().display()))
 }
 
+/// Returns the format version of the plan, and the plan as JSON.
 fn plan_value(folder: &RunFolder) -> Result<(u64, serde_json::Value), Failure> {
     // A plan may have been edited for a replay, and saved in another encoding.
     let bytes = std::fs::read(folder.plan_json()).map_err(|e| unreadable(folder, e.to_string()))?;
@@ -362,6 +368,7 @@ fn plan_value(folder: &RunFolder) -> Result<(u64, serde_json::Value), Failure> {
     Ok((version, value))
 }
 
+/// Reads a history. The outer error means that the file cannot be opened, and the inner one that reading failed.
 fn open_history(
     path: &Path,
     limits: &ReadLimits<'_>,
@@ -370,12 +377,16 @@ fn open_history(
     Ok(read_jsonl_parallel(LimitedReader::new(file, limits), crate::verdicts::judging::threads()))
 }
 
-/// Reads a record whose header states the version 1 under the name of its file.
+/// Reads a record whose header states [`RECORD_FORMAT`] under the name of its file.
 fn lines<T: DeserializeOwned>(
     loaded: &mut LoadedRecords,
     path: PathBuf,
     dependents: Dependents,
 ) -> Option<Vec<T>> {
-    let record = read_json_lines(&path, &path.file_stem().unwrap_or_default().to_string_lossy(), 1);
+    let record = read_json_lines(
+        &path,
+        &path.file_stem().unwrap_or_default().to_string_lossy(),
+        RECORD_FORMAT,
+    );
     loaded.take(path, dependents, record, Vec::len)
 }

@@ -137,7 +137,9 @@ pub(crate) fn read_and_judge(
     on_read: &dyn Fn(&CheckInput),
 ) -> Result<CheckOutput, Failure> {
     let limits = ReadLimits::new(options);
-    if let Some(output) = model.is_none().then(|| streamed::judge(path, &limits)).flatten() {
+    if model.is_none()
+        && let Some(output) = streamed::judge(path, &limits)
+    {
         return Ok(output);
     }
     let history = input::read(path, &limits);
@@ -398,6 +400,8 @@ fn own_workload(recorded: &CheckInput) -> Option<&'static dyn Workload> {
     }
 }
 
+/// Returns the workload to judge by: the model, or else the run's own workload, or else the one that `--workload` or
+/// the header names.
 fn find_workload(
     recorded: &CheckInput,
     options: &CheckOptions,

@@ -68,6 +68,7 @@ pub(super) fn effects(
     Some(model.effects(&recorded.history, &judge_options(options, &stop)))
 }
 
+/// Returns what the operations did, as far as a search finds out within [`BRIEF_SEARCH`].
 pub(super) fn brief_effects(
     model: &ExternalModel,
     history: &History,

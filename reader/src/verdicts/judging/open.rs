@@ -44,6 +44,7 @@ impl<'a> Input<'a> {
         Ok(input)
     }
 
+    /// Puts `input` under the limits, and reads its first [`BEGINNING_BYTES`].
     fn begin(
         input: impl Read + Send + 'a,
         size: u64,

@@ -30,7 +30,7 @@ pub enum Remedy {
     OptionalRound(String),
 }
 
-/// Returns nothing if the run has tested enough, or if it cannot become valid.
+/// Returns what the run has yet to test. Empty if it has tested enough, or if it cannot become valid.
 ///
 /// The files do not say yet since when the next round has waited, and whether the nodes never talk to each other.
 pub fn find(
@@ -70,8 +70,9 @@ pub fn find(
     if !plan.has_only_programs() {
         lacks.extend(power::shortfall(facts));
     }
+    let is_refuted = false;
     let conditions =
-        coverage::Conditions::new(facts, receipts, Some(plan), workload.properties(), false);
+        coverage::Conditions::new(facts, receipts, Some(plan), workload.properties(), is_refuted);
     lacks.extend(coverage::shortfalls(facts, (!plan.has_only_programs()).then_some(&conditions)));
     lacks.extend(unplayed(facts, plan, receipts));
     if let Some(check) = stated.into_iter().find(promises::has_unseen_case) {

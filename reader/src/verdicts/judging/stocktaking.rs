@@ -14,6 +14,9 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+/// The least number of entries of a file that must exist, but may be empty.
+const MAY_BE_EMPTY: u64 = 0;
+
 /// The records that have been read, each with its number of entries.
 #[derive(Default)]
 pub(super) struct LoadedRecords(Vec<(PathBuf, Dependents, Record<u64>)>);
@@ -33,11 +36,12 @@ impl LoadedRecords {
         content
     }
 
+    /// Returns the number of entries of each record that is present.
     pub(super) fn inventory(&self) -> Inventory {
-        let present = self
-            .0
-            .iter()
-            .filter_map(|(path, _, entries)| Some((name(path), entries.clone().present()?)));
+        let present = self.0.iter().filter_map(|(path, _, entries)| match entries {
+            Record::Present(count) => Some((name(path), *count)),
+            Record::Absent | Record::Unreadable(_) => None,
+        });
         present.collect()
     }
 
@@ -71,10 +75,10 @@ impl LoadedRecords {
             least.push((folder.cluster(), 1));
         }
         if !recorded.history.nemesis.is_empty() {
-            least.push((folder.faults(), 0));
+            least.push((folder.faults(), MAY_BE_EMPTY));
         }
         if facts.phase(Phase::Work).is_some() {
-            least.push((folder.history(), 0));
+            least.push((folder.history(), MAY_BE_EMPTY));
         }
         if let Some(verdict) = verdict.filter(|verdict| verdict.is_final()) {
             least.extend(counted_by(verdict, folder));
@@ -114,7 +118,9 @@ fn counted_by(verdict: &VerdictDocument, folder: &RunFolder) -> Vec<(PathBuf, u6
     let totals = verdict.totals();
     let mut counted = Vec::new();
     if totals.total() > 0 {
-        counted.push((folder.history(), 2 * totals.total() - totals.info));
+        let invocations = totals.total();
+        let definite_answers = invocations - totals.info;
+        counted.push((folder.history(), invocations + definite_answers));
     }
     for check in &verdict.checks {
         let count = |fact| check.facts.get(fact).and_then(|count| count.as_u64()).unwrap_or(0);
@@ -124,7 +130,7 @@ fn counted_by(verdict: &VerdictDocument, folder: &RunFolder) -> Vec<(PathBuf, u6
                 (folder.states(), count("started") + count("undecided") + failed)
             }
             Some(CheckName::Revisions) => (folder.revisions(), count("answers")),
-            Some(CheckName::Shards) => (folder.shards(), 0),
+            Some(CheckName::Shards) => (folder.shards(), MAY_BE_EMPTY),
             Some(CheckName::Assertions | CheckName::Programs) => (folder.assertions(), 1),
             _ => continue,
         });
@@ -161,6 +167,7 @@ fn lacks_statements(recorded: &CheckInput, verdict: &VerdictDocument) -> bool {
     stated.any(|check| check.moment(0) > last)
 }
 
+/// Returns whether the path is a JSON Lines file that does not end with a newline.
 fn has_torn_line(path: &Path) -> bool {
     let last_byte = || {
         let file = File::open(path).ok()?;

@@ -45,11 +45,11 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     // A violation that was found gets its proof, however late. This pass keeps only a few lines.
     let unlimited = CheckOptions { format: Some(format), ..CheckOptions::unlimited() };
     let unlimited = ReadLimits::new(&unlimited);
-    let again = || input::open_plain(path, &unlimited).map(|(_, input)| input.whole());
+    let reopen = || input::open_plain(path, &unlimited).map(|(_, input)| input.whole());
     let judge_options = judge_options(options, &stop);
     // If the checker panics, fall back to the general reader, which reports the panic.
-    let judged = catch_unwind(AssertUnwindSafe(|| transactions.verdict(again, &judge_options)));
-    let (judged, mut history) = judged.ok()??;
+    let judged = catch_unwind(AssertUnwindSafe(|| transactions.verdict(reopen, &judge_options)));
+    let Ok(Some((judged, mut history))) = judged else { return None };
     let workload: &dyn Workload = workloads::by_name(&history.header.workload)?;
     records::plan::workload::check_model(workload, history.header.consistency.as_deref()).ok()?;
     // Only the general reader sees whether all answers have the odd form that those of the proof have.
@@ -98,7 +98,7 @@ fn document(
 fn exported_settings(format: Format, beginning: &[u8]) -> Option<History> {
     let line = beginning.split_inclusive(|byte| *byte == b'\n').next()?;
     let is_export = format == Format::Edn && String::from_utf8_lossy(line).contains(":harness {");
-    is_export.then(|| read_foreign(line, &ForeignOptions::new(format)).ok())?
+    if is_export { read_foreign(line, &ForeignOptions::new(format)).ok() } else { None }
 }
 
 /// Returns whether an export has settings that the fast reader ignores. It goes by the lines, and its keys start empty.

@@ -269,13 +269,13 @@ pub(super) fn note_unseen_answers(
 /// check instead.
 fn meaningless_answers(facts: &Facts<'_>) -> usize {
     // A built-in client of a system file describes the answer, but the mistake may be in the file.
-    let is_of_file = facts.nodes > 0 && !facts.own_clients;
-    let protocol = |outcome: &Outcome| match outcome {
+    let is_run_with_other_clients = facts.nodes > 0 && !facts.own_clients;
+    let is_meaningless = |outcome: &Outcome| match outcome {
         Outcome::Info { error, .. } => error.as_deref().is_some_and(|error| {
             error == workloads::WRONG_ANSWER
-                || is_of_file && workloads::wrong_answer(error).is_some()
+                || is_run_with_other_clients && workloads::wrong_answer(error).is_some()
         }),
         _ => false,
     };
-    facts.history.operations.iter().filter(|operation| protocol(&operation.outcome)).count()
+    facts.history.operations.iter().filter(|operation| is_meaningless(&operation.outcome)).count()
 }

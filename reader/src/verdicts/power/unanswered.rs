@@ -53,6 +53,7 @@ const REFUSALS: [&str; 9] = [
 pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
     let settle = facts.phase(Phase::Settle)?;
     let mut heard = BTreeSet::new();
+    // For each function and node, whether any operation after the last heal was answered.
     let mut at_end: BTreeMap<(&str, NodeId), bool> = BTreeMap::new();
     for operation in &facts.history.operations {
         let node = if facts.own_clients { operation.node } else { asked(operation) };
@@ -71,13 +72,13 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
         }
     }
     at_end.retain(|_, is_answered| !*is_answered);
-    let (first, _) = *at_end.keys().next()?;
+    let (first_function, _) = *at_end.keys().next()?;
     let mute = listed(at_end.keys().map(|(_, node)| *node).filter(|node| !heard.contains(node)));
     if !mute.is_empty() {
         return Some(format!("{mute} never answered a client"));
     }
-    let nodes = listed(at_end.keys().filter(|(f, _)| *f == first).map(|(_, node)| *node));
-    Some(format!("{nodes} answered no {first} at the end of the run"))
+    let nodes = listed(at_end.keys().filter(|(f, _)| *f == first_function).map(|(_, node)| *node));
+    Some(format!("{nodes} answered no {first_function} at the end of the run"))
 }
 
 /// Returns whether the outcome shows that the node answered. With `is_from_node`, an error need not name a refusal.
@@ -87,7 +88,8 @@ fn is_answer(outcome: &Outcome, is_from_node: bool) -> bool {
         Outcome::Fail { error, .. } => {
             let error = error.as_deref().unwrap_or_default().to_lowercase();
             let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
-            is_redirect(&error) || !has(&NOT_FROM_NODE) && (is_from_node || has(&REFUSALS))
+            let may_be_refusal = is_from_node || has(&REFUSALS);
+            is_redirect(&error) || (may_be_refusal && !has(&NOT_FROM_NODE))
         }
         // Nodes may refuse with error codes of their own, which are indefinite.
         Outcome::Info { error, .. } => error.as_deref() == Some(UNKNOWN_ERROR),

@@ -8,6 +8,10 @@ use records::values::text::{first_of, label};
 use records::{Assertion, AssertionKind, Stated, Statement};
 use std::collections::BTreeMap;
 
+/// The maximum length of an assertion's message in a sentence.
+const QUOTED_CHARACTERS: usize = 120;
+
+/// Judges the stated assertions. Returns `None` if there are none, and none went unread.
 pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
     let mut by_id: BTreeMap<_, Vec<(&Statement, &Assertion)>> = BTreeMap::new();
     let mut gaps = Vec::new();
@@ -29,13 +33,15 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
         .filter_map(|all| all.iter().find(|(_, assertion)| assertion.is_broken()).copied())
         .collect();
     broken.sort_by_key(|(statement, _)| statement.time);
-    let unseen = by_id.values().filter(|all| {
-        all[0].1.kind.must_be_seen()
-            && !all
-                .iter()
-                .any(|(_, assertion)| assertion.holds == Some(true) || assertion.is_broken())
-    });
-    let unseen: Vec<String> = unseen.map(|all| never_seen(all[0].1)).collect();
+    let mut unseen = Vec::new();
+    for reports in by_id.values() {
+        let (_, first) = reports[0];
+        let was_seen =
+            || reports.iter().any(|(_, report)| report.holds == Some(true) || report.is_broken());
+        if first.kind.must_be_seen() && !was_seen() {
+            unseen.push(never_seen(first));
+        }
+    }
     let texts: Vec<String> = broken.iter().map(|(_, assertion)| what_broke(assertion)).collect();
     let check = if let Some(message) = first_of(&texts) {
         invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)
@@ -57,7 +63,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
 }
 
 fn quoted(assertion: &Assertion) -> String {
-    format!("{} “{}”", assertion.kind.name(), label(&assertion.message, 120))
+    format!("{} “{}”", assertion.kind.name(), label(&assertion.message, QUOTED_CHARACTERS))
 }
 
 fn what_broke(assertion: &Assertion) -> String {

@@ -17,6 +17,10 @@ use records::event::Phase;
 use records::values::text::{label, printable};
 use records::{Stated, Statement};
 
+/// The maximum lengths of a headline, and of the name of a source.
+const HEADLINE_CHARACTERS: usize = 200;
+const SOURCE_CHARACTERS: usize = 60;
+
 /// Returns the checks of what was stated.
 pub(super) fn checks(statements: &[Statement], facts: &Facts<'_>) -> Vec<Check> {
     assertions::check(statements, facts)
@@ -97,7 +101,7 @@ fn invalid(
         let time = statement.time;
         let role = statement.node.and_then(|node| role_sentence(node, time, facts.observations));
         let explanation = Explanation {
-            headline: label(&headline, 200),
+            headline: label(&headline, HEADLINE_CHARACTERS),
             promise: promise(&check, None),
             reasons: reasons.iter().map(|reason| printable(reason)).collect(),
             circumstances: fault_sentence(&check, time, facts).into_iter().chain(role).collect(),
@@ -121,7 +125,7 @@ fn faults_at(time: Nanos, facts: &Facts<'_>) -> Vec<Overlap> {
 
 /// Names the source of a statement, with its node if it runs in the container of one.
 fn source(statement: &Statement) -> String {
-    let name = label(&statement.source, 60);
+    let name = label(&statement.source, SOURCE_CHARACTERS);
     match statement.node.map(|node| node.to_string()) {
         Some(node) if node != name => format!("{name} on {node}"),
         _ => name,

@@ -8,6 +8,8 @@ use faults::{Capability, registry};
 use records::values::text::{first_of, label};
 use records::{Ending, ProgramRun, Stated, Statement};
 
+/// The maximum length of the sentence about a program whose end leaves the verdict unknown.
+const DOUBT_CHARACTERS: usize = 300;
 const DRIVER_HINT: &str = "a program that runs beside the faults must handle their errors; to report a violation, \
     it states an `always` that is false (`harness help promises`)";
 
@@ -23,6 +25,7 @@ pub(super) fn has_result(run: &ProgramRun) -> bool {
     matches!(run.ending, Ending::Passed | Ending::Failed { .. })
 }
 
+/// Judges how the programs ended. Returns `None` if no program ran.
 pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
     runs(statements).next()?;
     let mut breaches = Vec::new();
@@ -41,7 +44,7 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             _ if facts.injections.iter().any(|fault| stops(fault, statement, run)) => {}
             _ => {
                 has_failed_driver |= run.role.works();
-                doubts.push(label(&text(), 300));
+                doubts.push(label(&text(), DOUBT_CHARACTERS));
             }
         }
     }

@@ -53,6 +53,7 @@ pub(super) fn recovery_of(
     let late = periods
         .clone()
         .filter_map(|(period, delays)| proof::judge(facts, *period, delays, &required));
+    // The earliest of the periods with the worst verdict is reported.
     let mut check = late
         .reduce(|first, next| if next.verdict > first.verdict { next } else { first })
         .unwrap_or_else(|| last_period(facts, &machine, &required));
@@ -62,6 +63,7 @@ pub(super) fn recovery_of(
     check.fact("limit_seconds", facts.recovery_limit.as_secs_f64())
 }
 
+/// Returns what the system must do to count as recovered.
 fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> Claim {
     let without_clients = KindProfile::without_clients(kinds);
     Claim {
@@ -112,18 +114,18 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
     let Some(healed) = facts.last_heal() else { return check(Verdict::Unknown, unhealed(facts)) };
     let streaks = BTreeMap::from_iter(machine.services());
     let limit = facts.recovery_limit;
-    let find = |applies: &dyn Fn(&Streak) -> bool| {
+    let services_where = |applies: &dyn Fn(&Streak) -> bool| {
         Vec::from_iter(
             streaks.iter().filter(|(_, streak)| applies(streak)).map(|(service, _)| *service),
         )
     };
     // A client program may take long to start, also because it waits for the node.
     let settle = if facts.own_clients { None } else { facts.phase(Phase::Settle) };
-    let unseen = find(&|streak| {
+    let unseen = services_where(&|streak| {
         let began_late = settle.is_some_and(|settle| time_between(settle, streak.from) > limit);
         began_late || streak.took().is_some_and(|took| took > limit)
     });
-    let open = find(&|streak| streak.took().is_none());
+    let open = services_where(&|streak| streak.took().is_none());
     let mut untried = required.to_vec();
     if streaks.contains_key(&Service::Anywhere(Access::Write)) {
         untried.push(Service::Change);

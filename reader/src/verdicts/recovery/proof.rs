@@ -97,6 +97,7 @@ pub(super) fn add_reasons(
     reasons.into_iter().for_each(|reason| check.add_reason(reason));
 }
 
+/// Describes the times of a period, and the fault before it unless the period is the last.
 fn when(facts: &Facts<'_>, period: CalmPeriod) -> String {
     let from = period.from.as_seconds();
     let Some(to) = period.to else { return format!("after {from:.1} s") };

@@ -7,6 +7,7 @@ use records::recovery::{Attempt, Claim, Input, Recovery, error_of_declined};
 use records::shards::ShardRecord;
 use std::collections::BTreeMap;
 
+/// Returns the state machine after all events. Faults and observations come before operations of the same time.
 pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) -> Recovery {
     let mut others = faults(facts);
     others.extend(
@@ -18,6 +19,7 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
     others.extend(shards.iter().map(|record| (record.time, Input::Shards(&record.what))));
     others.sort_by_key(|(time, _)| *time);
     let operations = facts.history.operations.iter();
+    // An event holds the operation that it completes, or `None` if it is an invocation.
     let mut events = Vec::from_iter(operations.clone().map(|operation| (operation.invoked, None)));
     events
         .extend(operations.filter_map(|operation| Some((completed(operation)?, Some(operation)))));
@@ -40,8 +42,11 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
     machine
 }
 
+/// Returns the inputs for the beginning and the end of each fault.
+///
 /// A fault disturbs from its first event in the history, which may be long before it is in effect.
 fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
+    // In reverse, so that the map keeps the first event of each fault.
     let events = facts.history.nemesis.iter().rev();
     let starts = BTreeMap::from_iter(events.map(|event| (event.value["id"].as_u64(), event.time)));
     let mut inputs = Vec::new();
@@ -59,6 +64,8 @@ fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
     inputs
 }
 
+/// Converts a completed operation for the state machine.
+///
 /// An `ok` that changed nothing becomes a mismatch if the state forced that, and otherwise a refusal.
 fn attempt<'a>(facts: &Facts<'_>, operation: &'a Operation, ended: Nanos) -> Attempt<'a> {
     let is_declined =

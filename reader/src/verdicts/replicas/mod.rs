@@ -32,6 +32,7 @@ pub(crate) struct Replica<'a> {
 #[must_use]
 pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     let mut indexes: BTreeMap<u64, Vec<Replica<'_>>> = BTreeMap::new();
+    // The nodes that cannot be compared with another, each with the reason.
     let mut apart = Vec::new();
     let mut equal_indexes = BTreeSet::new();
     for observation in facts.observations {

@@ -44,6 +44,7 @@ impl ShardComparison {
         }
     }
 
+    /// Notes the leader of the replica's term, and describes the conflict if that term had another leader.
     fn compare_leader(&mut self, node: NodeId, replica: &ReplicaReport) -> Option<String> {
         let ReplicaReport { group, term, .. } = *replica;
         let leader = if replica.leads { node } else { replica.leader? };
@@ -54,6 +55,7 @@ impl ShardComparison {
         Some(format!("{first} and {leader} both led term {term} of group {group}"))
     }
 
+    /// Notes the replica's digest, and describes the conflict if its index had another digest.
     fn compare_digest(&mut self, node: NodeId, replica: &ReplicaReport) -> Option<String> {
         let ReplicaReport { group, applied, .. } = replica;
         let digest = replica.digest?;

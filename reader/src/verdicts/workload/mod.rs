@@ -86,6 +86,7 @@ fn judge_with_notation(
         found.hints.insert(0, notation.alternatives.message);
         return Ok(Judged::Undecided(found));
     }
+    // The history stays invalid only if the part that the notation does not affect is invalid too.
     let certain = notation.remainder.and_then(|rest| judge(workload, &rest, options).ok());
     let certain = certain.filter(|rest| rest.verdict() == Some(checker::Verdict::Invalid));
     Ok(certain.unwrap_or(Judged::Undecided(notation.alternatives)))
@@ -121,6 +122,7 @@ pub(crate) fn isolation(
     transactions(workload, facts, judged.into(), stopped)
 }
 
+/// Converts the verdict on transactions to a [`Check`], with its levels, lost writes and explanations.
 fn transactions(
     workload: &dyn Workload,
     facts: &Facts<'_>,
@@ -208,6 +210,7 @@ fn downgrade_if_weak(mut check: Check, workload: &dyn Workload, facts: &Facts<'_
     check
 }
 
+/// Converts the checker's result to a [`Check`], and returns the legal orders beside it.
 fn render(
     workload: &dyn Workload,
     facts: &Facts<'_>,
@@ -284,6 +287,7 @@ fn algorithms(counts: &BTreeMap<&'static str, usize>) -> String {
     texts.join(", ")
 }
 
+/// Converts the checker's violation for the document, with a row for each operation and the overlapping faults.
 fn prove(workload: &dyn Workload, facts: &Facts<'_>, violation: checker::Violation) -> Violation {
     let operations = &facts.history.operations;
     let rows = violation

@@ -5,6 +5,8 @@ use crate::verdicts::{Check, Verdict};
 use serde_json::json;
 use workloads::{JudgeOptions, LevelVerdict, RegisterHistory, Workload};
 
+/// Adds the staleness of the reads and, if the check is invalid, the verdict under each weaker model.
+///
 /// A linearizable history keeps every model and has no stale read, so it is not examined again. `is_loss` says
 /// that a violation is a lost write.
 pub(super) fn add(
@@ -23,10 +25,10 @@ pub(super) fn add(
         };
     let is_invalid = check.verdict == Verdict::Invalid;
     let is_examined = is_invalid || check.weaker_promise().is_some();
-    let Some(registers) = is_examined.then(|| RegisterHistory::new(workload, history)).flatten()
-    else {
+    if !is_examined {
         return check;
-    };
+    }
+    let Some(registers) = RegisterHistory::new(workload, history) else { return check };
     let check = check.fact("staleness", json!(registers.staleness()));
     if !is_invalid {
         return check;

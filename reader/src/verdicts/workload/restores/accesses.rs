@@ -54,12 +54,15 @@ impl Access<'_> {
 
 /// Returns a value as users see it. Only the end of a long list is shown.
 pub(super) fn shown(value: &Value) -> String {
+    const MAX_ELEMENTS: usize = 3;
+    const MAX_CHARACTERS: usize = 60;
     match value {
         Value::Null => "nothing".to_owned(),
-        Value::Array(list) if list.len() > 3 => {
-            label(&format!("[…, {}, {}]", list[list.len() - 2], list[list.len() - 1]), 60)
-        }
-        _ => label(&value.to_string(), 60),
+        Value::Array(list) if list.len() > MAX_ELEMENTS => label(
+            &format!("[…, {}, {}]", list[list.len() - 2], list[list.len() - 1]),
+            MAX_CHARACTERS,
+        ),
+        _ => label(&value.to_string(), MAX_CHARACTERS),
     }
 }
 
@@ -101,6 +104,7 @@ impl<'a> Accesses<'a> {
     }
 }
 
+/// Returns what an operation did to each of its keys. An operation that is no access to a register is a transaction.
 fn of_operation(operation: &Operation) -> BTreeMap<String, Access<'_>> {
     let answer = match &operation.outcome {
         Outcome::Ok { value, .. } => Some(value),
@@ -112,16 +116,18 @@ fn of_operation(operation: &Operation) -> BTreeMap<String, Access<'_>> {
         "read" => (answer, None),
         "write" => (None, Some(input)),
         "delete" => (None, Some(&Value::Null)),
+        // The input is the expected value and the new one.
         "cas" => (answer.and(input.get(0)), input.get(1)),
         _ => {
             let mut accesses = BTreeMap::new();
             for step in answer.unwrap_or(input).as_array().into_iter().flatten() {
-                let access = accesses.entry(step[1].to_string()).or_insert_with(empty);
-                match step[0].as_str() {
-                    Some("w") => access.written = Some(&step[2]),
-                    Some("append") => access.appended.push(&step[2]),
+                let [function, key, value] = [&step[0], &step[1], &step[2]];
+                let access = accesses.entry(key.to_string()).or_insert_with(empty);
+                match function.as_str() {
+                    Some("w") => access.written = Some(value),
+                    Some("append") => access.appended.push(value),
                     _ if answer.is_some() && access.written.is_none() => {
-                        access.found = access.found.or(Some(&step[2]));
+                        access.found = access.found.or(Some(value));
                     }
                     _ => {}
                 }

@@ -56,9 +56,11 @@ impl<'a> Comparison<'a> {
     /// Moves an instant forward from the start of the interval, until it lies in a window of every key.
     fn check_instant(&self, interval: Interval) -> Result<(), Objection> {
         let mut instant = interval.from;
+        // The key and the operation whose window has moved the instant last.
         let mut newest = None;
         loop {
-            let mut next = (instant, newest);
+            let mut next_instant = instant;
+            let mut next_newest = newest;
             for (&key, evidence) in &self.keys {
                 let windows = &evidence.windows;
                 match windows.iter().find(|window| window.until() >= instant) {
@@ -70,8 +72,9 @@ impl<'a> Comparison<'a> {
                             None => self.too_new(key, window.opener),
                         });
                     }
-                    Some(window) if window.from() > next.0 => {
-                        next = (window.from(), window.opener.map(|opener| (key, opener)));
+                    Some(window) if window.from() > next_instant => {
+                        next_instant = window.from();
+                        next_newest = window.opener.map(|opener| (key, opener));
                     }
                     Some(_) => {}
                     None => {
@@ -81,10 +84,11 @@ impl<'a> Comparison<'a> {
                     }
                 }
             }
-            if next.0 == instant {
+            if next_instant == instant {
                 return Ok(());
             }
-            (instant, newest) = next;
+            instant = next_instant;
+            newest = next_newest;
         }
     }
 
@@ -100,7 +104,8 @@ impl<'a> Comparison<'a> {
                 continue;
             };
             let included = evidence().find_map(|(key, of_key)| {
-                Some((key, of_key.included.iter().find(|access| access.operation.index == index)?))
+                let access = of_key.included.iter().find(|access| access.operation.index == index);
+                access.map(|access| (key, access))
             });
             if let (Some((with, present)), Some(missing)) =
                 (included, self.accesses.find(without, index))

@@ -32,6 +32,9 @@ use records::values::text::{and_more, capitalized, label, printable};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
+/// The maximum length of a headline or a quoted reason.
+const MAX_CHARACTERS: usize = 200;
+
 /// Why a restored state cannot be right.
 #[derive(Debug)]
 struct Objection {
@@ -119,7 +122,7 @@ impl RestoreSummary {
             }
             ([], 0) => {
                 let why = obstacle.map_or("none was begun", String::as_str);
-                (Verdict::Unknown, format!("no backup was checked: {}", label(why, 200)))
+                (Verdict::Unknown, format!("no backup was checked: {}", label(why, MAX_CHARACTERS)))
             }
             ([], 1) => {
                 (Verdict::Valid, "1 backup restored a state that the cluster had".to_owned())
@@ -140,14 +143,14 @@ impl RestoreSummary {
             && let Some(why) = self.undecided.last()
         {
             let count = self.undecided.len();
-            let why = label(why, 200);
+            let why = label(why, MAX_CHARACTERS);
             check.warnings.push(format!("{count} of the complete backups went unchecked: {why}"));
         }
         // An outage explains some failed backups. Many may mean that the nodes send something unusable.
         let is_mostly_failing = self.compared > 0 && self.not_taken.len() > self.compared;
         if is_mostly_failing && let Some(why) = self.not_taken.last() {
             let count = self.not_taken.len();
-            let why = label(why, 200);
+            let why = label(why, MAX_CHARACTERS);
             check.warnings.push(format!("{count} backups failed, more than were checked: {why}"));
         }
         for (interval, objection) in self.objections.iter().take(EXPLAINED) {
@@ -159,13 +162,17 @@ impl RestoreSummary {
 }
 
 fn headline(interval: Interval, objection: &Objection) -> String {
-    label(&format!("the backup of {:.1} s {}", interval.from.as_seconds(), objection.claim), 200)
+    label(
+        &format!("the backup of {:.1} s {}", interval.from.as_seconds(), objection.claim),
+        MAX_CHARACTERS,
+    )
 }
 
 fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts<'_>) -> Violation {
     let Interval { from, until, revision } = interval;
     let span = format!("between {} and {}", seconds(from), seconds(until));
     let opening = match revision {
+        // A backup that cannot be restored has only a moment.
         _ if from == until => format!("The backup {}.", found.claim),
         Some(revision) => {
             format!("The backup was restored at revision {revision}, which a read returned {span}.")

@@ -90,6 +90,7 @@ pub(super) fn of_list<'a>(
     let Some(list) = value.as_array() else { return Err(unwritten(key, &value)) };
     let included = appends_of(key, list, accesses)?;
     let present: HashSet<&Value> = list.iter().collect();
+    // The accesses that certainly took effect before the list had this value, and those that did so afterwards.
     let mut earlier = included.clone();
     let mut later = Vec::new();
     for access in accesses {
