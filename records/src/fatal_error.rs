@@ -88,9 +88,11 @@ pub fn is_sanitizer_report(line: &str) -> bool {
         let is_excused = ["out of memory", "out-of-memory", "RSS limit", "failed", "ABRT"]
             .iter()
             .any(|words| finding.contains(words));
-        return start.contains("==ERROR: ") && !is_excused
-            || start.ends_with("WARNING: Thread") && finding.contains("(pid=")
-            || start.ends_with("WARNING: Memory") && finding.starts_with("use-of-");
+        let is_error = start.contains("==ERROR: ") && !is_excused;
+        let is_thread_warning = start.ends_with("WARNING: Thread") && finding.contains("(pid=");
+        let is_memory_warning =
+            start.ends_with("WARNING: Memory") && finding.starts_with("use-of-");
+        return is_error || is_thread_warning || is_memory_warning;
     }
     line == "WARNING: DATA RACE"
         || line.split_once(": runtime error: ").is_some_and(|(place, _)| is_place_in_c(place))
@@ -159,7 +161,8 @@ pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
     }
     // The trace is longer than the excerpt. Keep its first line and its end, which says where the
     // error occurred.
-    let end = &lines[last + 2 - count.max(1)..=last];
+    let end_length = count.saturating_sub(1);
+    let end = &lines[last + 1 - end_length..=last];
     std::iter::once(lines[first]).chain(end.iter().copied()).take(count).collect()
 }
 

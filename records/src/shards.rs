@@ -104,6 +104,8 @@ impl HandoverSpan {
 
 /// Returns the history of every group that a map has named.
 pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
+    // Until a map names a group, its history has the default shard.
+    let is_unnamed = |history: &GroupHistory| history.shard.group == 0;
     let mut groups: BTreeMap<u64, GroupHistory> = BTreeMap::new();
     let mut previous = &ShardMap::default();
     for ShardRecord { time, what } in records {
@@ -111,7 +113,7 @@ pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
             ShardEvent::Map { map, .. } => {
                 for shard in map.shards.iter().chain(&map.in_transit) {
                     let group = groups.entry(shard.group).or_default();
-                    if group.shard.group == 0 {
+                    if is_unnamed(group) {
                         group.shard = shard.clone();
                         group.handover =
                             previous.shard_at(&shard.start).map(|source| HandoverSpan {
@@ -138,7 +140,7 @@ pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
             _ => {}
         }
     }
-    groups.retain(|_, group| group.shard.group != 0);
+    groups.retain(|_, group| !is_unnamed(group));
     groups
 }
 

@@ -457,8 +457,9 @@ fn remove_folder(path: &Path) -> Result<(), ResultsError> {
 /// Confines a folder of the nodes, such as `RUN/nodes/n1/data`, from `RUN` on. Of a path that a caller of the library has
 /// laid out differently, only the last name is confined.
 pub fn confine(path: &Path) -> Confined {
-    let nodes = path.iter().rev().take(3).position(|name| name == "nodes");
-    Confined::new(path, nodes.map_or(1, |below| below + 2))
+    let names_below_nodes = path.iter().rev().take(3).position(|name| name == "nodes");
+    // The two further names are `nodes` and `RUN`.
+    Confined::new(path, names_below_nodes.map_or(1, |below| below + 2))
 }
 
 /// Replaces the link `latest` atomically, so that a reader always finds it.

@@ -47,9 +47,8 @@ pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
             }
             None => gap += 1,
         }
-        if errors.len() == MAX_ERRORS
-            || gap > if errors.is_empty() { RECORDS_AFTER } else { MAX_GAP }
-        {
+        let allowed_gap = if errors.is_empty() { RECORDS_AFTER } else { MAX_GAP };
+        if errors.len() == MAX_ERRORS || gap > allowed_gap {
             break;
         }
     }
@@ -57,6 +56,7 @@ pub(crate) fn find(lines: &[&str]) -> Option<(String, usize, usize)> {
         let line = lines[*index].to_lowercase();
         !CONSEQUENCES.iter().any(|words| line.contains(words))
     };
+    // `errors` has the newest first. Prefer the oldest fatal cause, then the oldest cause, then the oldest error.
     let fatal = errors.iter().rev().filter(is_cause).find(|(_, level)| *level == Level::Fatal);
     let chosen = fatal.or_else(|| errors.iter().rev().find(is_cause)).or(errors.last());
     let Some(&(first, _)) = chosen else { return final_trace(lines) };
@@ -110,19 +110,21 @@ fn is_exception(lines: &[&str], index: usize) -> bool {
         || is_class && lines.get(index + 1).is_some_and(|next| next.starts_with("\tat "))
 }
 
+/// Returns the level of a line, from a field that holds it or else from a word near its start.
 fn level(line: &str) -> Option<Level> {
     for key in ["\"s\":", "\"level\":", "\"severity\":", "\"log.level\":", "level="] {
         // Quoted keys belong to JSON lines, and `level=` to all other lines.
         let fits_format = line.starts_with('{') == key.starts_with('"');
         if fits_format && let Some((_, rest)) = line.split_once(key) {
-            return named(words(rest).next()?, true);
+            // In a field that holds a level, an unknown name is a lower one.
+            return Some(level_named(words(rest).next()?).unwrap_or(Level::Lower));
         }
     }
     let start: String = line.chars().take(LEVEL_WITHIN).collect();
     // In a message, "error" is just a word. It is a level if it is in capitals, or if only a time precedes it.
     let mut words = words(&start).filter(|word| word.len() > 1).enumerate();
     words.find_map(|(place, word)| {
-        let level = named(word, false)?;
+        let level = level_named(word)?;
         let is_level = place == 0 || word.chars().all(|c| c.is_ascii_uppercase());
         is_level.then_some(level)
     })
@@ -132,14 +134,13 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphabetic() && c != '_').filter(|word| !word.is_empty())
 }
 
-/// Returns the level of this name. In a field that holds a level, every other name is a lower one.
-fn named(word: &str, is_field: bool) -> Option<Level> {
+fn level_named(word: &str) -> Option<Level> {
     match word.to_ascii_lowercase().as_str() {
         "f" | "fatal" | "ftl" | "panic" | "critical" | "crit" | "emerg" => Some(Level::Fatal),
         "e" | "error" | "err" | "severe" => Some(Level::Error),
         "info" | "inf" | "note" | "notice" | "warn" | "warning" | "wrn" | "debug" | "dbg"
         | "trace" => Some(Level::Lower),
-        _ => is_field.then_some(Level::Lower),
+        _ => None,
     }
 }
 

@@ -17,6 +17,9 @@ use std::path::Path;
 
 pub const SEGMENT_HEADER: usize = 9;
 pub const RECORD_HEADER: usize = 25;
+/// Where a record's header has its time.
+const TIME_BYTES: std::ops::Range<usize> = 9..17;
+
 /// What has happened to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -52,6 +55,7 @@ pub struct Record<'a> {
     pub content: &'a [u8],
 }
 
+/// Returns the numbers of the segments in a ring, the oldest first.
 pub fn numbers(folder: &Path) -> Vec<u64> {
     let names = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut numbers: Vec<u64> =
@@ -60,6 +64,7 @@ pub fn numbers(folder: &Path) -> Vec<u64> {
     numbers
 }
 
+/// Returns how many messages were sent up to the end of this segment.
 pub fn sent_count(segment: &[u8]) -> u64 {
     segment.first_chunk().copied().map_or(0, u64::from_le_bytes)
 }
@@ -69,6 +74,7 @@ pub fn is_broken(segment: &[u8]) -> bool {
     segment.get(8) != Some(&0)
 }
 
+/// Returns the records of a segment, up to the first that is incomplete or malformed.
 pub fn records(segment: &[u8]) -> impl Iterator<Item = Record<'_>> {
     let mut rest = segment.get(SEGMENT_HEADER..).unwrap_or_default();
     std::iter::from_fn(move || {
@@ -87,7 +93,7 @@ pub fn records(segment: &[u8]) -> impl Iterator<Item = Record<'_>> {
         };
         let from = u16_at(5);
         let to = u16_at(7);
-        let time = u64_at(9)?;
+        let time = u64_at(TIME_BYTES.start)?;
         let fingerprint = u64_at(17)?;
         Some(Record { step, from, id: MessageId { to, fingerprint }, time, content })
     })
@@ -108,7 +114,7 @@ pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::
         );
         let mut start = SEGMENT_HEADER;
         for (time, length) in all {
-            segment[start + 9..start + 17].copy_from_slice(&convert(time).to_le_bytes());
+            segment[start..][TIME_BYTES].copy_from_slice(&convert(time).to_le_bytes());
             start += length;
         }
         Confined::new(&path, 2).write(segment)?;
@@ -120,22 +126,22 @@ pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::
 pub fn read(folder: &Path, mut take: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> {
     let mut gaps = Vec::new();
     let mut last = 0;
-    let mut is_missing = false;
-    let mut has_ended = true;
+    let mut is_after_gap = false;
+    let mut has_recording_failed = true;
     let mut expected = 0;
     for number in numbers(folder) {
         let Ok(segment) = fs::read(folder.join(number.to_string())) else { continue };
-        is_missing |= number != expected;
+        is_after_gap |= number != expected;
         for record in records(&segment) {
-            if std::mem::take(&mut is_missing) {
+            if std::mem::take(&mut is_after_gap) {
                 gaps.push((last, record.time));
             }
             last = record.time;
             take(record);
         }
         expected = number + 1;
-        has_ended = is_broken(&segment);
+        has_recording_failed = is_broken(&segment);
     }
-    gaps.extend((has_ended || is_missing).then_some((last, u64::MAX)));
+    gaps.extend((has_recording_failed || is_after_gap).then_some((last, u64::MAX)));
     gaps
 }

@@ -45,9 +45,8 @@ impl PlanRecord {
     /// Returns the kind and the container of each node, or the system's own note on its names. It calls no program.
     pub fn names_note(&self) -> Option<String> {
         let Some(record) = &self.containers else {
-            return self
-                .kinds_note()
-                .or_else(|| Some(built_in::find(&self.system)?.names?.to_owned()));
+            let own_note = built_in::find(&self.system).and_then(|system| system.names);
+            return self.kinds_note().or_else(|| own_note.map(str::to_owned));
         };
         let names = (1..).zip(&record.nodes).map(|(number, name)| format!("n{number} is {name}"));
         let kinds = self.kinds_note().map_or(String::new(), |kinds| kinds + "; ");

@@ -56,6 +56,8 @@ pub(super) struct FunctionDuties {
 }
 
 impl FunctionDuties {
+    /// Counts an attempt for its function, both through its node and through any node (`None`).
+    ///
     /// `period` is the time without any fault in which the whole attempt lies.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
         let through = |node| Function { name: attempt.f.to_owned(), node };
@@ -83,11 +85,13 @@ impl FunctionDuties {
             self.succeed(through(attempt.node), attempt, period.is_some());
         }
         let Some(period) = period else { return };
+        // A failure counts against the function only while its node serves other operations of this access.
         if !self.serving.contains(&(attempt.node, access)) {
             return;
         }
         let error = (attempt.f.to_owned(), attempt.error.to_owned());
-        if period.after.is_none() {
+        let is_before_first_fault = period.after.is_none();
+        if is_before_first_fault {
             self.usual_errors.insert(error);
             return;
         }
@@ -99,12 +103,15 @@ impl FunctionDuties {
         }
     }
 
+    /// Resets the function's count of failures in a row.
+    ///
     /// The function stays a suspect, because it may fail whenever it has something to change.
     fn end_row(&mut self, function: &Function) {
         let rows = self.failures.iter_mut().filter(|((failed, _), _)| failed == function);
         rows.for_each(|(_, count)| *count = 0);
     }
 
+    /// Forgets the function's failures. Its first success in a calm period also ends its streaks.
     fn succeed(&mut self, function: Function, attempt: &Attempt<'_>, is_in_period: bool) {
         self.failures.retain(|(failed, _), _| *failed != function);
         if is_in_period && self.recovered.insert(function.clone()) {
@@ -122,6 +129,7 @@ impl FunctionDuties {
         streak.add(attempt, false);
     }
 
+    /// Returns a delay for each function that has failed for the whole limit, and too often for chance.
     pub(super) fn delays(&self, claim: &Claim) -> Vec<Delay> {
         let delay = |(subject, streak): (&Subject, &Streak)| {
             let wait = streak.long_wait(claim.limit)?;

@@ -63,6 +63,7 @@ impl Health {
         }
     }
 
+    /// Sets the index that replicas must reach once clients are served again, and recomputes `is_restored`.
     pub(super) fn update(&mut self, now: Nanos, claim: &Claim, service: &ServiceDuties) {
         let replicas = || claim.replicas.iter().map(|node| self.statuses.get(node));
         let commit = replicas().flatten().map(|status| status.commit).max().unwrap_or(0);
@@ -78,12 +79,14 @@ impl Health {
             *index = commit.min(*index);
         }
         let has_caught_up = self.target.is_some_and(|(since, index)| match index {
+            // The system reports no indexes.
             0 => self.has_its_roles() || time_between(since, now) >= ROLES_LIMIT,
             _ => replicas().all(|replica| replica.is_some_and(|status| status.applied >= index)),
         });
         self.is_restored = has_caught_up && self.are_shards_settled != Some(false);
     }
 
+    /// Returns whether clients are served as they were before the faults.
     fn serves_again(&self, claim: &Claim, service: &ServiceDuties) -> bool {
         let count = self.served.values().filter(|is_served| **is_served).count();
         // Writes may queue behind the locks of reads for long, so the leaders of the shards stand in for them.
@@ -96,9 +99,8 @@ impl Health {
         // The next fault must not repair a node that is about to miss its limit.
         let fails =
             |(node, access): &(NodeId, Access)| service.has_served(*node, *access) == Some(false);
-        count >= needed
-            && self.baseline.serving.iter().all(serves)
-            && !(claim.is_stated && self.baseline.pinned.iter().any(fails))
+        let may_miss_limit = || claim.is_stated && self.baseline.pinned.iter().any(fails);
+        count >= needed && self.baseline.serving.iter().all(serves) && !may_miss_limit()
     }
 
     /// Returns whether every node has a settled role, and every deposed leader has stepped down.
@@ -107,8 +109,9 @@ impl Health {
             let roles =
                 || nodes.iter().map(|node| self.statuses.get(node).map(|status| status.role));
             let leaders = roles().filter(|role| *role == Some(Role::Leader)).count();
+            let allowed_leaders = if *usual == 0 { 0..=1 } else { 1..=*usual };
             roles().all(|role| role.is_some_and(|role| role != Role::Candidate))
-                && ((*usual).min(1)..=(*usual).max(1)).contains(&leaders)
+                && allowed_leaders.contains(&leaders)
         })
     }
 

@@ -35,6 +35,8 @@ pub(super) struct KeyDuties {
 }
 
 impl KeyDuties {
+    /// Ends the streak of the attempt's keys if they were served, and extends it if they should have been.
+    ///
     /// `period` is the calm period in which the whole attempt lies.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
         let is_read = attempt.only_reads(claim);
@@ -65,6 +67,7 @@ impl KeyDuties {
         self.streaks.entry(subject).and_modify(|(streak, _)| streak.add(attempt, false));
     }
 
+    /// Notes that the keys were served, and keeps their streak if it is the longest delay of this period.
     fn succeed(&mut self, attempt: &Attempt<'_>, subject: Subject, limit: Duration) {
         self.can_write |= attempt.f == "write";
         self.reads_null |= attempt.f == "read" && attempt.found_nothing;
@@ -83,12 +86,15 @@ impl KeyDuties {
         }
     }
 
+    /// Returns whether each of the subject's keys has been served since this time.
+    ///
     /// Transactions on several keys may keep conflicting, while others read each of these keys.
     fn is_served(&self, Subject { keys, access }: &Subject, since: Nanos) -> bool {
         let last = |key| self.successes.get(key).and_then(|last| last[*access as usize]);
         keys.iter().all(|key: &String| last(key) >= Some(since))
     }
 
+    /// Returns the longest delay of a key in this period, whether or not it has ended.
     pub(super) fn longest_delay(&self, limit: Duration, with_relapses: bool) -> Option<Delay> {
         let stuck = self.streaks.iter().filter(|(subject, (streak, is_relapse))| {
             (with_relapses || !is_relapse)

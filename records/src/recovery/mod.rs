@@ -178,12 +178,13 @@ impl Delay {
     pub fn doubt(&self) -> Option<&'static str> {
         let streak = self.attempts.as_ref()?;
         let is_explained = matches!(self.duty, Duty::Function { is_explained: true, .. });
+        // A wait other than the streak's own is the span of failures with pauses between them.
+        let is_scattered = streak.wait() != self.wait;
         if is_explained || streak.errors.contains_key(DECLINED) {
             Some("; but a healthy system may answer so")
         } else if streak.errors.keys().any(|error| workloads::wrong_answer(error).is_some()) {
             Some("; but the client did not understand the answers")
-        } else if self.duty == Duty::Serve(Service::ConditionalChange) || streak.wait() != self.wait
-        {
+        } else if self.duty == Duty::Serve(Service::ConditionalChange) || is_scattered {
             Some("; but too few attempts had to succeed; try a higher `--rate`")
         } else if streak.may_be_dead_connection() {
             Some("; but the first retry succeeded, so only a connection may have hung")
@@ -240,7 +241,8 @@ impl Recovery {
             }
             Input::ChangeGivenUp(node) => {
                 let wait = Wait { from: self.period.from, to: time, has_ended: false };
-                if self.active.len() == 1 && wait.length() >= self.claim.limit {
+                let is_only_fault = self.active.len() == 1;
+                if is_only_fault && wait.length() >= self.claim.limit {
                     self.given_up.push(Delay { duty: Duty::Replace(node), wait, attempts: None });
                 }
             }
@@ -260,10 +262,11 @@ impl Recovery {
         self.health.update(self.now, &self.claim, &self.service);
     }
 
+    /// Keeps the delays of the period that ends, and resets all duties. `after` is the fault that began or ended.
     fn begin_period(&mut self, time: Nanos, after: Option<u64>) {
         let waits = self.services().map(|(_, streak)| streak.wait().length());
         self.longest_earlier = waits.fold(self.longest_earlier, Duration::max);
-        let delays = self.delays(false);
+        let delays = self.delays_so_far();
         if !delays.is_empty() {
             self.earlier.push((CalmPeriod { to: Some(time), ..self.period }, delays));
         }
@@ -277,6 +280,7 @@ impl Recovery {
         self.health.begin_period();
     }
 
+    /// Passes an attempt to the duties. Only `keys` and `health` also count the time during a handover as calm.
     fn complete(&mut self, time: Nanos, attempt: &Attempt<'_>) {
         self.shards.note_completion(time);
         if !attempt.was_sent() {
@@ -349,7 +353,7 @@ impl Recovery {
         let is_open = |delay: &Delay| {
             !delay.wait.has_ended && (delay.attempts.is_some() || !self.is_healthy())
         };
-        if self.delays(false).iter().any(|delay| is_open(delay) && self.is_proven(delay)) {
+        if self.delays_so_far().iter().any(|delay| is_open(delay) && self.is_proven(delay)) {
             RecoveryState::Overdue
         } else if self.is_healthy() {
             RecoveryState::Healthy
@@ -364,7 +368,7 @@ impl Recovery {
     #[doc(hidden)]
     pub fn has_missed_limit(&self) -> bool {
         let earlier = self.earlier.iter().flat_map(|(_, delays)| delays);
-        earlier.chain(&self.delays(false)).any(|delay| self.is_proven(delay))
+        earlier.chain(&self.delays_so_far()).any(|delay| self.is_proven(delay))
     }
 
     /// Returns whether no further measurement of lost time can excuse the delay.
@@ -374,6 +378,12 @@ impl Recovery {
             && !delay.is_doubtful()
             && self.lost.has_expired(wait.from, wait.to, self.claim.limit)
             && !self.lost.explains(wait, self.claim.limit)
+    }
+
+    /// Returns the delays of the current period while the run goes on.
+    fn delays_so_far(&self) -> Vec<Delay> {
+        let has_run_ended = false;
+        self.delays(has_run_ended)
     }
 
     /// Returns the delays of the current period. A cause comes before its effects.

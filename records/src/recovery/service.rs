@@ -26,6 +26,7 @@ pub(super) struct ServiceDuties {
 }
 
 impl ServiceDuties {
+    /// Counts an attempt for its nodes, and then for the cluster as a whole.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_working: bool, claim: &Claim) {
         let access = Access::new(claim.reads.contains(&attempt.f));
         let only_reads = attempt.only_reads(claim);
@@ -57,12 +58,12 @@ impl ServiceDuties {
             let last = self.last_failures.get(&(*node, access));
             last.is_some_and(|last| !is_long_pause(*last, attempt.invoked, claim.limit))
         };
-        let is_outage = is_outage || is_redirect && claim.serving.iter().all(fails_too);
+        let is_cluster_outage = is_outage || is_redirect && claim.serving.iter().all(fails_too);
         let is_change = !only_reads && !claim.subscriptions.contains(&attempt.f);
         if is_change && !is_redirect && attempt.error != workloads::MISMATCH {
             self.count(Service::ConditionalChange, attempt, attempt.is_ok(), limit);
         }
-        if attempt.is_ok() || is_outage || !is_working {
+        if attempt.is_ok() || is_cluster_outage || !is_working {
             self.count(Service::Anywhere(access), attempt, attempt.is_ok(), limit);
             if is_change {
                 self.count(Service::Change, attempt, attempt.is_ok(), limit);

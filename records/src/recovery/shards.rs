@@ -58,6 +58,8 @@ impl ShardDuties {
         }
     }
 
+    /// Notes a delay if the event shows a transaction, a handover or the final wait that has taken the limit.
+    ///
     /// `calm` is the start of the calm period, if the event lies in one.
     pub(super) fn add(
         &mut self,

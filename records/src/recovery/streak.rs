@@ -135,6 +135,8 @@ impl Streak {
             && is_long_pause(self.asked_until, now, limit)
     }
 
+    /// Counts an attempt, unless it began after the first success. A further success that began earlier is treated
+    /// like a failure, because its client has waited too.
     pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_success: bool) {
         if self.success.is_some_and(|(invoked, _)| attempt.invoked >= invoked) {
             return;

@@ -29,7 +29,8 @@ pub fn parse(text: &str) -> Result<Duration, ParseDurationError> {
         let letters = tail.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(letters);
         let at = allowed.iter().position(|(name, _)| *name == unit).ok_or_else(error)?;
-        let part = micros(number, allowed[at].1).ok_or_else(error)?;
+        let (_, scale) = allowed[at];
+        let part = micros(number, scale).ok_or_else(error)?;
         total = total.checked_add(part).ok_or_else(error)?;
         allowed = &allowed[at + 1..];
         rest = tail;
@@ -75,6 +76,7 @@ pub fn text(duration: Duration) -> String {
 #[must_use]
 pub fn short(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
+    // The first two bounds are where rounding would give `100 ms` and `100.0 s`.
     if seconds < 0.0995 {
         format!("{:.0} ms", seconds * 1e3)
     } else if seconds < 99.95 {

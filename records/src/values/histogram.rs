@@ -59,6 +59,7 @@ fn bucket(duration: Duration) -> usize {
     (power * STEPS + step).min(STEPS * POWERS - 1)
 }
 
+/// Returns the upper bound of a bucket.
 fn upper(place: usize) -> Duration {
     let power = place / STEPS;
     let step = place % STEPS;

@@ -13,7 +13,8 @@ const CUT_WORD_LIMIT: usize = 24;
 /// An invisible character that ends right-to-left text. Without it, `a → b` could be displayed as `b → a`.
 const LEFT_TO_RIGHT_MARK: char = '\u{200e}';
 /// The words around the count of [`and_more`].
-const MORE: [&str; 2] = [", and ", " more"];
+const BEFORE_COUNT: &str = ", and ";
+const AFTER_COUNT: &str = " more";
 
 /// Returns the first of `texts`, and says how many more there are.
 pub fn first_of(texts: &[String]) -> Option<String> {
@@ -22,12 +23,12 @@ pub fn first_of(texts: &[String]) -> Option<String> {
 
 /// Says after a text how many more there are, if any.
 pub fn and_more(text: &str, count: usize) -> String {
-    if count == 0 { text.to_owned() } else { format!("{text}{}{count}{}", MORE[0], MORE[1]) }
+    if count == 0 { text.to_owned() } else { format!("{text}{BEFORE_COUNT}{count}{AFTER_COUNT}") }
 }
 
 /// Removes what [`and_more`] has added.
 pub fn without_more(text: &str) -> &str {
-    let counted = text.strip_suffix(MORE[1]).and_then(|rest| rest.rsplit_once(MORE[0]));
+    let counted = text.strip_suffix(AFTER_COUNT).and_then(|rest| rest.rsplit_once(BEFORE_COUNT));
     counted.map_or(text, |(first, _)| first)
 }
 
@@ -38,6 +39,8 @@ pub fn printable(text: &str) -> String {
 }
 
 /// Shortens a text to `limit` characters, and escapes its control characters.
+///
+/// Each stretch of right-to-left text is ended with one left-to-right mark.
 pub fn label(text: &str, limit: usize) -> String {
     let mut shown = String::new();
     let mut is_reversed = false;

@@ -36,7 +36,8 @@ fn fixed_in(affected: &[(&str, u32, u32)], version: &str) -> Option<String> {
     affected.iter().find_map(|(series, first, fixed)| {
         let patch = version.strip_prefix(series)?;
         let digits = patch.split(|c: char| !c.is_ascii_digit()).next()?;
-        (*first..*fixed).contains(&digits.parse::<u32>().ok()?).then(|| format!("{series}{fixed}"))
+        let patch_number: u32 = digits.parse().ok()?;
+        (*first..*fixed).contains(&patch_number).then(|| format!("{series}{fixed}"))
     })
 }
 

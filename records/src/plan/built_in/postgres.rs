@@ -23,7 +23,7 @@ pub fn primary_level(isolation: Isolation) -> &'static str {
 /// Returns the promise of the primary, if the replicas promise less. It stays on one `node` unless another takes over.
 pub(super) fn primary(plan: &super::PlanRecord, node: Option<NodeId>) -> Option<Primary> {
     let has_replicas = plan.nodes > 1 && plan.consistency.as_deref() == Some(REPLICA_LEVEL);
-    let isolation =
-        plan.isolation.filter(|level| has_replicas && *level > Isolation::ReadCommitted)?;
-    Some(Primary { level: primary_level(isolation), node })
+    let isolation = plan.isolation?;
+    let promises_more = has_replicas && isolation > Isolation::ReadCommitted;
+    promises_more.then(|| Primary { level: primary_level(isolation), node })
 }

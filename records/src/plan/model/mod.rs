@@ -46,8 +46,10 @@ pub fn load(path: &Path, bind: Option<Bind>) -> Result<&'static ExternalModel, F
 
 /// Says why the kernel would not find the interpreter of a script. A shell would then report something else.
 fn why_no_interpreter(path: &Path) -> Option<&'static str> {
+    /// How much of a script's first line Linux reads.
+    const FIRST_LINE_BYTES: u64 = 256;
     let mut start = Vec::new();
-    File::open(path).ok()?.take(256).read_to_end(&mut start).ok()?;
+    File::open(path).ok()?.take(FIRST_LINE_BYTES).read_to_end(&mut start).ok()?;
     match start.split(|byte| *byte == b'\n').next()? {
         [b'#', b'!', .., b'\r'] => Some("has the line ends of Windows (CRLF); save it with LF"),
         // A script, or a program of Linux or of macOS.

@@ -50,6 +50,8 @@ impl ModelProcess {
         Ok((process, first_line))
     }
 
+    /// Spawns the program from a thread of its own, which lives until `owner` is dropped. A bound program ends with
+    /// that thread.
     fn spawn(program: PathBuf, bind: Option<Bind>) -> io::Result<Self> {
         let (owner, dropped) = mpsc::channel::<()>();
         let (report, spawned) = mpsc::channel();
@@ -81,6 +83,7 @@ impl ModelProcess {
         self.exchange([request, "\n"].concat().as_bytes())
     }
 
+    /// Like [`Self::send_and_receive`], but an error quotes the last line of the standard error.
     fn exchange(&mut self, request: &[u8]) -> Result<String, String> {
         self.send_and_receive(request).map_err(|why| {
             let printed = String::from_utf8_lossy(&self.stderr_tail);
@@ -95,6 +98,7 @@ impl ModelProcess {
         })
     }
 
+    /// Writes `request`, and reads one line. Writes and reads alternate, so that a full pipe blocks neither side.
     fn send_and_receive(&mut self, mut request: &[u8]) -> Result<String, String> {
         let deadline = Instant::now() + self.limit;
         let mut line = Vec::new();
@@ -165,10 +169,13 @@ impl ModelProcess {
 
     /// Says how the process has ended, after it has closed its standard output.
     fn describe_end(&mut self, deadline: Instant) -> String {
+        const POLL_MS: u8 = 2;
         while Instant::now() < deadline {
             let pipe =
                 self.stderr.as_ref().map(|pipe| PollFd::new(pipe.as_fd(), PollFlags::POLLIN));
-            if poll(&mut Vec::from_iter(pipe), 2_u8) == Ok(1) {
+            // Once the standard error is closed, the poll only sleeps.
+            let is_stderr_ready = poll(&mut Vec::from_iter(pipe), POLL_MS) == Ok(1);
+            if is_stderr_ready {
                 self.read_stderr();
             } else if let (None, Ok(Some(status))) = (&self.stderr, self.child.try_wait()) {
                 return format!("ended ({status})");

@@ -82,6 +82,7 @@ impl Node {
         matches!(self.current_role(), Some(Role::Leader | Role::Follower))
     }
 
+    /// Takes a status answer. The node's index is its commit index, or else the last index of its log.
     fn report(&mut self, role: Option<Role>, commit: u64, last: u64) {
         let index = if commit > 0 { commit } else { last };
         self.has_index = index > 0;
@@ -102,7 +103,10 @@ impl Node {
         for &deficit in deficits {
             let delay = if deficit == Deficit::Silent { PROBE_START_DELAY } else { ANSWER_DELAY };
             let from = match others.iter().position(|(other, _)| other.is_like(deficit)) {
-                Some(place) => others.remove(place).1.from,
+                Some(place) => {
+                    let (_, wait) = others.remove(place);
+                    wait.from
+                }
                 None => Nanos(now.0.saturating_add(delay.as_nanos() as u64)),
             };
             self.open.push((deficit, Wait { from, to: now, has_ended: false }));
@@ -158,6 +162,7 @@ impl Group {
         with(role).map(|node| node.index).max()
     }
 
+    /// Keeps `recent` up to date with [`Self::front`]. No index is added once the writes have ended.
     fn follow_front(&mut self, have_writes_ended: bool) {
         let Some(front) = self.front() else { return self.recent.clear() };
         // A failover or a restore may set the index back.
@@ -170,6 +175,8 @@ impl Group {
         }
     }
 
+    /// Returns what is wrong with the node's role. Nodes may swap roles, so only a role that more nodes have than
+    /// before the faults can be wrong.
     fn role_deficit(&self, node: &Node) -> Option<Deficit> {
         let role = node.current_role();
         if node.usual.is_none() || self.count(role) <= self.usual_count(role) {
@@ -187,12 +194,14 @@ impl Group {
         }
     }
 
+    /// Returns how the node falls short, by its role and by its index.
     fn deficits(&self, node: &Node, have_writes_ended: bool) -> Vec<Deficit> {
         let mut deficits = Vec::from_iter(self.role_deficit(node));
         let index = node.index;
         let target = if self.recent.len() == RECENT_INDEXES { self.recent[0] } else { 0 };
         let has_index = !node.is_silent && node.has_index;
-        if has_index && index < target && node.has_moved && !node.is_retired {
+        let must_follow = node.has_moved && !node.is_retired;
+        if must_follow && has_index && index < target {
             if !node.is_moving {
                 deficits.push(Deficit::Stalled { index, target });
             }

@@ -48,6 +48,7 @@ pub fn hide(words: &[String], prefix: &str) -> Vec<String> {
             continue;
         }
         let mut own = format!("{prefix}{}", name.to_uppercase().replace(['-', '.'], "_"));
+        // The position tells apart words without a name, or with the same name.
         if name.is_empty() || !taken.insert(own.clone()) {
             own += &(position + 1).to_string();
         }

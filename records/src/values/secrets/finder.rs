@@ -100,9 +100,14 @@ impl Finder {
         }
     }
 
+    /// Adds a line unless it is ordinary. Under a confidential name, far fewer lines are ordinary.
     fn add_line(&mut self, name: &str, line: &str, is_confidential: bool) {
+        const SECRET_BYTES_MIN: usize = 4;
+        const QUANTITY_DIGITS_MAX: usize = 5;
         let is_ordinary = if is_confidential {
-            line.len() < 4 || is_quantity(line, 5) || self.known.contains(&line.to_lowercase())
+            line.len() < SECRET_BYTES_MIN
+                || is_quantity(line, QUANTITY_DIGITS_MAX)
+                || self.known.contains(&line.to_lowercase())
         } else {
             self.is_setting(line)
         };

@@ -60,13 +60,19 @@ fn spelling(character: char, text: &[u8]) -> Option<usize> {
         return Some(name.len());
     }
     // Text that was escaped twice has more backslashes.
-    let slashes = text.iter().take(16).take_while(|byte| **byte == b'\\').count();
+    let slashes = leading_backslashes(text);
     match (character, &text[slashes..]) {
         ('\\', _) if slashes > 0 => Some(slashes),
         ('\t', [b't', ..]) if slashes > 0 => Some(slashes + 1),
         (' ', [b'+', ..]) => Some(slashes + 1),
         (_, rest) => plain(rest).map(|length| slashes + length),
     }
+}
+
+fn leading_backslashes(text: &[u8]) -> usize {
+    /// Each round of escaping doubles a backslash, so this allows for four rounds.
+    const LIMIT: usize = 16;
+    text.iter().take(LIMIT).take_while(|byte| **byte == b'\\').count()
 }
 
 /// Returns the length of these numbers at the start of a text, each written as in `%2F`, `\x2f` or `\u002f`.
@@ -77,7 +83,7 @@ fn hexadecimal(
     text: &[u8],
 ) -> Option<usize> {
     numbers.try_fold(0, |from, number| {
-        let at = from + text[from..].iter().take(16).take_while(|byte| **byte == b'\\').count();
+        let at = from + leading_backslashes(&text[from..]);
         let (first, written) = text.get(at..=at + digits)?.split_first()?;
         let written = u16::from_str_radix(str::from_utf8(written).ok()?, 16).ok()?;
         (*first == mark && written == number).then_some(at + 1 + digits)

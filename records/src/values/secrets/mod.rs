@@ -82,6 +82,7 @@ struct Occurrence<'a> {
 }
 
 impl Secrets {
+    /// Indexes the secrets by the bytes with which they, or parts of them, may begin in a text.
     pub fn new(all: Vec<Secret>) -> Self {
         let mut starts = vec![Vec::new(); 256];
         for (number, Secret { value, .. }) in all.iter().enumerate() {
@@ -192,6 +193,7 @@ impl Secrets {
 }
 
 impl Index {
+    /// Returns the longest secret, or part of one, that begins at `start`. The name in a mask is not masked again.
     fn longest_at(&self, text: &[u8], start: usize) -> Option<Occurrence<'_>> {
         let found = self.starts[usize::from(text[start])].iter().filter_map(|&(number, offset)| {
             let secret = &self.all[number];
@@ -208,6 +210,7 @@ impl Index {
 
 /// Returns whether a number or a short word is only a part of a longer one.
 fn is_within_word(value: &str, before: &[u8], after: &[u8]) -> bool {
+    // The last byte of `\n`, `%20` or a colour code belongs to no word.
     let is_escaped = matches!(before, [.., b'\\', _] | [.., b'%', _, _] | [.., b'0'..=b'9', b'm']);
     let previous = if is_escaped { None } else { before.last() };
     let mut neighbours = previous.into_iter().chain(after.first());

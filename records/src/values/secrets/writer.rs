@@ -27,7 +27,10 @@ impl<W: Write> MaskedWriter<W> {
         self.held.extend_from_slice(bytes);
         let line_end = bytes.iter().rposition(|byte| *byte == b'\n');
         match line_end {
-            Some(at) => self.pass_on(self.held.len() - (bytes.len() - at - 1)),
+            Some(at) => {
+                let unfinished_bytes = bytes.len() - at - 1;
+                self.pass_on(self.held.len() - unfinished_bytes)
+            }
             None if self.held.len() > LINE_LIMIT_BYTES => {
                 self.pass_on(self.held.len() - OVERLAP_BYTES)
             }
