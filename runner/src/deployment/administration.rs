@@ -36,6 +36,8 @@ const ADMIT_LIMIT: Duration = Duration::from_secs(14);
 const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
 /// How often to check whether a change has taken effect.
 const PAUSE: Duration = Duration::from_millis(8);
+/// How many times to read a node's status until it shows a new snapshot.
+const SNAPSHOT_POLLS: usize = 40;
 /// How long a change may wait before it is proposed to the next leader. The old leader may wrongly keep the
 /// configuration of a truncated entry. That shows only until the same configuration is appended again.
 const HESITATION: Duration = Duration::from_millis(150);
@@ -132,6 +134,13 @@ fn incarnation_after(node: NodeId, incarnation: u32) -> Result<u32, DeployError>
     } else {
         Err(DeployError::NoMoreLives { node, lives: INCARNATIONS })
     }
+}
+
+/// What a joining node must become at least.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JoinAs {
+    Learner,
+    Voter,
 }
 
 /// The status of every node that answered.
@@ -268,13 +277,14 @@ impl<W: RunObserver> RealEnvironment<W> {
         }
     }
 
-    /// Adds the node as a learner, and promotes it if it `must_vote`.
-    async fn join(&self, node: NodeId, must_vote: bool) -> Result<Members, EnvironmentError> {
+    /// Adds the node as a learner, and promotes it if it must become a voter.
+    async fn join(&self, node: NodeId, goal: JoinAs) -> Result<Members, EnvironmentError> {
         let member = self.deployment.member(node);
         let address = self.deployment.joining_address(node);
         let address = address.ok_or_else(|| failed(format!("{node} has no peers to join")))?;
         let has_joined = |members: &Members| {
-            members.voters.contains(&member) || (!must_vote && members.learners.contains(&member))
+            members.voters.contains(&member)
+                || (goal == JoinAs::Learner && members.learners.contains(&member))
         };
         let next = |members: &Members| {
             Some(if members.learners.contains(&member) {
@@ -295,7 +305,7 @@ impl<W: RunObserver> RealEnvironment<W> {
         let is_dead = || process_log.lock().pid(node).is_none();
         let end = Instant::now() + ADMIT_LIMIT;
         while Instant::now() < end {
-            if self.join(node, false).await?.voter(node).is_none() && is_dead() {
+            if self.join(node, JoinAs::Learner).await?.voter(node).is_none() && is_dead() {
                 self.run_blocking(move |deployment| deployment.inner.wipe(node)).await?;
             }
             let started = self.run_blocking(move |deployment| deployment.restart(node)).await;
@@ -307,7 +317,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             tokio::select! {
                 biased;
                 () = ended => sleep(HESITATION).await,
-                joined = self.join(node, true) => {
+                joined = self.join(node, JoinAs::Voter) => {
                     joined?;
                     process_log.lock().permit_exit(node, false);
                     return started;
@@ -317,6 +327,7 @@ impl<W: RunObserver> RealEnvironment<W> {
         Err(failed(format!("the successor of {node} ended at each start")))
     }
 
+    /// Asks the leader to transfer its leadership, and waits for a leader of a later term, which need not be `to`.
     async fn hand_over(&self, to: NodeId) -> Result<Handover, EnvironmentError> {
         let administrator = self.administrator()?;
         // Waiting for a paused node would delay the transfer until the pause is over.
@@ -402,11 +413,11 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
     }
 
     fn add_learner(&self, node: NodeId) -> BoxFuture<'_, Result<(), EnvironmentError>> {
-        Box::pin(async move { self.join(node, false).await.map(drop) })
+        Box::pin(async move { self.join(node, JoinAs::Learner).await.map(drop) })
     }
 
     fn admit(&self, node: NodeId) -> BoxFuture<'_, Result<Members, EnvironmentError>> {
-        Box::pin(self.join(node, true))
+        Box::pin(self.join(node, JoinAs::Voter))
     }
 
     fn timed_out_changes(&self, nodes: &[NodeId]) -> Option<usize> {
@@ -428,7 +439,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
             // The call returns when the snapshot file is complete. The status shows whether the
             // node uses it.
             let mut after = before;
-            for _ in 0..40 {
+            for _ in 0..SNAPSHOT_POLLS {
                 after = administrator.view(address, limit).await.map_err(failed)?.snapshot;
                 if after > before {
                     break;

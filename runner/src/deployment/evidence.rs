@@ -112,6 +112,8 @@ impl Deployment {
         self.damage(node, |disks| disks.truncate(node, seed))
     }
 
+    /// Lets `act` damage a node's files. Unless it has found nothing to damage, the node counts as damaged, also
+    /// after an error.
     fn damage<T>(
         &self,
         node: NodeId,
@@ -254,6 +256,7 @@ impl Inner {
         Ok(())
     }
 
+    /// Sends SIGSTOP or SIGCONT, and waits until the process is seen in the new state.
     fn signal_and_confirm(
         &self,
         node: NodeId,

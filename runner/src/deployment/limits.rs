@@ -83,6 +83,7 @@ impl Deployment {
         let outside = self.inner.outside.lock();
         let readable = || self.open_files(node, libc::S_IRUSR);
         let read = outside.watched.get(&node)?.iter().find(|file| file.is_read(readable))?;
+        // The data folder is `RUN/nodes/NODE/data`.
         let run = self.inner.settings.nodes.get(&node)?.data.ancestors().nth(3)?;
         let path = read.path.strip_prefix(run).unwrap_or(&read.path).display();
         let detail =
@@ -214,10 +215,12 @@ fn is_volatile(path: &Path) -> bool {
 /// Returns the connected sockets with a name in a table `/proc/PID/net/unix`, as the targets of descriptors.
 fn accepted_sockets(table: &str) -> BTreeSet<PathBuf> {
     const CONNECTED: &str = "03";
-    let socket = |line: &str| match Vec::from_iter(line.split_whitespace().skip(5))[..] {
-        [CONNECTED, inode, _name, ..] => Some(format!("socket:[{inode}]").into()),
-        _ => None,
-    };
+    const COLUMNS_BEFORE_STATE: usize = 5;
+    let socket =
+        |line: &str| match Vec::from_iter(line.split_whitespace().skip(COLUMNS_BEFORE_STATE))[..] {
+            [CONNECTED, inode, _name, ..] => Some(format!("socket:[{inode}]").into()),
+            _ => None,
+        };
     table.lines().filter_map(socket).collect()
 }
 

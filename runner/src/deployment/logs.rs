@@ -212,6 +212,7 @@ pub(super) fn panics(
     }
     found.extend(go_panic.and_then(judge));
     if found.is_empty() {
+        // The file's offset is now past the first `length` bytes.
         let mut rest = BufReader::new(&file).split(b'\n').map_while(Result::ok);
         let heading = rest.find(|line| is_sanitizer_report(&plain(line)));
         if let Some(heading) = heading {

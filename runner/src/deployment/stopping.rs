@@ -99,6 +99,7 @@ impl Deployment {
 }
 
 impl Inner {
+    /// Signals all nodes, kills those that have not ended after `grace`, and closes the launcher.
     fn stop(&self, grace: Duration) -> Result<Stopped, DeployError> {
         let running = self.process_log.lock().running();
         for (node, _) in &running {

@@ -56,7 +56,8 @@ impl Tail {
         self.read_open_file(on_line);
         let Ok(named) = self.path.symlink_metadata() else { return };
         let open = self.file.as_ref().and_then(|file| file.metadata().ok());
-        if named.is_file() && open.is_none_or(|open| open.ino() != named.ino()) {
+        let is_new_file = open.is_none_or(|open| open.ino() != named.ino());
+        if named.is_file() && is_new_file {
             if self.file.is_some() {
                 self.start_over(on_line);
             }
@@ -112,6 +113,7 @@ impl Tail {
         }
     }
 
+    /// Returns whether the file ends within a line, or has stayed empty for [`FIRST_LINE_LIMIT`].
     fn seems_buffered(&self) -> bool {
         let Progress { offset, partial, .. } = &self.progress;
         let age = || self.file.as_ref()?.metadata().ok()?.modified().ok()?.elapsed().ok();
@@ -148,6 +150,7 @@ impl Tail {
         }
     }
 
+    /// Reads the open file to its current end. Starts over if the bytes that were read last have changed.
     fn read_open_file(&mut self, on_line: &mut dyn FnMut(&[u8])) {
         let Some(file) = self.file.take() else { return };
         let mut seen = vec![0; self.progress.last_read.len()];
@@ -171,6 +174,7 @@ impl Tail {
 }
 
 impl Progress {
+    /// Takes the next bytes, and passes on each line that they complete. The zeros of a hole are skipped.
     fn add(&mut self, bytes: &[u8], on_line: &mut dyn FnMut(&[u8])) {
         self.offset += bytes.len() as u64;
         self.checksum.update(bytes);

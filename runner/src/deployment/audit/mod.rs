@@ -75,13 +75,14 @@ pub(super) fn audit(
     namespaces: Option<&Namespaces>,
     supervisor: Option<i32>,
 ) -> Result<usize, DeployError> {
+    // The suspected leaks that every snapshot so far has shown, by inode.
     let mut unheld: Option<BTreeMap<u64, Leak>> = None;
     let mut snapshots = 0;
-    let mut blind = String::new();
+    let mut read_error = String::new();
     let mut pause = PAUSE;
     for check in 1..=MAX_CHECKS {
         match snapshot::read(&running(), namespaces, supervisor) {
-            Err(why) => blind = why,
+            Err(why) => read_error = why,
             Ok(snapshot) => {
                 let found = leaks(&snapshot);
                 if !found.is_empty() {
@@ -104,10 +105,11 @@ pub(super) fn audit(
         }
     }
     match unheld {
+        // A suspicion counts only if most of the checks could read a snapshot.
         Some(leaks) if snapshots > MAX_CHECKS / 2 => {
             Err(DeployError::Bypassed(leaks.into_values().collect()))
         }
-        _ => Err(DeployError::Unaudited(blind)),
+        _ => Err(DeployError::Unaudited(read_error)),
     }
 }
 
@@ -146,6 +148,7 @@ fn direct_connections<'a>(
         table.iter().map(|entry| ([entry.local, entry.remote], entry)).collect();
     let calling = table.iter().filter(|entry| entry.state == SocketState::Connected);
     calling.flat_map(move |entry| {
+        // A connection has no inode until it is accepted, so the listener's holders stand in for that end.
         let accepted = ends.get(&[entry.remote, entry.local]).filter(|other| other.inode != 0);
         let other = accepted.copied().or_else(|| listener(table, entry.remote));
         let others = other.map(|other| snapshot.nodes_with(other.inode)).unwrap_or_default();

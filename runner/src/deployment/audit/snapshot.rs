@@ -122,7 +122,10 @@ pub(super) fn read(
     let mut snapshot = SocketSnapshot { harness_network, ..SocketSnapshot::default() };
     for node in namespaces.into_iter().flat_map(Namespaces::nodes) {
         let handle = namespaces.and_then(|namespaces| namespaces.handle(node));
-        let network = handle.and_then(|handle| fstat(handle.descriptors().1).ok());
+        let network = handle.and_then(|handle| {
+            let (_, network) = handle.descriptors();
+            fstat(network).ok()
+        });
         snapshot.node_networks.insert(node, network.ok_or("a namespace is gone")?.st_ino);
     }
     // Read the tables before the holders. A socket without a holder must then have been closed
@@ -164,6 +167,7 @@ fn read_holders(
         .copied()
         .filter(is_other)
         .partition(|process| helpers.contains(&process.pid));
+    // Any other process belongs to the node in whose network it runs.
     node_processes.extend(find_node_processes(
         &BTreeMap::new(),
         &snapshot.node_networks,
@@ -297,7 +301,8 @@ fn process_info(pid: i32) -> Option<ProcessInfo> {
     let stat = String::from_utf8_lossy(&stat[..count]);
     // The name of a process may contain any characters and ends at the last parenthesis. After it
     // come the state, the parent and the group; the start time is the 20th of these fields.
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(1);
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let mut fields = after_name.split_whitespace().skip(1);
     let parent = fields.next()?.parse().ok()?;
     let group = fields.next()?.parse().ok()?;
     Some(ProcessInfo { pid, parent, group, started: fields.nth(16)?.parse().ok()? })
@@ -362,6 +367,7 @@ fn unless_gone<T>(process: &str, what: &str, read: io::Result<T>) -> Result<Opti
     }
 }
 
+/// Returns whether a process is gone, a zombie (`Z`) or dead (`X`).
 fn has_ended(process: &str) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with(['Z', 'X']))

@@ -39,14 +39,20 @@ pub(super) fn parse(text: &str) -> Result<Vec<SocketEntry>, String> {
 
 fn entry(line: &str) -> Option<SocketEntry> {
     let fields: Vec<&str> = line.split_whitespace().collect();
-    let state = match *fields.get(3)? {
+    let [_slot, local, remote, state, _queues, _timer, _retransmits, _uid, _timeout, inode, ..] =
+        fields[..]
+    else {
+        return None;
+    };
+    let state = match state {
         "0A" => SocketState::Listening,
+        // Established, SYN sent and SYN received.
         "01" | "02" | "03" => SocketState::Connected,
         _ => SocketState::Ending,
     };
-    let local = address(fields.get(1)?)?;
-    let remote = address(fields.get(2)?)?;
-    Some(SocketEntry { local, remote, state, inode: fields.get(9)?.parse().ok()? })
+    let local = address(local)?;
+    let remote = address(remote)?;
+    Some(SocketEntry { local, remote, state, inode: inode.parse().ok()? })
 }
 
 /// Parses an address. The kernel prints it as 32-bit words in the byte order of this machine, and

@@ -50,6 +50,7 @@ impl Docker {
         error.map_or(Ok(text), Err)
     }
 
+    /// Lets `run` execute a command. Returns its standard output and, if it has failed, a sentence that says why.
     fn exchange(
         &self,
         args: &[&str],

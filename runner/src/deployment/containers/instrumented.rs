@@ -24,20 +24,22 @@ pub(super) fn services(
     docker: &Docker,
     found: &BTreeMap<Container, Inspected>,
 ) -> Result<BTreeSet<String>, Failure> {
-    let look = |(container, inspected): (&Container, &Inspected)| match docker.call(&[
-        "cp",
-        "--follow-link",
-        &format!("{}:{LIBRARY}", inspected.id),
-        "-",
-    ]) {
-        Ok(_) => Ok(Some(container.service.clone())),
-        Err(why) if ABSENT.iter().any(|text| why.to_lowercase().contains(text)) => Ok(None),
-        Err(why) => Err(Failure::environment(format!(
-            "the files of the container {container} cannot be read: {why}"
-        ))),
+    let service_if_instrumented = |(container, inspected): (&Container, &Inspected)| {
+        let source = format!("{}:{LIBRARY}", inspected.id);
+        // Unlike `exec`, a copy works on a container that has not started.
+        match docker.call(&["cp", "--follow-link", &source, "-"]) {
+            Ok(_) => Ok(Some(container.service.clone())),
+            Err(why) if ABSENT.iter().any(|text| why.to_lowercase().contains(text)) => Ok(None),
+            Err(why) => Err(Failure::environment(format!(
+                "the files of the container {container} cannot be read: {why}"
+            ))),
+        }
     };
-    let first = found.iter().filter(|(container, _)| container.replica == 1);
-    super::side_by_side(first, look).into_iter().filter_map(Result::transpose).collect()
+    let first_replicas = found.iter().filter(|(container, _)| container.replica == 1);
+    super::side_by_side(first_replicas, service_if_instrumented)
+        .into_iter()
+        .filter_map(Result::transpose)
+        .collect()
 }
 
 /// Writes the replacement, which every user of a container may load.

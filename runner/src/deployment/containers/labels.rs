@@ -40,15 +40,11 @@ impl Owner {
     /// Returns the current process.
     pub(super) fn current() -> std::io::Result<Self> {
         let pid = nix::unistd::getpid().as_raw();
-        Ok(Self {
-            boot: fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned(),
-            namespace: fs::metadata("/proc/self/ns/pid")?.ino(),
-            pid,
-            device: None,
-            started: status(pid)
-                .ok_or_else(|| std::io::Error::other("/proc lacks this process"))?
-                .1,
-        })
+        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned();
+        let namespace = fs::metadata("/proc/self/ns/pid")?.ino();
+        let (_, started) =
+            status(pid).ok_or_else(|| std::io::Error::other("/proc lacks this process"))?;
+        Ok(Self { boot, namespace, pid, started, device: None })
     }
 
     /// Adds a device of the run, if it is in this process's network namespace.
@@ -57,6 +53,7 @@ impl Owner {
         Self { device: network_namespace().zip(name.cloned()), ..self.clone() }
     }
 
+    /// Parses what `Display` writes: `BOOT/NAMESPACE/PID/STARTED[/NETWORK/DEVICE]`.
     fn parse(label: &str) -> Option<Self> {
         let fields: Vec<&str> = label.split('/').collect();
         let [boot, namespace, pid, started, rest @ ..] = &fields[..] else { return None };
@@ -106,7 +103,8 @@ fn network_namespace() -> Option<u64> {
 /// Returns whether a process is a zombie, and when it started: fields 3 and 22 of its `stat` line.
 fn status(pid: i32) -> Option<(bool, u64)> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let mut fields = after_name.split_whitespace();
     Some((fields.next()? == "Z", fields.nth(18)?.parse().ok()?))
 }
 

@@ -195,6 +195,7 @@ impl ContainerLauncher {
         let deadline = Instant::now() + START_LIMIT;
         while Instant::now() < deadline {
             match self.await_end(index, pid, POLL_INTERVAL) {
+                // The container has neither ended nor begun to run.
                 Err(LaunchError::Timeout { .. })
                     if !follow_if_running(docker, id, container.node, &self.clocks) => {}
                 Ok(_) | Err(LaunchError::Timeout { .. }) => {
@@ -239,6 +240,7 @@ impl ContainerLauncher {
         let _ = life.map(|life| self.await_end(index, life.pid, KILL_LIMIT));
     }
 
+    /// Waits until the `docker start` with this process ID ends, and returns how its container has ended.
     fn await_end(
         &self,
         index: usize,
@@ -281,6 +283,7 @@ impl ExitTracker {
         self.containers[index].node.unwrap_or(NodeId(super::COMPOSE_KEY.0 - 1 - index as u16))
     }
 
+    /// Notes how a container has ended, and calls the exit hook if it is a node.
     fn record(&self, exit: ProcessExit) {
         let Some(index) = (0..self.containers.len()).find(|index| self.key(*index) == exit.node)
         else {
@@ -464,7 +467,8 @@ impl Launcher for Arc<ContainerLauncher> {
 
     fn usage(&self, process: NodeProcess) -> Option<ProcessUsage> {
         let state = self.state_of_node(process.node).ok()?;
-        let cpu_ms = u64::try_from(evidence::stopped_and_cpu(state.pid)?.1.as_millis()).ok()?;
+        let (_, cpu_time) = evidence::stopped_and_cpu(state.pid)?;
+        let cpu_ms = u64::try_from(cpu_time.as_millis()).ok()?;
         Some(ProcessUsage { pid: process.pid.unsigned_abs(), cpu_ms, stopped: state.paused })
     }
 
@@ -557,7 +561,9 @@ impl Launcher for Arc<ContainerLauncher> {
             .lock()
             .iter()
             .find_map(|((index, _), ended)| containers[*index].node.and(ended.clone().err()));
-        lost.map_or(Ok(()), |why| Err(LaunchError::Refused(why)))?;
+        if let Some(why) = lost {
+            return Err(LaunchError::Refused(why).into());
+        }
         let ids: Vec<&str> = containers.iter().map(|container| container.id.as_str()).collect();
         let _unreplaced = self.recreation.lock();
         let inspected = self.docker().inspect(&ids).map_err(LaunchError::Refused)?;

@@ -54,6 +54,7 @@ impl Layout {
         Ok(layout)
     }
 
+    /// Gives the gateway and each container of a network an address: the one in the file, or else the next free one.
     fn add_network(&mut self, project: &Project, key: &str, subnet: Subnet) -> Result<(), Failure> {
         let attachments = project.services.values().filter_map(|service| service.networks.get(key));
         let fixed: BTreeSet<Ipv4Addr> =
@@ -113,7 +114,8 @@ impl Layout {
     /// Returns the address of a container's name server, where the switch says that no name exists. The engine answers
     /// for the names of containers, and would pass others on to the machine's own resolver, outside the test's network.
     pub(super) fn name_server(&self, container: &Container) -> Option<Ipv4Addr> {
-        Some(self.networks[self.addresses.get(container)?.keys().next()?].gateway)
+        let first_network = self.addresses.get(container)?.keys().next()?;
+        Some(self.networks[first_network].gateway)
     }
 
     /// Returns the engine's name of a container. Both versions of Compose number the replicas in this way.
@@ -145,6 +147,7 @@ pub(super) fn aliases(project: &Project, container: &Container, network: &str) -
     names.iter().cloned().chain(qualified.filter(|name| !seen.contains(name))).collect()
 }
 
+/// Reserves a subnet for each network: the one that the file fixes, or else a free one.
 fn choose_subnets<'a>(
     project: &'a Project,
     random: u32,

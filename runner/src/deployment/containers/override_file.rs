@@ -51,6 +51,7 @@ impl Override<'_> {
         json!({labels::RUN: self.layout.name, labels::OWNER: self.owner.to_string()})
     }
 
+    /// Returns the entry that Compose merges into the user's definition of a service.
     fn service(&self, name: &str, service: &Service) -> Value {
         let shared = self.shared.get(name).map(|path| path.to_string_lossy());
         let mut volumes = vec![json!({"type": "bind", "source": shared, "target": SHARED_FOLDER})];
@@ -104,6 +105,7 @@ impl Override<'_> {
         entry
     }
 
+    /// Returns the entries that make each network a macvlan on its device of the harness.
     fn networks(&self) -> Map<String, Value> {
         let networks = self.layout.networks.iter().zip(self.devices);
         let entries = networks.map(|((key, network), device)| {

@@ -50,12 +50,14 @@ pub(super) fn signal_behind_shell(docker: &Docker, id: &str, name: &str) -> bool
     let Ok(signal) = name.parse::<i32>().map_or(named, Signal::try_from) else { return false };
     let seen = docker.inspect(&[id]).unwrap_or_default().pop();
     let servers = behind_shell(seen.map(|seen| seen.processes()).unwrap_or_default(), signal);
+    // Not `any`, because every server must get the signal.
     servers.into_iter().filter(|pid| kill(Pid::from_raw(*pid), signal).is_ok()).count() > 0
 }
 
 /// Returns the programs in a tree that shells without a `trap` have started. Parents come first in `tree`.
 fn behind_shell(tree: Vec<i32>, signal: Signal) -> Vec<i32> {
     let mut servers = Vec::new();
+    // The servers found so far, with their descendants.
     let mut covered = Vec::new();
     let mut has_shell = false;
     for pid in tree {

@@ -94,9 +94,10 @@ impl Removal {
         let mut removed = BTreeSet::new();
         let Some(project) = &self.project else { return Ok(removed) };
         let began = Instant::now();
+        let is_settled = || !self.is_unsettled || began.elapsed() >= SETTLING_TIME;
         let result = loop {
             match remove_once(docker, project, &mut removed) {
-                Ok(0) if !self.is_unsettled || began.elapsed() >= SETTLING_TIME => {
+                Ok(0) if is_settled() => {
                     break Ok(removed);
                 }
                 Err(error) if began.elapsed() >= REMOVAL_LIMIT => break Err(error),

@@ -90,6 +90,7 @@ pub(super) fn create(
 }
 
 impl Setup<'_> {
+    /// Creates the disks, networks and containers, checks what Compose has made, and builds the launcher.
     fn create(
         &self,
         mut supervisor: ProjectSupervisor,
@@ -107,6 +108,7 @@ impl Setup<'_> {
         let file = Override { project, layout, owner, devices, shared, volumes, libraries };
         let traffic = self.traffic(uplinks)?;
         let mut found = self.create_containers(&supervisor, file, on_wait)?;
+        // Compose has ended, so a removal need no longer wait for its requests.
         supervisor.removal.is_unsettled = false;
         supervisor.process.run_at_end(supervisor.removal.arguments()).map_err(DeployError::from)?;
         creation::check_networks(project, layout, &found)?;
@@ -184,10 +186,10 @@ impl Setup<'_> {
 
     /// Creates the parent devices of the networks.
     fn uplinks(&self, docker: &Docker) -> Result<Uplinks, Failure> {
-        let labels = self.labels();
+        let [run_label, owner_label] = self.labels();
         let run = |args: &[OsString]| {
             let args: Vec<_> = args.iter().map(|arg| arg.to_string_lossy()).collect();
-            let words = ["run", "--rm", &labels[0], &labels[1]]
+            let words = ["run", "--rm", &run_label, &owner_label]
                 .into_iter()
                 .chain(args.iter().map(AsRef::as_ref));
             docker.call(&words.collect::<Vec<_>>()).map(drop)
@@ -202,6 +204,7 @@ impl Setup<'_> {
         )?)
     }
 
+    /// Connects the uplinks to the packet network, with the role, addresses and names of each container.
     fn traffic(&self, uplinks: Uplinks) -> Result<Arc<dyn Traffic>, Failure> {
         let describe = |(container, addresses): (&Container, &BTreeMap<String, _>)| {
             let role = match self.node_of(container) {
@@ -297,6 +300,7 @@ impl Setup<'_> {
         }
     }
 
+    /// Returns a container's hooks, with the options that put a `pre_start` hook into the container's networks.
     fn hooks(&self, container: &Container, inspected: &Inspected) -> Hooks {
         let Self { project, layout, .. } = self;
         let service = &project.services[&container.service];
@@ -334,6 +338,7 @@ impl Setup<'_> {
         }
     }
 
+    /// Returns what the launcher must know of each container, in the order of `found`.
     fn wiring(&self, found: &BTreeMap<Container, Inspected>) -> Vec<LaunchDetails> {
         let replicated = self.project.services.iter().filter(|(_, service)| service.replicas > 1);
         let links: BTreeMap<_, _> = replicated

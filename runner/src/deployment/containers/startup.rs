@@ -270,8 +270,10 @@ impl<'a> Startup<'a> {
             if due.is_empty() {
                 std::thread::sleep(POLL_INTERVAL);
             } else if due.iter().any(|index| !self.stages[*index].has_started()) {
+                // Only a first start counts as progress, and a retry does not.
                 deadline = Instant::now() + limit;
             }
+            // A container with `pre_start` hooks becomes due again when they have ended.
             due.retain(|index| !self.begin_pre_start(launcher, *index));
             let start = |index: usize| {
                 let started = match self.containers[index].node {
@@ -352,7 +354,8 @@ impl<'a> Startup<'a> {
         let protected = self.project.services[service].protected.iter();
         let paths =
             Vec::from_iter(protected.map(|mount| mount.source.display().to_string())).join(" or ");
-        let mut failure = match !paths.is_empty() && said.contains("read-only file system") {
+        let was_write_refused = !paths.is_empty() && said.contains("read-only file system");
+        let mut failure = match was_write_refused {
             true => Failure::usage(format!(
                 "`{service}` writes to {paths}, which the run keeps read-only: {message}"
             ))

@@ -38,15 +38,17 @@ pub(super) fn free(taken: &[Subnet], random: u32) -> impl Iterator<Item = Subnet
 
 /// Returns the destinations in the text of `/proc/net/route`.
 pub(super) fn routes(table: &str) -> Vec<Subnet> {
+    const DESTINATION_COLUMN: usize = 1;
+    const MASK_COLUMN: usize = 7;
     let route = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let number =
             |index: usize| u32::from_str_radix(fields.get(index)?, 16).ok().map(u32::from_be);
-        let prefix = number(7)?.count_ones() as u8;
+        let prefix = number(MASK_COLUMN)?.count_ones() as u8;
         if prefix < SHORTEST_ROUTE {
             return None;
         }
-        Subnet::new(number(1)?.into(), prefix)
+        Subnet::new(number(DESTINATION_COLUMN)?.into(), prefix)
     };
     table.lines().filter_map(route).collect()
 }

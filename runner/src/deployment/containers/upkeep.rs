@@ -39,7 +39,8 @@ impl Kept {
     fn next(&mut self, phase: impl Fn(usize) -> Phase, now: Instant) -> Option<Action> {
         if let Some((host, joined)) = &mut self.host {
             let current @ Phase::Up(_) = phase(*host) else { return None };
-            if std::mem::replace(joined, current) != current {
+            let has_host_restarted = std::mem::replace(joined, current) != current;
+            if has_host_restarted {
                 self.ended_at = None;
                 return Some(Action::Restart);
             }
@@ -89,6 +90,7 @@ pub(super) fn start(
     std::thread::Builder::new().name("upkeep".to_owned()).spawn(watch).map(drop)
 }
 
+/// Restarts a container if that is due, or warns of its failure.
 fn attend(launcher: &Arc<ContainerLauncher>, kept: &mut Kept) {
     let what = match kept.next(|index| launcher.phase(index), Instant::now()) {
         None => return,

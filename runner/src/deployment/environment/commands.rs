@@ -48,12 +48,8 @@ impl Deployment {
         leader: Option<NodeId>,
         is_dropped: &dyn Fn() -> bool,
     ) -> Result<String, String> {
-        let lifecycle = self.tested_system().lifecycle();
-        let Some((lifecycle, limit)) =
-            lifecycle.and_then(|lifecycle| Some((lifecycle, lifecycle.limit_of(call)?)))
-        else {
-            return Ok(String::new());
-        };
+        let Some(lifecycle) = self.tested_system().lifecycle() else { return Ok(String::new()) };
+        let Some(limit) = lifecycle.limit_of(call) else { return Ok(String::new()) };
         let spec = self.inner.spec(node).map_err(|error| error.to_string())?;
         let deadline = Instant::now() + limit;
         let is_over = || is_dropped() || Instant::now() >= deadline;
@@ -101,6 +97,7 @@ impl<W: RunObserver> Commands for RealEnvironment<W> {
         }
         let kind = self.kinds().iter().find(|kind| kind.nodes.contains(&node));
         let leader = kind.map_or_else(|| Environment::leader(self), |kind| self.leader_of(kind));
+        // The future owns `waiting`, so the blocking thread sees when the future is dropped.
         let waiting = Arc::new(());
         let caller = Arc::downgrade(&waiting);
         let result = self.run_blocking(move |deployment| {

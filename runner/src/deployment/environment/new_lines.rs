@@ -35,7 +35,9 @@ impl NewLines {
         let mut bytes = vec![0; count as usize];
         File::open(path).ok()?.read_exact_at(&mut bytes, start).ok()?;
         let end = bytes.iter().rposition(|byte| *byte == b'\n')?;
-        let is_first_cut = std::mem::replace(known, start + end as u64 + 1) < start;
+        // If bytes were skipped, the first line may lack its beginning.
+        let is_first_cut = *known < start;
+        *known = start + end as u64 + 1;
         let is_of_node = |line: &&str| {
             !line.trim().is_empty() && (self.token.is_empty() || !line.contains(&self.token))
         };

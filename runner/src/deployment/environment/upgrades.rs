@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 /// How long a node may take at least to report its version. A slow system gets a part of the time of its restart.
 const VERSION_LIMIT: Duration = Duration::from_secs(3);
+/// The maximum length of a version that a command prints.
+const VERSION_CHARACTERS: usize = 200;
 /// The pause after a request for the version has failed. A node may open its port before it answers.
 const VERSION_PAUSE: Duration = Duration::from_millis(100);
 
@@ -59,7 +61,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             .map(str::trim)
             .find(|line| !line.is_empty())
             .map(records::values::secrets::masked)
-            .map(|line| records::values::text::label(&line, 200));
+            .map(|line| records::values::text::label(&line, VERSION_CHARACTERS));
         if line.is_some() && output.is_success() { Ok(line) } else { Err(output.failure()) }
     }
 }

@@ -40,6 +40,7 @@ impl Bundle {
         Self::new(root, files)
     }
 
+    /// Checks the size of the files, and computes their digest.
     fn new(root: &Path, files: Vec<PathBuf>) -> io::Result<Self> {
         let sizes = files.iter().filter_map(|file| Some(fs::metadata(root.join(file)).ok()?.len()));
         if sizes.sum::<u64>() > MAX_BYTES {
@@ -67,6 +68,8 @@ impl Bundle {
     }
 }
 
+/// Adds the files below `folder` for [`Bundle::around`], relative to `root`. A link to an enclosing folder is skipped,
+/// because it would form a cycle.
 fn collect(root: &Path, folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     let here = fs::canonicalize(root.join(folder))?;
     for entry in fs::read_dir(&here)? {

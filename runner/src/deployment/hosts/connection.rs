@@ -145,8 +145,9 @@ impl Connection {
     }
 
     fn note_stalls(&self, stalls: Stalls, lost: Duration) {
-        let mut worst = self.stalls.lock();
-        *worst = (worst.0.worst(stalls), (worst.1 + lost).max(stalls.longest()));
+        let mut unrecorded = self.stalls.lock();
+        let (worst, lost_before) = *unrecorded;
+        *unrecorded = (worst.worst(stalls), (lost_before + lost).max(stalls.longest()));
     }
 
     /// Returns the worst delays and the lost time since the last call.
@@ -196,6 +197,7 @@ impl Connection {
         self.calls.lock().open.as_mut()?.remove(&id)
     }
 
+    /// Dispatches the agent's messages until the connection fails.
     fn read(&self, mut from_agent: BufReader<Pipe>) {
         let mut take_one = || match protocol::receive(&mut from_agent)? {
             (FromAgent::Reply(id, reply), _) => {
@@ -218,6 +220,7 @@ impl Connection {
         }
     }
 
+    /// Asks for the host's time, and adds the answer to its clock. A late or missing answer counts as a delay.
     fn sample_clock(&self, limit: Duration) {
         let asked = machine_time();
         let own_wall = wall_time();
@@ -229,7 +232,8 @@ impl Connection {
         self.note_delay(self.answered.lock().elapsed().saturating_sub(usual));
         let Some(Ok((host, wall))) = answer else { return };
         *self.answered.lock() = Instant::now();
-        let wall_ahead = wall - own_wall - ((answered - asked) / 2).cast_signed();
+        let half_round_trip = ((answered - asked) / 2).cast_signed();
+        let wall_ahead = wall - own_wall - half_round_trip;
         self.clock.lock().add(asked, host, answered, wall_ahead);
     }
 }

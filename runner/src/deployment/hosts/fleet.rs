@@ -132,7 +132,7 @@ impl Fleet {
 
     /// Returns the addresses at which each agent may be reached, given those on which they listen.
     pub(super) fn addresses(&self, ports: &[SocketAddr]) -> Vec<Vec<SocketAddr>> {
-        let of = |(host, own): (&Host, &SocketAddr)| {
+        let addresses_of = |(host, own): (&Host, &SocketAddr)| {
             let other = host.connection.address.filter(|address| *address != own.ip());
             other
                 .map(|address| SocketAddr::new(address, own.port()))
@@ -140,7 +140,7 @@ impl Fleet {
                 .chain([*own])
                 .collect()
         };
-        self.hosts.iter().zip(ports).map(of).collect()
+        self.hosts.iter().zip(ports).map(addresses_of).collect()
     }
 
     pub(super) fn host_of(&self, node: NodeId) -> Option<&str> {
@@ -218,7 +218,13 @@ impl Fleet {
     pub(super) fn lose(&self, failure: Failure) {
         let failure = failure
             .hint("a run that loses a host is not judged; start it again when all hosts answer");
-        if self.loss.send_if_modified(|loss| loss.is_none() && loss.replace(failure).is_none()) {
+        let is_first_loss = self.loss.send_if_modified(|loss| {
+            let was_unset = loss.is_none();
+            loss.get_or_insert(failure);
+            was_unset
+        });
+        if is_first_loss {
+            // Taking the lock keeps `await_exit` from missing the notification between its check and its wait.
             drop(self.exits.lock());
             self.changed.notify_all();
             self.hosts.iter().for_each(|host| host.connection.close());

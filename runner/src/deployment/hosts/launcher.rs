@@ -189,8 +189,8 @@ impl Launcher for HostLauncher {
     }
 
     fn round_trip(&self) -> Duration {
-        let of = |host: &Host| host.connection.clock.lock().round_trip();
-        self.fleet.hosts.iter().map(of).max().unwrap_or_default()
+        let round_trip = |host: &Host| host.connection.clock.lock().round_trip();
+        self.fleet.hosts.iter().map(round_trip).max().unwrap_or_default()
     }
 
     fn take_stalls(&self) -> (Stalls, Duration) {

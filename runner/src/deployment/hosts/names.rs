@@ -30,6 +30,7 @@ pub(crate) fn names(value: &str) -> Result<Vec<String>, Failure> {
     text.and_then(|text| parse(&text)).map_err(refuse)
 }
 
+/// Parses names that are separated by commas, semicolons or lines. A `#` begins a comment.
 fn parse(text: &str) -> Result<Vec<String>, String> {
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
     let mut names: Vec<String> = Vec::new();
@@ -46,7 +47,9 @@ fn parse(text: &str) -> Result<Vec<String>, String> {
         if names.iter().any(|known| known == name) {
             return Err(format!("`{name}` is named twice"));
         }
-        names.extend(Some(name.to_owned()).filter(|name| !name.is_empty()));
+        if !name.is_empty() {
+            names.push(name.to_owned());
+        }
     }
     if names.is_empty() { Err("it names no host".to_owned()) } else { Ok(names) }
 }

@@ -119,6 +119,7 @@ fn await_open(
 /// Returns the paths on which nothing has arrived within `time`, and notes delays and dropped datagrams.
 fn silent(fleet: &Fleet, network: &PacketNetwork, time: Duration) -> Result<Vec<Path>, Failure> {
     let receptions = network.receptions().map_err(|error| Failure::environment(error.0))?;
+    // The first reception is that of this machine, and those of the hosts follow.
     for (host, reception) in fleet.hosts.iter().zip(receptions.iter().skip(1)) {
         host.dropped.fetch_max(reception.dropped, Ordering::Relaxed);
         // A host stands for its paths in both directions.

@@ -119,6 +119,7 @@ impl Ssh {
         let _ = process.kill().and_then(|()| process.wait());
     }
 
+    /// Explains a failed login, with a hint that fits what `ssh` has printed.
     fn unreachable(&self, host: &str, error: &io::Error) -> Failure {
         let errors = self.errors(END_LIMIT);
         let says = |text: &str| errors.iter().any(|line| line.contains(text));
@@ -137,6 +138,7 @@ impl Ssh {
         Failure::usage(format!("cannot log in to the host {host}: {why}")).hint(hint)
     }
 
+    /// Explains why the agent did not start after the login. `machine` is what [`SCRIPT`] has said about the host.
     fn unstarted(&self, host: &str, machine: &str, error: &io::Error) -> Failure {
         let errors = self.errors(END_LIMIT);
         let glibc = machine.split_once(" glibc ").map(|(_, version)| version);
@@ -164,7 +166,12 @@ pub(super) fn configured_address(host: &str) -> Option<IpAddr> {
     let is_direct = !printed
         .lines()
         .any(|line| line.starts_with("proxyjump ") || line.starts_with("proxycommand "));
-    is_direct.then(|| Some((name, 0).to_socket_addrs().ok()?.next()?.ip()))?
+    if !is_direct {
+        return None;
+    }
+    let any_port: u16 = 0;
+    let mut resolved = (name, any_port).to_socket_addrs().ok()?;
+    resolved.next().map(|address| address.ip())
 }
 
 /// Checks that a host can run this build. `machine` has the names of its kernel and its processor.
@@ -180,6 +187,7 @@ fn check_machine(host: &str, machine: &str) -> Result<(), Failure> {
         .hint("leave this host out, or run the harness on a Linux machine with the same kind of processor as all hosts"))
 }
 
+/// Sends this program if the host lacks it, and waits until the agent says that it is ready.
 fn start_agent(mut program: File, to: &mut Pipe, from: &mut BufReader<Pipe>) -> io::Result<()> {
     if next_mark(from)? == "lacks" {
         io::copy(&mut program, to)?;
@@ -202,7 +210,9 @@ fn keep_last_lines(mut stream: impl BufRead, kept: &Mutex<VecDeque<String>>) {
     while let Ok(1..) = (&mut stream).take(LINE_LIMIT_BYTES).read_until(b'\n', &mut line) {
         let mut kept = kept.lock();
         let text = String::from_utf8_lossy(&line).trim().to_owned();
-        kept.extend(Some(text).filter(|text| !text.is_empty()));
+        if !text.is_empty() {
+            kept.push_back(text);
+        }
         if kept.len() > KEPT_LINES {
             kept.pop_front();
         }

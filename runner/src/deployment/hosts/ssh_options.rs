@@ -40,10 +40,12 @@ fn configured_jumps(destination: &[String]) -> Option<String> {
     let printed = configuration(destination)?;
     let jumps = printed.lines().find_map(|line| line.strip_prefix("proxyjump "))?;
     let check = call::capture(Command::new("ssh").arg("-Ocheck").args(destination), LOCAL_LIMIT);
-    (!check.ok()?.status.success()).then(|| jumps.to_owned())
+    let has_master = check.ok()?.status.success();
+    (!has_master).then(|| jumps.to_owned())
 }
 
 /// Puts the options before a destination. `jumps` are the hosts before it in a list, which override its own.
+/// `depth` is how many more jump hosts get the options too.
 fn with_options(
     destination: &[String],
     jumps: Option<&str>,

@@ -49,12 +49,13 @@ pub(crate) fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
 /// Returns a connection to each host. Each agent has read the system and has no run yet.
 pub(super) fn take_connections(setup: &HostSetup) -> Result<Vec<Arc<Connection>>, Failure> {
     let kept = SURVEYED.lock().get_mut(setup).and_then(|(_, connections)| connections.take());
-    kept.map_or_else(
-        || Ok(connect_all(setup)?.into_iter().map(|(connection, _)| connection).collect()),
-        Ok,
-    )
+    match kept {
+        Some(connections) => Ok(connections),
+        None => Ok(connect_all(setup)?.into_iter().map(|(connection, _)| connection).collect()),
+    }
 }
 
+/// Connects to all hosts in parallel, and examines them. If any fails, all connections are closed.
 fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, Failure> {
     let (system, bundles) = &copy_of(setup)?;
     let connect = |host: &String| {

@@ -26,14 +26,14 @@ impl NodeClocks {
         node: NodeId,
         lister: impl Fn() -> Vec<i32> + Send + 'static,
     ) {
-        let tracked = self.of(node);
+        let tracked = self.tracked(node);
         *tracked.lister.lock() = Box::new(lister);
         tracked.clock.adopt();
     }
 
     /// Returns whether a new process of the node must not read a clock before it is [followed](Self::follow).
     pub(in crate::deployment) fn is_skewed(&self, node: NodeId) -> bool {
-        self.of(node).clock.is_skewed()
+        self.tracked(node).clock.is_skewed()
     }
 
     /// Returns the processes of all nodes.
@@ -42,10 +42,11 @@ impl NodeClocks {
     }
 
     pub(super) fn processes_of(&self, node: NodeId) -> Vec<i32> {
-        self.of(node).lister.lock()()
+        self.tracked(node).lister.lock()()
     }
 
-    fn of(&self, node: NodeId) -> Arc<Tracked> {
+    /// Returns a node's clock and lister, which are created at the first call.
+    fn tracked(&self, node: NodeId) -> Arc<Tracked> {
         let create = || {
             let no_processes: Lister = Box::new(Vec::new);
             let lister = Arc::new(Mutex::new(no_processes));
@@ -60,14 +61,14 @@ impl Clocks for NodeClocks {
     fn set(&self, node: NodeId, skew: Skew) -> Result<(), EnvironmentError> {
         let refused =
             |error| EnvironmentError(format!("the clocks of {node} cannot be changed: {error}"));
-        self.of(node).clock.set(skew).map_err(refused)
+        self.tracked(node).clock.set(skew).map_err(refused)
     }
 
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError> {
-        Ok(self.of(node).clock.reading())
+        Ok(self.tracked(node).clock.reading())
     }
 
     fn has_fixed_timers(&self, node: NodeId) -> Result<bool, EnvironmentError> {
-        Ok(self.of(node).clock.has_fixed_timers())
+        Ok(self.tracked(node).clock.has_fixed_timers())
     }
 }

@@ -75,6 +75,7 @@ impl Place {
             let extents = read_from(&File::open(folder.join(&path).path())?, 0)?;
             let content: Vec<u8> =
                 Vec::from_iter(extents.iter().map(|(_, bytes)| &bytes[..])).concat();
+            // `content` has no holes, so this gives the offset in the file for each of its bytes.
             let mut offsets = extents.iter().flat_map(|(at, bytes)| *at..at + bytes.len() as u64);
             if let Some(offset) =
                 choose_offset(&content, reach, &mut random).and_then(|n| offsets.nth(n))
@@ -191,6 +192,7 @@ fn leads_to_data(link: &Path, data: &Path, since: SystemTime) -> bool {
     !next.is_empty()
 }
 
+/// Returns `None` in place of the error by which [`Confined`] refuses a link or a mount.
 fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::CrossesDevices => Ok(None),
@@ -233,6 +235,7 @@ fn candidates(folder: &Confined, reach: Reach, random: &mut Random) -> Result<Ve
     Ok(if random.chance(LIVE_PERCENT) { [live, older] } else { [older, live] }.concat())
 }
 
+/// Draws an offset in a written block within `reach`. At rest, a block is a single byte, so no zero is chosen.
 fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<usize> {
     let extent = content.iter().rposition(|byte| *byte != 0)? + 1;
     let (end, block) = match reach {
@@ -246,6 +249,7 @@ fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<us
     Some(number * block + random.below(bytes.len() as u64) as usize)
 }
 
+/// Reads the byte at `offset` and up to [`WITNESS_BYTES`] before it, as far as the file reaches.
 fn witness(file: &File, offset: u64) -> Result<Vec<u8>> {
     read(file, offset.saturating_sub(WITNESS_BYTES)..file.metadata()?.len().min(offset + 1))
 }

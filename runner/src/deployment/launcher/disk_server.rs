@@ -77,6 +77,7 @@ pub fn execute(args: Args) -> std::result::Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
+/// Starts a thread for each mount request, and passes listeners on to their disks. Returns when a disk has ended.
 fn serve(socket: &UnixDatagram) -> Result<()> {
     let mut disks: Vec<JoinHandle<Result<()>>> = Vec::new();
     let input = std::io::stdin();
@@ -94,6 +95,7 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
         }
         for source in listeners.into_iter().chain([socket.as_fd()]) {
             let Some((text, line)) = receive_descriptor(source)? else { continue };
+            // A listener comes with the folder of its disk. Any other datagram is a mount request.
             if let Some(inbox) = inboxes.get(&text) {
                 send_descriptor(inbox.as_raw_fd(), &[], line.as_fd())?;
                 continue;
@@ -109,6 +111,7 @@ fn serve(socket: &UnixDatagram) -> Result<()> {
     }
 }
 
+/// Mounts a disk and serves its commands on `line`. A failed mount is reported there.
 fn serve_disk(
     request: &MountRequest,
     mut line: UnixStream,

@@ -112,6 +112,7 @@ impl DiskSet {
         Self { reach, ..self }
     }
 
+    /// Lets `act` damage a place that the seed chooses, and keeps what undoes that.
     fn damage<T>(
         &self,
         node: NodeId,
@@ -122,6 +123,7 @@ impl DiskSet {
         let Some(place) = Place::choose(folder, self.reach, seed)? else { return Ok(None) };
         let (done, undo) = act(place)?;
         self.damage.lock().insert(node, undo);
+        // The damage itself has synced the file once.
         self.ignore_syncs(node, 1);
         Ok(Some(done))
     }
@@ -186,6 +188,7 @@ impl NodeDisks for DiskSet {
         if answer.lost.is_some()
             && let Some(folder) = &self.folders.get(&node).map(Confined::path)
         {
+            // This syncs every file, which must not count as the node's work.
             forget_errors(folder).map_err(|error| fail(error.to_string()))?;
             let looked: DiskReply = connection.request(DiskCommand::Look).map_err(fail)?;
             self.ignore_syncs(node, looked.figures.syncs.saturating_sub(syncs));

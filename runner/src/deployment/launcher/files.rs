@@ -28,7 +28,8 @@ pub(super) fn write_all(
             let created = folder.create_folder().and_then(|folder| give(&folder, account));
             created.map_err(|error| failed(&folder.path(), error))?;
         }
-        let kept = assertions::files(node_assertions(&spec.data, true));
+        let has_work_folder = true;
+        let kept = assertions::files(node_assertions(&spec.data, has_work_folder));
         work.clear(&kept).map_err(|error| failed(&workplace.folder, error))?;
     }
     if !in_data && lifecycle.shares_folder() {
@@ -55,8 +56,10 @@ pub(in crate::deployment) fn write_private(
     files.iter().try_for_each(|file| {
         let empty = NodeFile { text: String::new(), ..file.clone() };
         let written = write(&confine(folder), &empty, account).and_then(|mut written| {
-            written[0].set_permissions(Permissions::from_mode(0o600))?;
-            written[0].write_all(file.text.as_bytes())
+            // The file is made private while it is still empty.
+            let new_file = &mut written[0];
+            new_file.set_permissions(Permissions::from_mode(0o600))?;
+            new_file.write_all(file.text.as_bytes())
         });
         written
             .map_err(|error| format!("cannot write {}: {error}", folder.join(&file.path).display()))
@@ -84,7 +87,8 @@ pub(super) fn write_changed(
     })
 }
 
-/// Writes a file below `folder`, and returns it with its folders. A script, which begins with `#!`, becomes executable.
+/// Writes a file below `folder`, and returns it, followed by its folders. An existing file keeps its mode.
+/// A new script, which begins with `#!`, becomes executable.
 fn write(folder: &Confined, file: &NodeFile, account: Option<&Account>) -> io::Result<Vec<File>> {
     let folders = file.path.ancestors().skip(1).map(|path| folder.join(path).create_folder());
     let mut written = folders.collect::<io::Result<Vec<File>>>()?;

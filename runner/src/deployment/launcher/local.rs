@@ -115,6 +115,7 @@ impl Launcher for LocalLauncher {
             workplace.needed.push(folder.to_owned());
         }
         let disk = self.disks.mount_point(node);
+        // The process stays paused until it follows the node's clocks, so that it never reads the real time.
         let is_held = self.clocks.is_skewed(node);
         let confinement = self.confinement.clone();
         let surroundings = Surroundings { names, machine, workplace, disk, confinement, is_held };

@@ -171,6 +171,7 @@ impl ProcessLog {
         exit_lines(ProcessOutput { log, start: *start, token: &self.token }, count)
     }
 
+    /// Registers a new process with the ways in which it may end, and records its exit if that has already come.
     pub(super) fn spawned(&mut self, node: NodeId, pid: i32) {
         let mut intents =
             if self.damaged.contains(&node) { self.refusals.to_vec() } else { Vec::new() };
@@ -212,11 +213,14 @@ impl ProcessLog {
         if let (Intent::Stop, Some((log, _))) = (intent, self.outputs.get(&node)) {
             self.stopped_at.entry(node).or_insert_with(|| length(log));
         }
-        self.bad_disks.extend((intent == Intent::PermitExit).then_some(node));
+        if intent == Intent::PermitExit {
+            self.bad_disks.insert(node);
+        }
         let state = self.nodes.get_mut(&node)?;
-        let over =
+        let is_run_over =
             state.intents.iter().any(|intent| matches!(intent, Intent::Stop | Intent::Force));
-        let intent = if over && intent == Intent::KillUnready { Intent::Force } else { intent };
+        let intent =
+            if is_run_over && intent == Intent::KillUnready { Intent::Force } else { intent };
         state.intents.push(intent);
         state.pid
     }

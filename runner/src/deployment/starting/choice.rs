@@ -54,6 +54,8 @@ impl Deployment {
         }
     }
 
+    /// Starts the nodes as processes of this machine. The traffic comes first, because the disks must join its user
+    /// namespace.
     fn start_processes(
         supervisor: Supervisor,
         settings: StartSettings,
@@ -67,8 +69,12 @@ impl Deployment {
                 (Some(namespaces), Some(node)) => namespaces.handle(*node),
                 _ => None,
             };
-            let user_namespace = first_host.as_ref().and_then(|host| host.descriptors().0);
-            supervisor.start_disks(true, user_namespace)?;
+            let user_namespace = first_host.as_ref().and_then(|host| {
+                let (user, _) = host.descriptors();
+                user
+            });
+            let is_private = true;
+            supervisor.start_disks(is_private, user_namespace)?;
             let launcher = LocalLauncher::new(supervisor, &**system, nodes)?;
             let has_own_faults = system
                 .lifecycle()

@@ -185,6 +185,7 @@ impl Inner {
         addresses.map_err(|reason| self.not_ready(process.node, reason))
     }
 
+    /// Creates the error for a node that is not ready, with the end of its log and the first advice that applies.
     fn not_ready(&self, node: NodeId, reason: String) -> DeployError {
         tracing::debug!(%node, %reason, "a node is not ready");
         let log = self.log(node).map(Path::to_owned).unwrap_or_default();

@@ -36,6 +36,7 @@ impl Inner {
         })
     }
 
+    /// Writes each node's own files and certificates, runs its `prepare`, and then writes the files in its data folder.
     fn prepare_nodes(&self, nodes: &[NodeId], on_wait: OnWait<'_>) -> Result<(), DeployError> {
         let Some(lifecycle) = self.settings.system.lifecycle() else { return Ok(()) };
         let specs = nodes.iter().map(|node| self.spec(*node));
@@ -56,6 +57,7 @@ impl Inner {
         specs.iter().try_for_each(|spec| write(spec, true))
     }
 
+    /// Waits until all `prepare` commands have succeeded, one has failed, or the limit of a start has passed.
     fn await_prepared(
         &self,
         mut running: Vec<NodeProcess>,

@@ -129,10 +129,12 @@ impl Inner {
                             return Err(self.not_ready(node, reason));
                         }
                     }
-                    began.elapsed().clamp(COMMAND_PAUSES.0, COMMAND_PAUSES.1)
+                    let (shortest, longest) = COMMAND_PAUSES;
+                    began.elapsed().clamp(shortest, longest)
                 }
             };
             on_missing(missing.clone());
+            // The wait for an exit is also the pause between two checks.
             let reason = match self.launcher.await_exit(process, pause) {
                 Ok(status) if matches!(readiness, Readiness::Ports(_)) => {
                     format!("exited before it listened ({status})")
@@ -149,6 +151,7 @@ impl Inner {
         self.admit(process, own)
     }
 
+    /// Chooses what shows that a node is ready: its `ready` command or port, or else its ports for peers and clients.
     fn readiness(&self, node: NodeId, own: NodeAddresses) -> Result<Readiness<'_>, DeployError> {
         let lifecycle = self.settings.system.lifecycle();
         let spec = self.spec(node)?;

@@ -148,6 +148,7 @@ impl Inner {
         started
     }
 
+    /// Starts a node unless it runs, and again whenever it exits on purpose, until it is ready or overdue.
     fn start_until_ready(
         &self,
         node: NodeId,
@@ -160,8 +161,11 @@ impl Inner {
         if is_dead && self.process_log.lock().last_cause(node) == Some(ExitCause::NotReady) {
             return Err(self.not_ready(node, super::not_ready_in(limit)));
         }
-        if is_dead && (self.await_turn(node)? || requester == Requester::Fault) {
-            self.active_faults.lock().calm_since = Instant::now();
+        if is_dead {
+            let has_waited = self.await_turn(node)?;
+            if has_waited || requester == Requester::Fault {
+                self.active_faults.lock().calm_since = Instant::now();
+            }
         }
         let began = if is_dead { Instant::now() } else { self.active_faults.lock().calm_since };
         let is_over = || self.is_overdue(lifecycle, began);
@@ -184,6 +188,7 @@ impl Inner {
         }
     }
 
+    /// Returns the node's process, which is started if there is none. No node starts once the run is stopping.
     fn spawn_if_dead(
         &self,
         node: NodeId,

@@ -228,7 +228,10 @@ impl Sandbox {
 /// Says why a second server could not run, or could reach the live one.
 fn obstacle(live: &Deployment) -> Option<&'static str> {
     let system = live.tested_system();
-    let own_folders = system.lifecycle().map(|lifecycle| lifecycle.own_folders().0.len());
+    let own_folders = system.lifecycle().map(|lifecycle| {
+        let (own, _) = lifecycle.own_folders();
+        own.len()
+    });
     let obstacles = [
         (live.inner.settings.hosts.is_some(), "the nodes run on other hosts"),
         (system.profile().nodes.containers.is_some(), "the nodes are containers"),
@@ -265,7 +268,8 @@ impl SandboxServer<'_> {
             return None;
         }
         let marks = &self.sandbox.live.tested_system().profile().nodes.crash_marks;
-        let panics = logs::panics(self.process.node, &log, length, marks, false);
+        let may_abort = false;
+        let panics = logs::panics(self.process.node, &log, length, marks, may_abort);
         panics.into_iter().next().map(|panic| panic.lines)
     }
 
@@ -296,6 +300,7 @@ fn has_changed(path: &Path, since: SystemTime) -> bool {
 }
 
 impl LaterChanges {
+    /// Copies a folder with its owners, modes and times of change, and notes the entries that have changed `since`.
     fn copy(&mut self, from: &Path, to: &Confined, since: SystemTime) -> io::Result<()> {
         let entries = Confined::entry(from).walk()?;
         let mut copied = 0;

@@ -131,9 +131,12 @@ impl Inner {
         let awaits_restart = self.process_log.lock().awaits_restart(node);
         let mut services = self.services.lock();
         if !awaits_restart {
-            services
-                .restarted
-                .retain(|other, restarts| *other != node || restarts.last_down.elapsed() < STEADY);
+            let restarts = services.restarted.get(&node);
+            let has_stayed_up =
+                restarts.is_some_and(|restarts| restarts.last_down.elapsed() >= STEADY);
+            if has_stayed_up {
+                services.restarted.remove(&node);
+            }
             services.given_up.remove(&node);
             return;
         }
@@ -153,7 +156,9 @@ impl Inner {
 
     /// Returns the ID of a process that a signal has missed, if it has exited in order to be started again.
     pub(in crate::deployment) fn exited_on_purpose(&self, node: NodeId) -> Option<i32> {
-        self.settings.system.lifecycle()?.restart_codes(node).first()?;
+        if self.settings.system.lifecycle()?.restart_codes(node).is_empty() {
+            return None;
+        }
         let running = self.process_log.lock().pid(node);
         if let Some(pid) = running {
             self.launcher.await_exit(NodeProcess { node, pid }, RESTART_PAUSE).ok()?;

@@ -125,10 +125,11 @@ pub(super) fn start(
     if let Some(join_disks) = join_disks {
         join_disks(&mut command);
     }
-    let door = spawn.network.as_ref().map(open_namespaces).transpose()?;
+    let namespaces = spawn.network.as_ref().map(open_namespaces).transpose()?;
     let marks = NodeMarks::new(spawn.node, spawn.network.as_ref().map(|paths| paths.net.as_path()));
-    let door = door.map(|door| door.with_names(names).with_machine(machine));
-    set_up_child(&mut command, &write, door, workplace.clone(), confinement);
+    let namespaces =
+        namespaces.map(|namespaces| namespaces.with_names(names).with_machine(machine));
+    set_up_child(&mut command, &write, namespaces, workplace.clone(), confinement);
     let process = command.spawn().map_err(|error| {
         let why = workplace.as_ref().map(workplace::explain).unwrap_or_default();
         format!("start {}: {error}{why}", spawn.program.display())
@@ -199,17 +200,17 @@ fn open_namespaces(network: &NamespacePaths) -> Result<NamespaceHandle, String> 
 fn set_up_child(
     command: &mut Command,
     ready: &OwnedFd,
-    door: Option<NamespaceHandle>,
+    namespaces: Option<NamespaceHandle>,
     place: Option<Workplace>,
     confinement: Option<Confinement>,
 ) {
     let supervisor = nix::unistd::getpid();
     let ready = ready.as_raw_fd();
     let prepare = move || {
-        if let Some(door) = &door {
+        if let Some(namespaces) = &namespaces {
             // Enter the namespaces first, because the kernel may reset the parent-death signal when
             // a process changes its credentials.
-            door.enter()?;
+            namespaces.enter()?;
         }
         let mut parent = supervisor;
         if let Some(confinement) = &confinement {

@@ -44,6 +44,7 @@ impl Confinement {
         nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
         mount(Some("proc"), "/proc", Some("proc"), flags, NONE)?;
+        // This process is the first of the new PID namespace, so it has the ID 1 there.
         continue_in_child().map(|()| Pid::from_raw(1))
     }
 }

@@ -249,6 +249,8 @@ impl Supervisor {
         Self::start_process(Path::new(OWN_PROGRAM), name, mounts)
     }
 
+    /// Starts the process as `name`, with a thread that reads its notices. Waits for the first of them, and then starts
+    /// the disks unless they are deferred.
     fn start_process(
         executable: &Path,
         name: &str,
@@ -414,6 +416,7 @@ impl Supervisor {
         self.end()
     }
 
+    /// Sends a request under the next ID, and waits for the process ID in its reply.
     fn request(&self, request: impl FnOnce(u64) -> Request) -> Result<i32, SupervisorError> {
         let id = {
             // Only one thread writes at a time, so that lines do not interleave.
@@ -516,6 +519,7 @@ impl Shared {
         None
     }
 
+    /// Waits until `look` finds a result in the state. `what` names the missing event in a timeout.
     fn wait<T>(
         &self,
         what: &str,

@@ -307,6 +307,7 @@ impl SupervisorProcess {
         Ok(pid)
     }
 
+    /// Signals all processes of a node, and notes whether it is shutting down. Returns the ID of its first process.
     fn signal(&mut self, node: NodeId, signal: NodeSignal) -> Result<i32, String> {
         let pid = self.child_of(node).ok_or_else(|| format!("{node} is not running"))?;
         if let Some(child) = self.children.get_mut(&pid) {
@@ -316,6 +317,7 @@ impl SupervisorProcess {
                 NodeSignal::Terminate => _ = child.asked.get_or_insert_default(),
                 NodeSignal::Kill => {
                     child.asked = None;
+                    // If only the first process had ended, the node as a whole still ends by this kill.
                     child.status = child.status.and(Some(ExitStatus::Signal(libc::SIGKILL)));
                 }
                 NodeSignal::Stop | NodeSignal::Continue => {}

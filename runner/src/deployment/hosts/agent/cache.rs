@@ -47,6 +47,7 @@ impl Cache {
         // Where locks do not work, no other agent gets one either, and so none removes this run.
         let _ = lock.try_lock();
         let cache = Self { root: root.to_owned(), spool, run: run.to_owned(), _lock: lock };
+        // This program is a copy too, and must not be removed as unused.
         std::env::current_exe()?.parent().map(touch);
         cache.remove_old("copies", UNUSED_COPY_LIMIT, |_| true);
         // Several hosts may share one home folder, but not their locks.

@@ -69,6 +69,7 @@ pub fn execute(folder: &Path, has_ended: bool) -> Result<Exit, Failure> {
         .map_err(|error| Failure::environment(format!("the agent has ended: {error}")))
 }
 
+/// Starts the heartbeat and handles messages until the input ends. That is an error only while nodes may run.
 fn serve(folder: &Path) -> io::Result<()> {
     let pipe = |end| Pipe { end, limit: HARNESS_SILENCE_LIMIT };
     let mut input = BufReader::new(pipe(io::stdin().as_fd().try_clone_to_owned()?));
@@ -112,6 +113,7 @@ fn serve(folder: &Path) -> io::Result<()> {
 }
 
 impl Agent {
+    /// Handles a request on a new thread, which also sends the reply.
     fn begin(&'static self, id: u64, request: Request) -> io::Result<()> {
         let mut calls = self.calls.lock();
         let is_cancelled = Arc::new(AtomicBool::new(false));
@@ -173,6 +175,7 @@ impl Agent {
 /// Opens the first free port, on the address at which `ssh` has reached this host.
 fn listen() -> io::Result<UdpSocket> {
     let connection = std::env::var("SSH_CONNECTION").unwrap_or_default();
+    // The variable holds the client's address and port, and then the server's.
     let address = connection.split(' ').nth(2).and_then(|address| address.parse::<IpAddr>().ok());
     let address = address.ok_or_else(|| {
         io::Error::other("`SSH_CONNECTION` does not say the address of this host")

@@ -173,6 +173,7 @@ impl Nodes {
         &self.launcher.disks
     }
 
+    /// Audits the sockets of the nodes that still run.
     pub(super) fn audit(&self) -> Reply {
         let exit = |node, pid| self.launcher.await_exit(NodeProcess { node, pid }, Duration::ZERO);
         let running = || {
@@ -208,6 +209,7 @@ impl Nodes {
         NodeSpec { node, incarnation, addresses, peers, data, bug_counters, settings, host }
     }
 
+    /// Sends an archive of a node's files of this kind. The log and the assertions were sent while they grew.
     fn send_files(&self, node: NodeId, paths: &NodePaths, kind: FileKind) -> io::Result<()> {
         let ring = self.folder.node_ring(node);
         let assertions = assertions::files(assertion_file(self.system, &paths.data));

@@ -102,7 +102,8 @@ impl Tails {
 
     fn finish_assertions(&self, node: NodeId) -> io::Result<()> {
         self.send_assertions(node, |tail, on_line| {
-            tail.finish(false, on_line);
+            let is_whole = false;
+            tail.finish(is_whole, on_line);
             self.library.iter().filter_map(LibraryWatch::gap).for_each(|line| on_line(&line));
         })
     }
