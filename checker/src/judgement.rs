@@ -167,11 +167,12 @@ impl CheckResult {
     }
 }
 
+/// Summarises a result in one line, which names the invalid and the undecided keys.
 fn message(judgement: &CheckResult) -> String {
     let mut violated: Vec<_> =
         judgement.violations.iter().map(|found| found.key.as_deref()).collect();
-    let mut met = BTreeSet::new();
-    violated.retain(|key| met.insert(*key));
+    let mut seen = BTreeSet::new();
+    violated.retain(|key| seen.insert(*key));
     let undecided: Vec<_> = judgement.unknown.iter().map(|found| found.key.as_deref()).collect();
     let rest = match judgement.valid {
         0 => String::new(),

@@ -173,6 +173,7 @@ fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> CheckRe
     };
     let key_count = parts.len();
     let workers = options.threads.clamp(1, key_count.max(1));
+    // Of several keys, each first gets a short attempt, so that hard keys delay no violation.
     let queue = Mutex::new(parts.into_iter());
     on_threads(workers, &|| {
         loop {
@@ -181,6 +182,7 @@ fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> CheckRe
             shared.decide(part.key, part.calls, limits);
         }
     });
+    // The keys that remain undecided get the full budget.
     let hard = std::mem::take(&mut *lock_ignoring_poison(&shared.hard));
     let queue = Mutex::new(hard.into_iter());
     on_threads(workers, &|| {
@@ -229,7 +231,8 @@ fn split_by_key<S: Spec>(calls: Vec<Call<S>>) -> Keys<S> {
         keys.push((key, Vec::with_capacity(size)));
     }
     for (call, number) in calls.into_iter().zip(numbers) {
-        keys[number as usize].1.push(call);
+        let (_, key_calls) = &mut keys[number as usize];
+        key_calls.push(call);
     }
     keys
 }
@@ -257,7 +260,8 @@ impl Grouping {
             }
         }
         for (key, number) in known {
-            keys[number].0 = Some(key);
+            let (name, _) = &mut keys[number];
+            *name = Some(key);
         }
         Some(Self { keys, numbers })
     }
@@ -292,6 +296,8 @@ impl<'k> SharedState<'_, 'k> {
         }
     }
 
+    /// Checks one key and records the decision. If the check halts under reduced `limits`, the key
+    /// is queued in `hard` for a second attempt instead. A panic makes the key unknown.
     fn decide(&self, key: Option<String>, load: Load<'k>, limits: Limits) {
         let options = self.options;
         let decided = catch_unwind(AssertUnwindSafe(|| {

@@ -61,7 +61,8 @@ fn find_earliest_conflict(
     mut before: impl FnMut(u64) -> Option<Finding>,
 ) -> bool {
     for _ in 0..MOST_CUTS {
-        let Some(horizon) = history.last_end(&conflict.1).checked_sub(1) else { return true };
+        let (_, calls) = &*conflict;
+        let Some(horizon) = history.last_end(calls).checked_sub(1) else { return true };
         match before(horizon) {
             Some(Finding::Legal { .. }) => return true,
             Some(Finding::Illegal { by, calls: earlier })
@@ -102,6 +103,7 @@ pub(crate) fn from_specialised(
     if let Some(excerpt) = excerpt(&*history.calls, &places) {
         return confirm_all(KeyHistory::new(key, excerpt), by, true, options);
     }
+    // The algorithm treats touching calls as concurrent, so it may have missed an earlier conflict.
     if exact && history.has_touching_calls() && history.compute_effects(budget).is_ok() {
         let end = history.last_end(&places);
         match search_before(history, end, budget) {
@@ -152,8 +154,8 @@ pub(crate) fn from_register_algorithm(
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
-    let known = history.compute_open_effects(budget).is_ok();
-    let earliest = known
+    let can_cut = history.compute_open_effects(budget).is_ok();
+    let earliest = can_cut
         && find_earliest_conflict(history, &mut conflict, |horizon| {
             blocks::decide_with(policy, history, horizon, false, budget).ok()
         });
@@ -163,7 +165,7 @@ pub(crate) fn from_register_algorithm(
         true => search_before(history, end, budget),
         false => SearchOutcome::Legal(Vec::new()),
     };
-    let start = match known {
+    let start = match can_cut {
         // If the algorithm declined, the search can still decide the history before the conflict.
         true if !earliest && history.calls.len() <= SEARCH_UP_TO_CALLS => Start::Searched(None),
         true if before == SearchOutcome::Illegal => Start::Searched(None),

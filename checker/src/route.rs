@@ -83,8 +83,8 @@ fn try_algorithms(
     // A short search decides most histories. With a coarse clock, it searches the refined calls. A
     // legal order of these is legal for the history. But if there is none, the history may still be
     // legal.
-    let few = short_search_steps(history);
-    let (found, progress) = search_refined(history, coarse.as_mut(), few, budget)?;
+    let short_limit = short_search_steps(history);
+    let (found, progress) = search_refined(history, coarse.as_mut(), short_limit, budget)?;
     attempts.progress = progress;
     match found {
         SearchOutcome::Legal(order) => return Ok(legal(history, SEARCH, &order, options)),
@@ -169,11 +169,13 @@ fn prove_conflict(
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
-    let few = short_search_steps(history);
-    let near =
-        stuck.and_then(|stuck| guess_counterexample(history, stuck, few, options, budget).ok()?);
+    let short_limit = short_search_steps(history);
+    let (by, _) = conflict;
+    let near = stuck.and_then(|stuck| {
+        guess_counterexample(history, stuck, short_limit, options, budget).ok().flatten()
+    });
     match near.filter(|found| found.calls.len() <= proof::MOST_CONFIRMED) {
-        Some(found) => proof::confirm(history, conflict.0, &found, options),
+        Some(found) => proof::confirm(history, by, &found, options),
         None => proof::from_register_algorithm(policy, history, conflict, options, budget),
     }
 }
@@ -199,6 +201,7 @@ fn run_algorithm(
     if let legal @ Finding::Legal { .. } = found? {
         return Ok(legal);
     }
+    // The order is required even without a certificate, because it may violate process order.
     Ok(match algorithm(history, true, budget)? {
         Finding::Legal { by, order } => match history.calls.repair(successors, order, budget)? {
             Some(order) => Finding::Legal { by, order },
@@ -262,9 +265,10 @@ fn search_fully(
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> (SearchOutcome, Progress, Option<Counterexample>) {
-    let few = short_search_steps(history);
+    let short_limit = short_search_steps(history);
+    // For each search: whether it uses the refined timestamps, and its step limit.
     let searches = match coarse {
-        Some(_) => vec![(true, options.limits.steps / 4), (false, few), (false, u64::MAX)],
+        Some(_) => vec![(true, options.limits.steps / 4), (false, short_limit), (false, u64::MAX)],
         None => vec![(false, u64::MAX)],
     };
     let (mut found, mut last) = first_search;
@@ -272,10 +276,11 @@ fn search_fully(
     let mut counterexample = None;
     for (is_refined, most) in searches {
         if let Some(stuck) = last.stuck.take() {
-            counterexample = match guess_counterexample(history, stuck, few, options, budget) {
-                Ok(counterexample) => counterexample,
-                Err(halt) => return (SearchOutcome::Halted(halt), farthest, None),
-            };
+            counterexample =
+                match guess_counterexample(history, stuck, short_limit, options, budget) {
+                    Ok(counterexample) => counterexample,
+                    Err(halt) => return (SearchOutcome::Halted(halt), farthest, None),
+                };
             // A larger counterexample cannot be confirmed by a second search, so the full search
             // has to prove the history illegal.
             if counterexample
@@ -314,14 +319,16 @@ fn search_fully(
 fn guess_counterexample(
     history: &mut KeyHistory<'_>,
     stuck: u32,
-    few: u64,
+    short_limit: u64,
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Counterexample>, Halt> {
     // The caller may have stopped the check in the meantime.
     budget.spend(0)?;
     history.compute_open_effects(budget)?;
-    Ok(budget.at_most(few, |budget| shrink::guess_counterexample(history, stuck, budget, options)))
+    Ok(budget.at_most(short_limit, |budget| {
+        shrink::guess_counterexample(history, stuck, budget, options)
+    }))
 }
 
 fn legal(

@@ -46,6 +46,7 @@ pub(crate) fn longest_order(
 ) -> LongestOrder {
     if calls.len() <= ALL_ORDERS_UP_TO {
         let mut orders = OrderSearch::new(history, space, calls);
+        // No call is done yet, and state 0 is the initial state.
         orders.extend(0, &mut vec![0], &mut Vec::new());
         let complete = orders.seen.len() < MOST_VISITS;
         return LongestOrder { complete, ..orders.best };
@@ -71,6 +72,7 @@ struct OrderSearch<'a> {
     /// The predecessors of each call, as a bit mask.
     before: Vec<u32>,
     seen: Table<(u32, StateId), ()>,
+    /// The score of `best`. More answered operations win, and then the shorter order.
     score: (usize, std::cmp::Reverse<usize>),
     best: LongestOrder,
 }
@@ -115,7 +117,9 @@ impl<'a> OrderSearch<'a> {
             self.best.others.push((order.clone(), state));
         }
         for (bit, &place) in self.calls.iter().enumerate() {
-            if done >> bit & 1 == 1 || self.before[bit] & !done != 0 {
+            let is_done = done >> bit & 1 == 1;
+            let awaits_predecessor = self.before[bit] & !done != 0;
+            if is_done || awaits_predecessor {
                 continue;
             }
             for after in self.space.successors(state, place, true).0 {

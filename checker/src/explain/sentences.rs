@@ -68,11 +68,12 @@ fn names(
     counterexample: &Counterexample,
     options: &Options<'_>,
 ) -> Vec<String> {
-    let facts = |place: &u32| {
+    let describe = |place: &u32| {
         let label = (options.label)(history.calls.index(*place));
         (history.calls.describe(*place), label)
     };
-    let described: Vec<(String, Option<String>)> = counterexample.calls.iter().map(facts).collect();
+    let described: Vec<(String, Option<String>)> =
+        counterexample.calls.iter().map(describe).collect();
     let mut names = Vec::with_capacity(described.len());
     for (nth, description) in described.iter().enumerate() {
         let (text, label) = description;
@@ -99,6 +100,7 @@ pub(super) fn summary(history: &KeyHistory<'_>, counterexample: &Counterexample)
     }
     let kinds = counts.len();
     let mut counts: Vec<(String, usize)> = counts.into_iter().collect();
+    // The complement sorts the most frequent operations first.
     sort::by_key(&mut counts, |(_, count)| !(*count as u64));
     let mut described: Vec<String> = counts
         .into_iter()
@@ -226,12 +228,12 @@ impl SentenceWriter<'_> {
         if self.history.calls.earlier() > 0 || self.history.effects.iter().any(is_unclear) {
             return None;
         }
-        let leaves = |other: &&u32| resulting_state(self.history, **other) == Some(needed);
+        let leaves_needed = |other: &&u32| resulting_state(self.history, **other) == Some(needed);
         let (done, to_come): (Vec<u32>, Vec<u32>) = self
             .counterexample
             .calls
             .iter()
-            .filter(leaves)
+            .filter(leaves_needed)
             .partition(|other| self.found.order.contains(other));
         if !to_come.is_empty() {
             return None;
@@ -243,10 +245,10 @@ impl SentenceWriter<'_> {
                 format!("The state was {state} at the start, and nothing restores it.")
             }
             [] => match self.last_change_before(place) {
-                Some(shield) if self.may_have_occurred(place, needed) => {
+                Some(overwriter) if self.may_have_occurred(place, needed) => {
                     format!(
                         "Every operation that left {state} had finished before {} began.",
-                        self.name(shield)
+                        self.name(overwriter)
                     )
                 }
                 _ => format!("No operation ever produced {state}."),

@@ -142,6 +142,7 @@ pub(crate) fn decide_with(
     }
 }
 
+/// Matches each call to its source, guessing where several are possible, and finds a legal order.
 fn put_in_order(
     history: &RegisterHistory,
     sources: &mut Sources,
@@ -162,6 +163,7 @@ fn put_in_order(
     if !guess::choose_sources(history, sources, budget)? {
         return Err(NoOrder::Declined(SEVERAL_SOURCES));
     }
+    // A conflict may now be due to a wrong guess, so it proves nothing.
     arrange_all(history, sources, true, budget).map_err(|error| match error {
         NoOrder::Halted(halt) => NoOrder::Halted(halt),
         NoOrder::Illegal(_) | NoOrder::Declined(_) => NoOrder::Declined(SEVERAL_SOURCES),
@@ -178,11 +180,11 @@ fn arrange_all(
     let blocks = Blocks::new(history, sources, budget)?;
     budget.spend(history.calls.len() as u64)?;
     let arranged = arrange(&blocks.zones).map_err(|(a, b)| blocks.conflict(a, b))?;
-    let certain = mismatch::check(history, sources, &blocks, budget)?;
-    if !certain && sources.policy == AmbiguityPolicy::Decline {
+    let mismatches_always_fit = mismatch::check(history, sources, &blocks, budget)?;
+    if !mismatches_always_fit && sources.policy == AmbiguityPolicy::Decline {
         return Err(NoOrder::Declined(order::SEVERAL_ORDERS));
     }
-    if certain && !certify {
+    if mismatches_always_fit && !certify {
         return Ok(Vec::new());
     }
     order::order(history, sources, &blocks, &arranged.order(), budget)

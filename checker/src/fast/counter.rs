@@ -117,6 +117,7 @@ pub(crate) fn counter(
             Err(found) => (illegal, conflict) = (half, found),
         }
     }
+    // If the last read of that prefix is wrong on its own, the proof needs no other read.
     let last = illegal - 1;
     if steps::assign(&adds, &reads[last..illegal], budget)?.is_err() {
         conflict = Conflict { first: last as u32, second: None };
@@ -133,8 +134,8 @@ fn proof(adds: &[Add], reads: &[Read], conflict: Conflict) -> Vec<u32> {
         Some(second) if second.end < first.start => (Some(second), first),
         Some(second) => (Some(first), second),
     };
-    let seen = |add: &Add| early.is_some_and(|read| add.start <= read.end);
-    let between = |add: &Add| add.end < late.start && !seen(add);
+    let early_may_count = |add: &Add| early.is_some_and(|read| add.start <= read.end);
+    let between = |add: &Add| add.end < late.start && !early_may_count(add);
     let early_value = early.map_or(0, |read| read.value);
     // If the two reads differ by d, then d + 1 adds are enough for a contradiction.
     let enough = late.value.saturating_add(1).saturating_sub(early_value) as usize;
@@ -145,7 +146,7 @@ fn proof(adds: &[Add], reads: &[Read], conflict: Conflict) -> Vec<u32> {
         let started = adds.iter().filter(|add| add.start <= late.end);
         calls = started.map(|add| add.place).collect();
     }
-    calls.extend(adds.iter().filter(|add| seen(add)).map(|add| add.place));
+    calls.extend(adds.iter().filter(|add| early_may_count(add)).map(|add| add.place));
     calls.extend(early.map(|read| read.place));
     calls.push(late.place);
     calls.sort_unstable();

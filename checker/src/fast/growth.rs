@@ -243,6 +243,8 @@ struct Sweep<'a> {
 }
 
 impl Sweep<'_> {
+    /// Advances the sweep by one event. Fails if a read starts after more positions were filled
+    /// than it shows, or if no append is available for a position that must be filled.
     fn process(&mut self, event: Event) -> Result<(), Conflict> {
         let history = self.history;
         match event {

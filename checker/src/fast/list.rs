@@ -73,15 +73,15 @@ fn longest_read<'a, T: Eq>(
 ) -> Result<Result<&'a [T], Vec<Read<'a, T>>>, Halt> {
     let mut longest: Option<Read<'a, T>> = None;
     for &read in reads {
-        let elements = read.1;
+        let (_, elements) = read;
         budget.spend(1 + elements.len() as u64)?;
         if !elements.starts_with(initial) {
             return Ok(Err(vec![read]));
         }
         match longest {
-            Some(longest) if longest.1.starts_with(elements) => {}
-            Some(shorter) if !elements.starts_with(shorter.1) => {
-                return Ok(Err(vec![shorter, read]));
+            Some((_, longest)) if longest.starts_with(elements) => {}
+            Some(earlier @ (_, shown)) if !elements.starts_with(shown) => {
+                return Ok(Err(vec![earlier, read]));
             }
             _ => longest = Some(read),
         }
@@ -129,8 +129,8 @@ fn fork_proof<T: Ord>(appends: &[(Span, &T)], reads: &[Read<'_, T>]) -> Finding 
     shown.sort_unstable();
     let may_be_shown =
         |(span, element): &&(Span, &T)| span.start <= last && shown.binary_search(element).is_ok();
-    let appends = appends.iter().filter(may_be_shown).map(|append| append.0);
-    illegal(NAME, appends.chain(reads.iter().map(|read| read.0)))
+    let appends = appends.iter().filter(may_be_shown).map(|(span, _)| *span);
+    illegal(NAME, appends.chain(reads.iter().map(|(span, _)| *span)))
 }
 
 /// The appends and reads of a list, and its initial elements. `reads` is sorted by end.
@@ -158,7 +158,8 @@ impl<'a, T: Ord> ListHistory<'a, T> {
                 _ => {
                     let append = append.map(|append| self.appends.span(append));
                     let first = self.reads.iter().find(|(_, shown)| shown.len() > position);
-                    return Ok(Err(append.into_iter().chain(first.map(|read| read.0)).collect()));
+                    let read = first.map(|(span, _)| *span);
+                    return Ok(Err(append.into_iter().chain(read).collect()));
                 }
             }
         }
@@ -202,7 +203,7 @@ impl<'a, T: Ord> ListHistory<'a, T> {
         let shown = reads.iter().flat_map(|(_, elements)| elements.iter());
         let appends = shown.filter_map(|element| self.appends.find(element));
         let mut calls: Vec<Span> = appends.map(|append| self.appends.span(append)).collect();
-        calls.extend(reads.iter().map(|read| read.0));
+        calls.extend(reads.iter().map(|(span, _)| *span));
         calls.extend(others);
         illegal(NAME, calls)
     }

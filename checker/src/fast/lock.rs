@@ -124,6 +124,7 @@ fn check_with_tokens(
     if let Some(first) = holds.first().filter(|first| first.token <= token) {
         return Ok(illegal(NAME, [first.acquire]));
     }
+    // A hold can follow another only if its token is greater and the other was released.
     let wrong = |a: &Hold, b: &Hold| a.token == b.token || a.release.is_none();
     let pairs = holds.windows(2).filter(|pair| wrong(&pair[0], &pair[1]));
     if let Some(pair) = pairs.min_by_key(|pair| pair[0].acquire.end.max(pair[1].acquire.end)) {

@@ -168,6 +168,7 @@ fn different_items<T: Value>(
         Err(lost) => (Vec::new(), Some(lost)),
     };
     let overtaken = overtaking::find(&history, budget)?;
+    // An item that no known dequeue took stays at least until an unknown dequeue starts.
     let certain = history.unknown.first().map_or(NEVER, |dequeue| dequeue.start);
     let never_empty =
         OccupiedTimes::new(&history, certain, budget)?.find_never_empty(&history, budget)?;

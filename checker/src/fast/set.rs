@@ -73,7 +73,7 @@ pub(crate) fn set<T: Ord>(
         LayerOrderResult::Order(order) => Ok(Finding::Legal { by: NAME, order }),
         LayerOrderResult::Conflict { early, late } => {
             let pair = [early.span, late.span];
-            let among = |read: &&Read<'_, T>| pair.contains(&read.0);
+            let among = |(span, _): &&Read<'_, T>| pair.contains(span);
             let mut shown: Vec<Read<'_, T>> = history.reads.iter().filter(among).copied().collect();
             if shown.is_empty() {
                 // If both calls are adds, a read proves their order: it shows `early`, but not
@@ -177,17 +177,17 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
     ) -> Result<Result<Chain<'a, T>, Vec<Read<'a, T>>>, Halt> {
         let mut chain: Chain<'a, T> = BTreeMap::new();
         for &read in &self.reads {
-            let elements = read.1;
+            let (_, elements) = read;
             budget.spend(1 + elements.len() as u64)?;
             if !self.initial.is_subset(elements) {
                 return Ok(Err(vec![read]));
             }
             let below = chain.range(..=elements.len()).next_back().map(|(_, below)| *below);
             let above = chain.range(elements.len()..).next().map(|(_, above)| *above);
-            if let Some(below) = below.filter(|below| !below.1.is_subset(elements)) {
+            if let Some(below) = below.filter(|(_, smaller)| !smaller.is_subset(elements)) {
                 return Ok(Err(vec![below, read]));
             }
-            if let Some(above) = above.filter(|above| !elements.is_subset(above.1)) {
+            if let Some(above) = above.filter(|(_, larger)| !elements.is_subset(larger)) {
                 return Ok(Err(vec![above, read]));
             }
             chain.entry(elements.len()).or_insert(read);
@@ -238,7 +238,7 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
         let shown = reads.iter().flat_map(|(_, elements)| elements.iter());
         let adds =
             shown.filter_map(|element| self.adds.find(element)).map(|add| self.adds.span(add));
-        let reads = reads.iter().map(|read| read.0);
+        let reads = reads.iter().map(|(span, _)| *span);
         illegal(NAME, adds.chain(reads).chain(others.iter().copied()))
     }
 }

@@ -207,7 +207,7 @@ fn as_register(
         budget.spend(1)?;
         let (op, ret) = match &call.op {
             Op::Read => {
-                let parts = observed.parts(observed.answer(place).unwrap_or_default()).0;
+                let (parts, _) = observed.parts(observed.answer(place).unwrap_or_default());
                 let next_state = |state, text: u32| observed.state(state, text).unwrap_or(EMPTY);
                 let state = parts.into_iter().fold(EMPTY, next_state);
                 (register::Op::Read, register::Ret::Value(Some(state)))
@@ -261,7 +261,9 @@ fn proof(
             let Some(string) = observed.answer(place) else { continue };
             let (parts, _) = observed.parts(string);
             budget.spend(parts.len() as u64)?;
-            if parts.first().is_none_or(|first| !observed.texts.appends(*first).is_empty()) {
+            let may_begin_empty =
+                parts.first().is_none_or(|first| !observed.texts.appends(*first).is_empty());
+            if may_begin_empty {
                 new.extend(&observed.texts.emptying);
             }
             for text in parts.into_iter().filter(|text| shown.insert(*text)) {

@@ -189,6 +189,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
             Matching { of_take: Vec::with_capacity(self.takes.len()), unused: Vec::new() };
         let mut excess: Option<Excess> = None;
         let mut puts = self.puts.iter().enumerate().peekable();
+        // The puts of the current item that have started and have no take yet, by outcome.
         let mut answered = Vec::new();
         let mut unknown = Vec::new();
         for (number, take) in self.takes.iter().enumerate() {
@@ -258,6 +259,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         budget.spend(proof.len() as u64)?;
         let takes = self.takes_of(item).iter().filter(ended);
         let takes: BTreeSet<u32> = takes.map(|take| take.place).collect();
+        // A last drain must find every item that is left, so it depends on more calls.
         if self.last.is_some_and(|last| takes.contains(&last.place)) {
             return self.calls_about(vec![item], budget);
         }
@@ -279,6 +281,8 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         last: LastDrain,
         budget: &mut Budget<'_>,
     ) -> Result<Option<BTreeSet<u32>>, Halt> {
+        // An unknown drain may have taken any number of items, and an unknown dequeue one. So a
+        // proof needs one more lost item than there are unknown dequeues.
         if !self.unknown_drains.is_empty() || matching.unused.len() <= self.unknown_dequeues.len() {
             return Ok(None);
         }

@@ -99,8 +99,9 @@ impl OrderedBlocks<'_> {
         for &place in &self.others {
             let start = self.zone(place).last_start;
             let before = self.last_forward_before(place, &mut next);
-            let over = before.map_or(start, |before| start.max(self.zone(before).last_start));
-            moments.push((over, place));
+            // The block is placed at its last start, or after the forward block around that time.
+            let placed_at = before.map_or(start, |before| start.max(self.zone(before).last_start));
+            moments.push((placed_at, place));
         }
         // At equal moments, a block that is not forward goes before a forward one.
         moments.sort_by_key(|(moment, place)| (*moment, self.zone(*place).is_forward()));

@@ -74,24 +74,27 @@ pub fn refine_times(
         ends.extend(span.end.map(|end| (end, *successor, place)));
     }
     ends.sort_unstable();
-    let mut places = vec![(0, 0); successors.len()];
+    let mut refined = vec![(0, 0); successors.len()];
     let mut ends = ends.into_iter().peekable();
     let mut next = 0;
     for (place, span) in (0_u32..).zip(spans) {
         let has_ended =
             |&(end, successor, _): &(u64, u32, u32)| (end, successor) <= (span.start, place);
         while let Some((.., ended)) = ends.next_if(has_ended) {
-            places[ended as usize].1 = next;
+            let (_, end) = &mut refined[ended as usize];
+            *end = next;
             next += 1;
         }
-        places[place as usize].0 = next;
+        let (start, _) = &mut refined[place as usize];
+        *start = next;
         next += 1;
     }
     for (.., ended) in ends {
-        places[ended as usize].1 = next;
+        let (_, end) = &mut refined[ended as usize];
+        *end = next;
         next += 1;
     }
-    places
+    refined
 }
 
 /// Extra data for checking a history with touching calls.

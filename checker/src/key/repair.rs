@@ -98,7 +98,7 @@ fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usiz
     let mut merged: Vec<(usize, usize)> = Vec::with_capacity(wrong.len());
     for (start, end) in wrong {
         match merged.last_mut() {
-            Some(last) if start < last.1 => last.1 = last.1.max(end),
+            Some((_, last_end)) if start < *last_end => *last_end = end.max(*last_end),
             _ => merged.push((start, end)),
         }
     }
@@ -127,7 +127,7 @@ fn rearrange<S: Spec>(
         .collect();
     budget.spend((count * count) as u64 / 16)?;
     let all = u128::MAX >> (MOST_CALLS - count);
-    let mut known: Table<(u128, S), ()> = Table::default();
+    let mut visited: Table<(u128, S), ()> = Table::default();
     // For each depth: the state, the set of calls done, and the next call to try.
     let mut path = vec![(before, 0_u128, 0)];
     let mut chosen: Vec<usize> = Vec::new();
@@ -149,13 +149,14 @@ fn rearrange<S: Spec>(
         if is_done || predecessors[item] & !*done != 0 {
             continue;
         }
-        let now = *done | 1 << item;
+        let done_after = *done | 1 << item;
         let mut state = state.clone();
         let cost = 1 + state.heap_bytes() / BYTES_A_STEP;
         steps += cost;
         budget.spend(cost)?;
-        if step(&mut state, call(item)) && known.insert((now, state.clone()), ()).is_none() {
-            path.push((state, now, 0));
+        if step(&mut state, call(item)) && visited.insert((done_after, state.clone()), ()).is_none()
+        {
+            path.push((state, done_after, 0));
             chosen.push(item);
         }
     }

@@ -140,17 +140,20 @@ impl<S: Clone + PartialEq> Frontier<S> {
     }
 
     /// Returns whether the configuration with masks `a` covers the one with masks `b`, assuming
-    /// equal states.
+    /// equal states. The module documentation lists the conditions.
     fn covers(&self, a: &[u64], b: &[u64], pure: &[u64]) -> bool {
-        (0..self.words).all(|word| {
+        let covers_answered = (0..self.words).all(|word| {
             let done = a[word];
             let hidden = a[self.words + word];
             let others_done = b[word];
             let others_hidden = b[self.words + word];
-            (others_done | others_hidden) & !(done | hidden) == 0
-                && others_hidden & !hidden == 0
-                && done & !others_done & !pure[word] == 0
-        }) && a[2 * self.words..].iter().zip(&b[2 * self.words..]).all(|(a, b)| a & !b == 0)
+            let missing = (others_done | others_hidden) & !(done | hidden);
+            let not_hidden = others_hidden & !hidden;
+            missing == 0 && not_hidden == 0 && done & !others_done & !pure[word] == 0
+        });
+        let uses_no_more_unknown =
+            || a[2 * self.words..].iter().zip(&b[2 * self.words..]).all(|(a, b)| a & !b == 0);
+        covers_answered && uses_no_more_unknown()
     }
 
     /// Returns whether a call is done in every configuration.
@@ -188,6 +191,7 @@ impl<S: Clone + PartialEq> Frontier<S> {
         if self.states.is_empty() || everywhere.iter().all(|word| *word == 0) {
             return Vec::new();
         }
+        // Renumber the remaining calls, so that their bits have no gaps.
         let kept = (0..unknown as u32).filter(|bit| !has(&everywhere, *bit)).count();
         let mut masks = Vec::with_capacity(self.states.len() * (start + words(kept)));
         for old in self.masks.chunks_exact(width) {

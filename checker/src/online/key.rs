@@ -60,6 +60,8 @@ impl<S: Spec> Key<S> {
         Ok(impossible)
     }
 
+    /// Opens a call. A pure answered call takes effect at once wherever it is possible. A call of
+    /// unknown outcome that changes nothing is dropped.
     fn add_call(&mut self, id: CallId, pending: PendingCall<S>) {
         let previous = pending.previous.and_then(|previous| self.timeline.bit(previous));
         let ret = match pending.outcome {

@@ -149,12 +149,10 @@ impl<S: Spec> Linearizer<'_, S> {
         let mut successors = std::mem::take(&mut self.scratch.successors);
         call.successors(state, &mut successors);
         let touches = call.followed || revealed.is_some();
+        // The rule "nobody looks": a blind call goes before the returning one only if it is seen.
+        let needs_observer = bit != self.bit && call.kind == CallKind::Blind && !touches;
         for after in successors.drain(..) {
-            if bit != self.bit
-                && call.kind == CallKind::Blind
-                && !touches
-                && !self.open_calls.is_observed(state, &after, done, used)
-            {
+            if needs_observer && !self.open_calls.is_observed(state, &after, done, used) {
                 continue;
             }
             self.load_masks(before, revealed);
@@ -182,11 +180,10 @@ impl<S: Spec> Linearizer<'_, S> {
         self.allowance.spend(1)?;
         let mut successors = std::mem::take(&mut self.scratch.successors);
         call.successors(state, &mut successors);
+        // The rule "nobody looks": the call is used only if an open call can see its effect.
+        let needs_observer = call.kind != CallKind::Other && revealed.is_none();
         for after in successors.drain(..) {
-            if call.kind != CallKind::Other
-                && revealed.is_none()
-                && !self.open_calls.is_observed(state, &after, done, used)
-            {
+            if needs_observer && !self.open_calls.is_observed(state, &after, done, used) {
                 continue;
             }
             self.load_masks(before, revealed);

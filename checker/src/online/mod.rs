@@ -275,6 +275,8 @@ impl<S: Spec> Checker<S> {
         Ok(())
     }
 
+    /// Returns the index of a key in `entries`, and adds the key if it is new. Refuses a retired
+    /// key, and a mix of operations with and without a key.
     fn find_or_add_key(&mut self, name: Option<String>) -> Result<u32, Refusal> {
         if let Some(place) = self.places.get(&name) {
             let retiring = self.entries[*place as usize].as_ref().is_some_and(|it| it.retiring);
@@ -328,6 +330,7 @@ impl<S: Spec> Checker<S> {
             if let Some(entry) = &mut self.entries[place as usize] {
                 entry.retiring = true;
             }
+            // The empty update drops the key if it has no open calls.
             self.update_key(place, |_| ());
         }
         Ok(())
@@ -346,7 +349,8 @@ impl<S: Spec> Checker<S> {
         }
     }
 
-    /// Processes a key up to its watermark, and updates its memory accounting.
+    /// Processes a key up to its watermark, and updates its memory accounting. If the key turns out
+    /// to be violated or undecided, records that and frees its state.
     fn advance(&mut self, place: u32) {
         let Some(entry) = &mut self.entries[place as usize] else { return };
         let Some(key) = &mut entry.key else { return };
@@ -356,6 +360,7 @@ impl<S: Spec> Checker<S> {
         let result = catch_unwind(AssertUnwindSafe(|| key.advance(scratch, steps, free)));
         let key_bytes = key.bytes();
         let sum = self.bytes - entry.bytes + key_bytes;
+        // From the outside in: a panic, a spent limit, and the operation that is illegal.
         let reason = match result {
             Ok(Ok(None)) if sum <= bytes => {
                 self.bytes = sum;

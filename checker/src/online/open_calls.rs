@@ -202,6 +202,7 @@ impl<S: Spec> OpenCalls<S> {
                         && call.is_possible(state) == Some(true)
                     {
                         set(done, bit);
+                        // Its successor may have been passed over already.
                         again |= call.followed;
                     }
                 }

@@ -23,6 +23,7 @@ impl RetiredSet {
         if self.contains(number) {
             return false;
         }
+        // Merge with the ranges that end right before the number and begin right after it.
         let before = self.0.range(..number).next_back().map(|(first, last)| (*first, *last));
         let first = match before {
             Some((first, last)) if last + 1 == number => first,

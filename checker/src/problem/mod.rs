@@ -185,6 +185,7 @@ impl Problem {
         history.spare_problem.take().rebuild(history, subset, u64::MAX, Knowledge::Shapes)
     }
 
+    /// Builds the problem for `subset`, cut at `horizon`, in the allocations of this one.
     fn rebuild(
         self,
         history: &KeyHistory<'_>,
@@ -271,6 +272,7 @@ impl Problem {
         let numbers = &mut self.scratch.numbers;
         numbers.clear();
         numbers.resize(self.states, NONE);
+        // The merged state gets the number 0.
         let mut count = 1;
         for row in &self.rows {
             if let Precondition::Exactly(state) | Precondition::AnythingBut(state) = row.needs {
@@ -299,6 +301,7 @@ impl Problem {
         self.states = count as usize;
     }
 
+    /// Links each row to its touching predecessor; see [`CallRow::previous`].
     fn link_processes(&mut self, history: &KeyHistory<'_>) {
         let mut last: Table<u64, u32> = Table::default();
         for place in 0..self.rows.len() {
@@ -349,6 +352,7 @@ impl Problem {
         }
     }
 
+    /// Gives each answered row a slot, which is free again after the return of the row.
     fn assign_slots(&mut self) {
         let free = &mut self.scratch.free;
         free.clear();
@@ -367,6 +371,7 @@ impl Problem {
         }
     }
 
+    /// Groups interchangeable rows into classes; see [`CallRow::class`].
     fn assign_classes(&mut self, history: &KeyHistory<'_>) {
         let Scratch { answered, unknown, operations, classes, .. } = &mut self.scratch;
         answered.renew(self.states);
@@ -407,6 +412,8 @@ impl Problem {
         self.assign_fields();
     }
 
+    /// Gives each class of unknown outcome a bit field that is wide enough to count its calls. No
+    /// field crosses a word boundary.
     fn assign_fields(&mut self) {
         let mut word = 0;
         let mut shift = 0;

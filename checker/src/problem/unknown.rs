@@ -57,6 +57,7 @@ impl Problem {
         let mut uses = std::mem::take(&mut self.scratch.uses);
         uses.clear();
         uses.resize(self.states, UNUSED);
+        // The latest end of the answered calls that avoid some state.
         let mut avoided = None;
         for (place, row) in (0_u32..).zip(&self.rows) {
             if let Postcondition::Always(state) = row.leaves {
@@ -94,6 +95,7 @@ impl Problem {
             if row.answered || uses[after as usize].helps {
                 return true;
             }
+            // The call can now help only by overwriting a state that another call avoids.
             let Precondition::Exactly(before) = row.needs else {
                 return avoided.is_some_and(|last| start <= last);
             };
@@ -119,7 +121,8 @@ impl Problem {
         }
         while let Some(state) = changed.pop() {
             let StateUse { writers, last_writer, needed, .. } = uses[state as usize];
-            if writers != 1 || needed == NEVER || state == self.initial {
+            let needs_its_only_writer = writers == 1 && needed != NEVER && state != self.initial;
+            if !needs_its_only_writer {
                 continue;
             }
             let row = &mut self.rows[last_writer as usize];
@@ -131,6 +134,7 @@ impl Problem {
             row.answered = true;
             row.inferred = true;
             if let Precondition::Exactly(before) = row.needs {
+                // The state that the inferred call needs must have occurred by the same time.
                 let before_it = &mut uses[before as usize];
                 before_it.helps = true;
                 if needed < before_it.needed {

@@ -24,6 +24,8 @@ struct Exclusion {
 }
 
 impl Exclusion {
+    /// Returns whether `write` is ruled out: it is the excluded source, or that source is too old
+    /// and `model` orders `write` before it.
     fn covers(&self, write: u32, operations: &[Operation], model: Model) -> bool {
         let is_older = || {
             let [first, second] = [write, self.source].map(|index| &operations[index as usize]);
@@ -33,7 +35,8 @@ impl Exclusion {
                 false => first.end < second.start && has_real_time,
             }
         };
-        write == self.source || self.is_too_old && write.max(self.source) < INITIAL && is_older()
+        let are_operations = write.max(self.source) < INITIAL;
+        write == self.source || self.is_too_old && are_operations && is_older()
     }
 }
 
@@ -73,6 +76,7 @@ pub(super) fn search(
             let source = sources[read as usize];
             let is_too_old = is_too_old(&anomaly, read);
             budget.spend((exclusions.len() + anomaly.operations.len()) as u64)?;
+            // The source of this read changes, so the exclusions that assumed it no longer hold.
             exclusions.retain(|exclusion| !exclusion.others.contains(&read));
             exclusions.push(Exclusion { read, source, is_too_old, others, anomaly });
             let own: Vec<&Exclusion> =

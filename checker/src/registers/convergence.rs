@@ -26,6 +26,7 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
     if let Some(anomaly) = reads.iter().find_map(|reads| disagreement(execution, reads)) {
         return Some(anomaly);
     }
+    // A final read of the initial value has lost every write that ended before it began.
     for reads in &mut reads {
         reads.retain(|read| execution.at(*read).source == INITIAL);
         reads.sort_by_key(|read| execution.at(*read).start);
@@ -39,6 +40,8 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
 
 /// Returns two reads with different values whose sources had both ended before either read began.
 fn disagreement(execution: &Execution<'_>, reads: &[u32]) -> Option<Anomaly> {
+    // The period of a read lasts from the end of its source (`None` for the initial value) to its
+    // own start. Two reads whose periods overlap must agree.
     let period = |read: &u32| {
         let access = execution.at(*read);
         let written = execution.accesses.get(access.source as usize).map(|source| source.end);
@@ -115,7 +118,7 @@ struct Successors {
 }
 
 impl Successors {
-    /// `accesses` are those of the read's key.
+    /// Finds what follows the source of `read`. `accesses` are those of the read's key.
     fn new(
         execution: &Execution<'_>,
         read: u32,
@@ -139,6 +142,7 @@ impl Successors {
         let end = versions.last().map_or(0, |(_, place)| place + 1);
         let later = source.saturating_add(1)..end;
         budget.spend((accesses.len() + later.len()) as u64)?;
+        // Each access comes after its causes, so one pass finds all that depend on the source.
         for to in later {
             let access = execution.at(to);
             let causes = [(access.previous, Link::Session), (access.source, Link::ReadFrom)];

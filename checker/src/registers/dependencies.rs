@@ -47,6 +47,8 @@ impl Dependencies {
         let follows_reads = model.implies(Model::WritesFollowReads);
         let spans_keys = model.implies(Model::MonotonicWrites);
         let mut edges = vec![[NONE; 2]; 2 * execution.accesses.len()];
+        // The latest read vertex of each session, and the latest write vertex of each chain. A
+        // chain is a session with one key, or the whole session if the model spans keys.
         let mut reads = vec![NONE; execution.sessions];
         let mut writes = Table::<(u32, u32), u32>::default();
         for (place, access) in execution.places() {
@@ -88,7 +90,8 @@ impl Dependencies {
             last.into_iter().map(|write| (write_vertex(write), NONE)).collect();
         while let Some((vertex, next)) = queue.pop_front() {
             budget.spend(1)?;
-            if self.reached[vertex as usize].0 == self.search {
+            let (last_search, _) = self.reached[vertex as usize];
+            if last_search == self.search {
                 continue;
             }
             self.reached[vertex as usize] = (self.search, next);
@@ -96,6 +99,7 @@ impl Dependencies {
                 return Ok(Some(self.steps_from(target)));
             }
             for earlier in self.of(vertex, target) {
+                // A 0-1 breadth-first search, in which steps within a session are free.
                 match link(earlier, vertex) {
                     Link::Session => queue.push_front((earlier, vertex)),
                     _ => queue.push_back((earlier, vertex)),
@@ -105,10 +109,14 @@ impl Dependencies {
         Ok(None)
     }
 
+    /// Returns the path that the last search found, from `vertex` to where the search began.
     fn steps_from(&self, mut vertex: u32) -> Vec<Step> {
         let mut steps = Vec::new();
-        while self.reached[vertex as usize].1 != NONE {
-            let next = self.reached[vertex as usize].1;
+        loop {
+            let (_, next) = self.reached[vertex as usize];
+            if next == NONE {
+                break;
+            }
             steps.push(Step {
                 from: access_of(vertex),
                 to: access_of(next),

@@ -92,7 +92,8 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// Fills `accesses`, as nearly in the order of the invocations as the sources allow.
+    /// Fills `accesses`, as nearly in the order of the invocations as the sources allow. Returns
+    /// an anomaly if a read has an unwritten value, or if the causes form a cycle.
     fn sort(&mut self) -> Option<Anomaly> {
         let operations = self.operations;
         let mut last = vec![NONE; self.sessions];
@@ -105,6 +106,8 @@ impl<'a> Execution<'a> {
         let mut stack: Vec<Step> = Vec::new();
         // The first read of an unknown write is the best guess of when the write took effect.
         for (root, _) in (0..).zip(operations).filter(|(_, operation)| !operation.is_unknown) {
+            // A depth-first search places the causes of `root` first. `OPEN` and `NONE` both mean
+            // that an operation has no place yet.
             while places[root as usize] >= OPEN {
                 let to = stack.last().map_or(root, |step| step.from);
                 places[to as usize] = OPEN;
@@ -156,6 +159,7 @@ pub(super) fn cycle(stack: &[Step]) -> Vec<Step> {
     let closing = stack.last().map(|step| step.from);
     let first = stack.iter().rposition(|step| Some(step.to) == closing).unwrap_or(0);
     let mut steps = shortened(stack[first..].iter().rev().copied());
+    // Move the trailing session steps to the front, where they merge with leading ones.
     let turn = steps.iter().rposition(|step| step.link != Link::Session).map_or(0, |at| at + 1);
     steps.rotate_left(turn);
     shortened(steps)

@@ -44,6 +44,7 @@ pub(super) fn search(
 ) -> Result<Option<Anomaly>, Halt> {
     let is_regular = model == Model::ReadAfterWrite;
     let mut guess = if is_regular { candidates.freshest() } else { candidates.latest() };
+    // Copies `guess`, but leaves the ambiguous reads that `is_kept` rejects without a source.
     let keeping = |is_kept: &dyn Fn(u32) -> bool| {
         let source =
             |(read, source): (u32, &u32)| match is_kept(read) || !candidates.is_ambiguous(read) {
@@ -54,9 +55,10 @@ pub(super) fn search(
     };
     let certain = keeping(&|_| false);
     let mut found = judge(candidates.operations, &certain, model, budget)?;
-    if found.is_none() && certain != guess && model.has_sessions() && guess.len() > SHORT {
+    let suits_walk = model.has_sessions() && guess.len() > SHORT;
+    if found.is_none() && certain != guess && suits_walk {
         let first = oldest(candidates, &certain);
-        let new = |model| Walk {
+        let new_walk = |model| Walk {
             candidates,
             model,
             first: &first,
@@ -64,11 +66,12 @@ pub(super) fn search(
             moves: Vec::new(),
         };
         // The strongest model implies the others, and shows a wrong guess in the smallest window.
-        let in_log = |budget: &mut Budget<'_>| new(Model::OrderedSequential).repair_all(budget);
+        let in_log =
+            |budget: &mut Budget<'_>| new_walk(Model::OrderedSequential).repair_all(budget);
         if budget.at_most(LOG_STEPS * first.len() as u64, in_log) == Ok(true) {
             return Ok(None);
         }
-        let mut walk = new(model);
+        let mut walk = new_walk(model);
         for attempt in 0..ATTEMPTS {
             if walk.repair_all(budget)? {
                 return Ok(None);
@@ -163,8 +166,10 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
     sources
 }
 
+/// Returns whether `source` is a candidate of `read`.
 fn fits(candidates: &Candidates<'_>, read: u32, source: u32) -> bool {
-    candidates.around(read, after(source)).0.next() == Some(source)
+    let (mut up_to_source, _) = candidates.around(read, after(source));
+    up_to_source.next() == Some(source)
 }
 
 /// Returns the position that follows a source.
@@ -206,6 +211,7 @@ impl Walk<'_> {
     fn repair(&mut self, middle: u32, radius: u32, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         while let Some(anomaly) = self.judge_window(middle, radius, budget)? {
             let Some(read) = self.move_read(&anomaly, budget.spent()) else { return Ok(false) };
+            // The move may cause anomalies nearby, which a smaller window repairs more cheaply.
             if radius > SMALLEST_RADIUS && !self.repair(read, radius / GROWTH, budget)? {
                 return Ok(false);
             }
@@ -231,6 +237,7 @@ impl Walk<'_> {
         let mut kept = Vec::from_iter(outside.chain(window.clone()));
         kept.sort();
         kept.dedup();
+        // Sessions and keys index arrays, so the window numbers them anew from 0.
         let number = |numbers: &mut Table<u32, u32>, old| {
             let next = numbers.len() as u32;
             *numbers.entry(old).or_insert(next)
@@ -253,14 +260,15 @@ impl Walk<'_> {
     /// that the anomaly names, to a slow write that was still open, or to a nearby candidate: an older
     /// one if the read only passed on what it saw. The odds were tuned on the stores of the tests.
     fn move_read(&mut self, anomaly: &Anomaly, mut seed: u64) -> Option<u32> {
-        let mut below = |bound: u32| {
+        let mut random_below = |bound: u32| {
             seed = hash(seed, &[1, 2]);
             seed as u32 % bound
         };
         let candidates = self.candidates;
         let named = anomaly.operations.iter().copied();
         let reads = named.clone().filter(|index| candidates.is_ambiguous(*index));
-        let read = reads.min_by_key(|read| self.moves[*read as usize] + below(16))?;
+        // Prefer the reads that were moved least often, with some noise.
+        let read = reads.min_by_key(|read| self.moves[*read as usize] + random_below(16))?;
         let source = &mut self.sources[read as usize];
         let moves = &mut self.moves[read as usize];
         let steps = || anomaly.cases.iter().flatten();
@@ -270,29 +278,29 @@ impl Walk<'_> {
         let is_relay =
             !is_stale && steps().any(|step| (step.to, step.link) == (read, Link::ReadFrom));
         let (early, late) = candidates.around(read, after(*source));
-        let distance = 1 + below(1 + *moves / 16) as usize;
+        let distance = 1 + random_below(1 + *moves / 16) as usize;
         let older = early.skip(1).take(distance).last();
         let newer = late.take(distance).last();
-        let follows_rule = below(32) > 0;
+        let follows_rule = random_below(32) > 0;
         let prefers_older = if follows_rule { is_relay } else { !is_relay };
         let nearby = if prefers_older {
             older.or(newer)
         } else {
             // An older source rarely helps a stale read.
-            let allows_older = older.is_some() && (!is_stale || below(4) == 0);
+            let allows_older = older.is_some() && (!is_stale || random_below(4) == 0);
             if allows_older { newer.or(older) } else { newer }
         };
-        let far = match below(4) {
+        let far = match random_below(4) {
             0 => Some(self.first[read as usize]),
             1 => named
                 .filter(|write| write != source && fits(candidates, read, *write))
-                .min_by_key(|_| below(16)),
+                .min_by_key(|_| random_below(16)),
             2 if is_stale && *moves > 16 => {
                 let at = |index: u32| candidates.operations.get(index as usize);
                 let source_start = at(*source).map(|write| write.start);
                 let overlaps = |index: &u32| at(*index).map(|write| write.end) >= source_start;
                 let (earlier, _) = candidates.around(read, *source);
-                earlier.take(SLOW_WRITES).filter(overlaps).min_by_key(|_| below(16))
+                earlier.take(SLOW_WRITES).filter(overlaps).min_by_key(|_| random_below(16))
             }
             _ => None,
         };

@@ -27,17 +27,17 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
     // For each key, its writes by their ends, each with the one that began last so far.
     let mut ended: Vec<Vec<(u64, u32)>> = vec![Vec::new(); execution.keys];
     // With equal times, only a write in the session of the source or the read is known to be between.
-    let mut before = vec![NONE; execution.accesses.len()];
-    let mut after = before.clone();
+    let mut own_write_before = vec![NONE; execution.accesses.len()];
+    let mut own_write_after = own_write_before.clone();
     let mut last = Table::<(u32, u32), u32>::default();
     for (place, access) in execution.places() {
         let own = last.get(&(access.session, access.key)).copied();
-        before[place as usize] = own.unwrap_or(NONE);
+        own_write_before[place as usize] = own.unwrap_or(NONE);
         if access.is_write {
             ended[access.key as usize].push((access.end, place));
             last.insert((access.session, access.key), place);
             if let Some(own) = own {
-                after[own as usize] = place;
+                own_write_after[own as usize] = place;
             }
         }
     }
@@ -45,7 +45,9 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         writes.sort_unstable();
         for at in 1..writes.len() {
             let start = |write: &u32| execution.at(*write).start;
-            writes[at].1 = std::cmp::max_by_key(writes[at - 1].1, writes[at].1, start);
+            let (_, latest_so_far) = writes[at - 1];
+            let (end, write) = writes[at];
+            writes[at] = (end, std::cmp::max_by_key(latest_so_far, write, start));
         }
     }
     for (read, access) in execution.places() {
@@ -58,9 +60,10 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
             return Some(Anomaly::of_read(AnomalyKind::Premature, read, source, vec![step]));
         }
         let writes = &ended[access.key as usize];
-        let latest = writes[..writes.partition_point(|write| write.0 < access.start)].last();
-        let next = source.map_or(NONE, |source| after[source as usize]);
-        let between = [latest.map_or(NONE, |write| write.1), before[read as usize], next];
+        let latest = writes[..writes.partition_point(|(end, _)| *end < access.start)].last();
+        let next = source.map_or(NONE, |source| own_write_after[source as usize]);
+        let between =
+            [latest.map_or(NONE, |(_, write)| *write), own_write_before[read as usize], next];
         for write in between.into_iter().filter(|write| *write != NONE) {
             // The read is stale if the write came after the source and before the read.
             let Some(to_read) = execution.precedence(write, read) else { continue };
@@ -88,6 +91,8 @@ struct Writes {
     earliest: Vec<u32>,
 }
 
+/// Returns the reads that missed acknowledged writes: writes that began after the source had ended,
+/// and ended before the read began.
 pub(super) fn stale_reads(operations: &[Operation], sources: &[u32]) -> Vec<StaleRead> {
     let at = |index: &u32| &operations[*index as usize];
     let mut keys = Table::<u32, Writes>::default();

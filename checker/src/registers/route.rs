@@ -25,6 +25,7 @@ pub(super) fn judge(
     Execution::judge(operations, sources, |execution| decide(execution, model, budget))
 }
 
+/// Returns an anomaly unless the model holds for this execution. Cheap checks come first.
 fn decide(
     execution: &Execution<'_>,
     model: Model,
@@ -43,7 +44,7 @@ fn decide(
     // Most stores order their writes in real time, and that leaves the search few choices. Such an
     // order settles all models of sessions, however stale the reads are.
     let steps = QUICK_STEPS * execution.accesses.len() as u64;
-    let mut is_found = |is_ordered| {
+    let mut finds_order_quickly = |is_ordered| {
         budget.at_most(steps, |budget| sequential::check(execution, is_ordered, budget)) == Ok(None)
     };
     match model {
@@ -52,7 +53,11 @@ fn decide(
         _ if execution.accesses.len() < FEW_OPERATIONS && !model.implies(Model::Sequential) => {
             sessions::check(execution, model, budget)
         }
-        _ if is_found(true) || model == Model::Sequential && is_found(false) => Ok(None),
+        _ if finds_order_quickly(true)
+            || model == Model::Sequential && finds_order_quickly(false) =>
+        {
+            Ok(None)
+        }
         // A violation of causality needs no search, and has the simpler proof.
         Model::OrderedSequential | Model::Sequential => {
             match sessions::check(execution, Model::Causal, budget)? {

@@ -68,6 +68,7 @@ pub(super) fn check(
         let Some(cycle) = search.append(root, budget)? else { continue };
         stalls = if search.reads_done > furthest { 1 } else { stalls + 1 };
         furthest = furthest.max(search.reads_done);
+        // The order of two writes that a step assumes, if any.
         let guess = |step: &Step| match step.link {
             Link::Assumed => Some((step.from, step.to)),
             Link::AssumedOverwrite => Some((execution.at(step.from).source, step.to)),
@@ -154,6 +155,7 @@ impl<'a> Search<'a> {
             self.positions[to as usize] = WAITING;
             if let Some((from, link)) = self.awaited(to) {
                 self.waits.push(Step { from, to, link });
+                // For an overwrite, `from` reads the current value of the key that `to` writes.
                 let current = self.execution.at(from).source;
                 if link == Link::AssumedOverwrite && self.seems_older(to, current) {
                     self.orders.find_or_guess((to, current));
@@ -165,6 +167,7 @@ impl<'a> Search<'a> {
                 }
                 continue;
             }
+            // `to` waits for nothing more, so it is appended.
             self.waits.pop();
             let access = self.execution.at(to);
             let mut register = self.registers[access.key as usize];
@@ -210,6 +213,7 @@ impl<'a> Search<'a> {
         if let Some(write) = self.orders.before(place).find(|write| self.is_missing(*write)) {
             return Some((write, Link::Assumed));
         }
+        // A write waits for the missing reads of the value that it would replace.
         let Register { write, reader } = self.registers[access.key as usize];
         let next = |reader: &u32| self.next_reader.get(*reader as usize).copied();
         let mut readers = std::iter::successors(Some(reader), next);

@@ -63,8 +63,11 @@ pub(super) fn check(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Anomaly>, Halt> {
     let count = execution.accesses.len();
+    // For each session, its floor and its accesses. The floor is the oldest replaced write that it
+    // read. A session without a floor read only current values, and needs no check.
     let mut sessions = vec![(NONE, Vec::new()); execution.sessions];
     let mut earlier = vec![INITIAL; count];
+    // The first and the last write of each key so far.
     let mut writes = vec![(NONE, INITIAL); execution.keys];
     for (place, access) in execution.places() {
         let (floor, accesses) = &mut sessions[access.session as usize];
@@ -104,6 +107,7 @@ pub(super) fn check(
 }
 
 impl Checker<'_> {
+    /// Processes the next access of the current session. Returns an anomaly if its read is wrong.
     fn perform(&mut self, place: u32, budget: &mut Budget<'_>) -> Result<Option<Anomaly>, Halt> {
         let access = self.execution.at(place);
         if access.source != NONE {
@@ -163,8 +167,9 @@ impl Checker<'_> {
             let is_new = self.seen[vertex as usize] < self.began;
             if is_write(vertex) {
                 let view = self.view(place);
-                view.dependency =
-                    if place == root { view.dependency } else { Some((place, event)) };
+                if place != root {
+                    view.dependency = Some((place, event));
+                }
                 if is_new {
                     view.newest = view.newest.max(place);
                     view.confirmed = None;
@@ -236,6 +241,7 @@ impl Checker<'_> {
         } else if view.confirmed == Some(source) || self.first_seen(source) == Some(event) {
             return Ok(None);
         } else {
+            // Look for a write to the key that the session has seen and that depends on the source.
             let mut later = Vec::new();
             let mut write = view.newest;
             while write > source {

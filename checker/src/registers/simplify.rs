@@ -9,6 +9,8 @@ use crate::Budget;
 
 /// The largest counterexample from which operations are removed one by one.
 const MAX_SHRUNK: usize = 300;
+/// The size at which no simpler proof is sought: no other sources, two cases, four operations.
+const SIMPLE_ENOUGH: (bool, usize, usize) = (false, 2, 4);
 /// The step limit for judging a part of a counterexample.
 const SHRINKING_STEPS: u64 = 100_000;
 /// The step limit for finding further violations, about a tenth of a second.
@@ -32,7 +34,7 @@ pub(super) fn simplest(
     let mut rest = Vec::from_iter(candidates.operations.iter().map(unmarked));
     let mut last = best.operations.clone();
     budget.at_most(COMPARING_STEPS, |budget| {
-        while size(&best) > (false, 2, 4)
+        while size(&best) > SIMPLE_ENOUGH
             && let Some(read) = last.iter().rfind(|index| rest[**index as usize].write.is_none())
             && rest[*read as usize].read.take().is_some()
             && let Ok(Some(next)) = search(&Candidates::new(&rest), model, budget)
@@ -75,6 +77,7 @@ fn shrink(
     for removed in anomaly.operations.clone().into_iter().rev() {
         let mut kept = anomaly.operations.clone();
         kept.retain(|index| *index != removed);
+        // The source of a read that stays must stay too.
         if kept.iter().any(|index| sources[*index as usize] == removed) {
             continue;
         }

@@ -70,6 +70,8 @@ impl<'a> Candidates<'a> {
         candidates
     }
 
+    /// Gives each refused compare-and-set its range of candidates: the writes to its key that began
+    /// before it ended, or all writes to its key if that leaves no candidate.
     fn add_refusals(&mut self) {
         let operations = self.operations;
         let offset = self.writes.len();
@@ -81,7 +83,8 @@ impl<'a> Candidates<'a> {
             operations.iter().enumerate().filter(|(_, operation)| operation.refused.is_some())
         {
             let writes = &self.writes[offset..];
-            let first = offset + writes.partition_point(|write| rank(write).0 < refusal.key);
+            let first = offset
+                + writes.partition_point(|write| operations[*write as usize].key < refusal.key);
             for until in [refusal.end, u64::MAX] {
                 let end =
                     offset + writes.partition_point(|write| rank(write) <= (refusal.key, until));
@@ -162,7 +165,9 @@ impl<'a> Candidates<'a> {
         }
         let mut sources = self.latest();
         for ((source, range), reader) in sources.iter_mut().zip(&self.ranges).zip(self.operations) {
-            if !range.is_empty() && (reader.write.is_none() || reader.write != reader.read) {
+            // A compare-and-set that writes the value it read could be chosen as its own source.
+            let is_in_own_range = reader.write.is_some() && reader.write == reader.read;
+            if !range.is_empty() && !is_in_own_range {
                 let (first, other) = best[range.end as usize - 1];
                 *source = if at(first).write == reader.refused {
                     other.unwrap_or(*source)

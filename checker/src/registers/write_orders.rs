@@ -15,6 +15,14 @@ use std::collections::BTreeSet;
 
 /// After how many cycles without progress the search first suspects an earlier guess.
 const PATIENCE: u64 = 16;
+/// Approximate bytes held per pair.
+const PAIR_BYTES: u64 = 150;
+/// Approximate bytes held per cycle, without its steps and guesses.
+const CYCLE_BYTES: u64 = 100;
+/// Approximate bytes held per step of a cycle.
+const STEP_BYTES: u64 = 16;
+/// Approximate bytes held per guess that a cycle rests on.
+const GUESS_BYTES: u64 = 12;
 
 /// Two writes to one key, in their order.
 struct Pair {
@@ -67,16 +75,20 @@ impl WriteOrders {
             }
         }
         budget.spend((steps.len() + guesses.len()) as u64)?;
-        self.bytes += 100 + 16 * steps.len() as u64 + 12 * guesses.len() as u64;
+        self.bytes +=
+            CYCLE_BYTES + STEP_BYTES * steps.len() as u64 + GUESS_BYTES * guesses.len() as u64;
         budget.hold(self.bytes)?;
         guesses.sort_unstable();
         guesses.dedup();
         let cycle = Some(self.cycles.len() as u32);
         self.cycles.push(Cycle { steps: steps.into(), pairs });
+        // At square numbers of stalls, and so at growing intervals, blame the guess on which the
+        // most deductions rest. Otherwise blame the latest guess.
         if stalls >= PATIENCE && stalls.isqrt().pow(2) == stalls {
             guesses.sort_by_key(|guess| self.pairs[*guess as usize].related.len());
         }
         let Some(wrong) = guesses.pop() else { return Ok(None) };
+        // The wrong guess no longer holds, and neither do the deductions that rest on it.
         let deduced = std::mem::take(&mut self.pairs[wrong as usize].related);
         for number in deduced.into_iter().chain([wrong]) {
             let second = self.pairs[number as usize].second;
@@ -113,7 +125,7 @@ impl WriteOrders {
         let number = self.pairs.len() as u32;
         self.holding.entry(pair.second).or_default().push(number);
         self.pairs.push(pair);
-        self.bytes += 150;
+        self.bytes += PAIR_BYTES;
         number
     }
 }

@@ -68,6 +68,7 @@ impl Memo<'_> {
     /// many configurations were compared.
     pub(crate) fn add(&mut self, moment: u32, state: u32, configuration: &[u64]) -> (bool, u64) {
         let place = u64::from(moment) << 32 | u64::from(state);
+        // Keep the table at most half full, because `find` probes linearly.
         if 2 * self.chains >= self.heads.len() {
             self.grow();
         }
@@ -90,6 +91,8 @@ impl Memo<'_> {
         (true, compared)
     }
 
+    /// Returns whether `earlier` may absorb every call that `later` may, and used no more calls of
+    /// unknown outcome in any class. Without dominance, the two must be equal.
     fn dominates(&self, earlier: &[u64], later: &[u64]) -> bool {
         let Some(fields) = self.fields else { return earlier == later };
         let absorbable = self.slot_words..2 * self.slot_words;

@@ -248,8 +248,10 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Returns whether a legal order exists. If so, [`Self::order`] returns it.
     fn run(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         budget.spend(self.problem.rows.len() as u64 + 1)?;
+        // No order exists if an answered call needs a state that can never occur.
         let lost = |state: &StateId| *state != self.state && self.is_lost(*state);
         if self.problem.shaped && (0..self.problem.states as StateId).any(|state| lost(&state)) {
             return Ok(false);
@@ -368,6 +370,7 @@ impl<'a> Search<'a> {
         let row = self.row(chosen.row);
         self.state_uses.count(row, u32::wrapping_sub, 1);
         if chosen.absorbed {
+            // No call sees the state of an absorbed call, so that state may now be lost.
             return match row.leaves {
                 Postcondition::Always(unseen) => unseen == self.state || !self.is_lost(unseen),
                 Postcondition::Unchanged | Postcondition::Unclear => true,
@@ -376,8 +379,8 @@ impl<'a> Search<'a> {
         if row.is_blind() && self.rules.absorb {
             self.mark_absorbable();
         }
-        let left = std::mem::replace(&mut self.state, chosen.state);
-        left == chosen.state || !self.is_lost(left)
+        let old_state = std::mem::replace(&mut self.state, chosen.state);
+        old_state == chosen.state || !self.is_lost(old_state)
     }
 
     /// After a blind call is linearized, marks every open blind call that could directly precede it
@@ -407,8 +410,8 @@ impl<'a> Search<'a> {
         if !is_new {
             return Ok(());
         }
-        let steps = if self.problem.shaped { 0 } else { self.transitions.bytes() };
-        let tables = self.memo.bytes() + steps + self.sweeps.bytes();
+        let transition_bytes = if self.problem.shaped { 0 } else { self.transitions.bytes() };
+        let tables = self.memo.bytes() + transition_bytes + self.sweeps.bytes();
         budget.hold(tables + self.bytes())?;
         let node = self.origins.len() as u32;
         self.origins.push(self.last);

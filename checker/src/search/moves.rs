@@ -74,7 +74,8 @@ impl Search<'_> {
             } else if !row.followed && self.may_follow(place) {
                 let first = &mut self.first_returning[row.class as usize];
                 let returned = |place: u32| self.problem.rows[place as usize].returned;
-                if first.0 != stamp || returned(first.1) > row.returned {
+                let (first_stamp, first_place) = *first;
+                if first_stamp != stamp || returned(first_place) > row.returned {
                     *first = (stamp, place);
                 }
             }
@@ -98,6 +99,7 @@ impl Search<'_> {
         (invoked && self.may_follow(place)).then_some(place)
     }
 
+    /// Lists the moves of the blocked call itself: it is absorbed, or it takes effect now.
     fn list_blocked(&mut self, blocked: u32) {
         let row = self.row(blocked);
         let absorbable = self.is_absorbable(row);
@@ -137,12 +139,15 @@ impl Search<'_> {
         }
     }
 
+    /// Lists the moves of an open answered call that changes the state and is not the blocked one.
     fn list_answered(&mut self, place: u32, open_needs: OpenNeeds) {
         let row = self.row(place);
         let Postcondition::Always(after) = row.leaves else { return };
+        // Absorbing the call before its return frees its touching successor.
         if row.followed && self.is_absorbable(row) {
             self.moves.push(Move { row: place, state: self.state, absorbed: true });
         }
+        // The rule *symmetry*: of interchangeable calls, only the first to return is tried.
         let first = self.first_returning[row.class as usize] == (open_needs.stamp, place);
         if !row.followed && !first && self.rules.symmetry {
             return;
@@ -163,6 +168,7 @@ impl Search<'_> {
         }
     }
 
+    /// Returns whether an open call would notice a change to `after` (the rule *nobody looks*).
     fn is_observed(&self, after: StateId, open_needs: OpenNeeds) -> bool {
         open_needs.avoid_present
             || !self.rules.absorb
@@ -173,6 +179,8 @@ impl Search<'_> {
         self.masks[self.slot_words + row.bit as usize / 64] >> (row.bit % 64) & 1 == 1
     }
 
+    /// Lists the moves of a problem without shapes: those of the blocked call, of the other open
+    /// calls, and of the next unused call of each class of unknown outcome.
     fn list_unshaped(&mut self, blocked: u32) {
         match self.row(blocked).is_pure() {
             true => self.list_unsettled(blocked),
@@ -197,6 +205,8 @@ impl Search<'_> {
         }
     }
 
+    /// Lists one move for each state that a call may lead to. A call of unknown outcome is listed
+    /// only where it changes the state.
     fn list_steps(&mut self, place: u32) {
         let row = self.row(place);
         let after = self.transitions.next_states(place, row, self.state);

@@ -169,11 +169,12 @@ impl Sweeps {
                 continue;
             }
             *taken += 1;
-            let more = *taken < self.width;
+            let has_quota_left = *taken < self.width;
             let best = self.remove(Deferred { moment: self.at, group, used, node });
+            // The next configuration of the same group becomes a candidate.
             if let Some((best, _)) = best
                 && let Some((next, _)) = self.deferred.range(best..).next()
-                && more
+                && has_quota_left
                 && (next.moment, next.group) == (self.at, group)
             {
                 self.heads.insert((next.used, next.node, group));
@@ -260,6 +261,8 @@ impl Search<'_> {
         Ok(false)
     }
 
+    /// Tries the best deferred configurations at each moment of one sweep. Returns true if a legal
+    /// order was found.
     fn sweep_once(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         let mut from = self.farthest.saturating_sub(self.sweeps.length);
         let end = self.farthest + MOMENTS_BEYOND;

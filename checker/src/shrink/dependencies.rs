@@ -118,6 +118,7 @@ impl CallDependencies {
             Postcondition::Unclear => Some(0),
             Postcondition::Always(state) => Some(state as usize + 1),
         };
+        // A counting sort by group.
         let mut group_starts = vec![0; states + 2];
         items.iter().filter_map(group).for_each(|group| group_starts[group + 1] += 1);
         for group in 1..group_starts.len() {
@@ -131,6 +132,7 @@ impl CallDependencies {
                 ends[group] += 1;
             }
         }
+        // Without the start of group 0, the offsets are indexed by state.
         group_starts.remove(0);
         Self {
             horizon,

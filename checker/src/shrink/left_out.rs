@@ -74,6 +74,7 @@ impl LeftOutCalls<Vec<Option<u64>>> {
 }
 
 impl<E: EndsByState> LeftOutCalls<E> {
+    /// Records a call that is left out. The two entries of `latest` keep different states.
     pub(super) fn add(&mut self, item: &CallSummary) {
         let end = item.end.unwrap_or(u64::MAX);
         match item.leaves {

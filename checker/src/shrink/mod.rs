@@ -182,11 +182,11 @@ pub(crate) fn guess_counterexample(
     ends.truncate(MOST_ENDS);
     // All windows leave out mostly the same earlier calls, so these are summarised once.
     let earlier_calls = EarlierCalls::before(history, first, LONGEST_END);
-    let mut last = SHORTEST_END;
+    let mut window_length = SHORTEST_END;
     loop {
         for (place, &horizon) in ends.iter().enumerate() {
             budget.spend(earlier_calls.steps(history, horizon)).ok()?;
-            let dependencies = earlier_calls.window(history, horizon, last);
+            let dependencies = earlier_calls.window(history, horizon, window_length);
             let mut shrinker = Shrinker::new(history, dependencies, budget);
             if shrinker.begin_with_all().ok()? {
                 let is_legal = |found| matches!(found, SearchOutcome::Legal(_));
@@ -198,10 +198,10 @@ pub(crate) fn guess_counterexample(
                 return Some(shrinker.finish(Ok(()), earliest));
             }
         }
-        if last >= LONGEST_END.min(history.calls.len()) {
+        if window_length >= LONGEST_END.min(history.calls.len()) {
             return None;
         }
-        last *= 2;
+        window_length *= 2;
     }
 }
 
@@ -295,6 +295,9 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         Self { history, dependencies, budget, best, cache, last, draft, places }
     }
 
+    /// Shrinks the starting set, unless choosing it (`begun`) was halted. A result that is too long
+    /// to read is shrunk again with shields for reads. `earliest` says whether the history before
+    /// the horizon is known to be legal.
     fn finish(mut self, begun: Result<(), Halt>, earliest: bool) -> Counterexample {
         if earliest {
             self.last = self.dependencies.at_horizon();
@@ -337,14 +340,14 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     /// sound, illegal set. Returns whether it found one.
     fn begin_at_end(&mut self) -> Result<bool, Halt> {
         let count = self.dependencies.len();
-        let mut last = SHORTEST_END;
+        let mut suffix_length = SHORTEST_END;
         self.dependencies.shields_reads = true;
-        while last < count {
-            let dropped: Vec<usize> = (0..count - last).collect();
+        while suffix_length < count {
+            let dropped: Vec<usize> = (0..count - suffix_length).collect();
             if self.attempt_without(&dropped)? {
                 return Ok(true);
             }
-            last *= 2;
+            suffix_length *= 2;
         }
         if self.dependencies.is_window && self.begin_with_all()? {
             return Ok(true);
@@ -360,14 +363,16 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         Ok(!self.dependencies.is_window && self.is_illegal(&all)?)
     }
 
+    /// Makes the best set smaller by leaving out calls. With `grow`, also builds new sets around
+    /// the calls that return at the horizon.
     fn run(&mut self, grow: bool) -> Result<(), Halt> {
         if grow {
             self.grow()?;
         }
         self.reduce_both_ways()?;
-        let most =
-            if self.dependencies.uses_any_shields(&self.best) { PAIRS_UP_TO_CALLS } else { 0 };
-        if grow && self.best.len() > SMALL_CALLS + 1 && self.best.len() <= most {
+        let pairs_may_help =
+            self.dependencies.uses_any_shields(&self.best) && self.best.len() > SMALL_CALLS + 1;
+        if grow && pairs_may_help && self.best.len() <= PAIRS_UP_TO_CALLS {
             let before = self.best.len();
             self.grow_by_pairs()?;
             if self.best.len() < before {
@@ -392,6 +397,8 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         Ok(())
     }
 
+    /// Returns whether a sound set is illegal. The set is searched only if it may contain the
+    /// violation (see `last`) and the cache does not decide it.
     fn is_illegal(&mut self, kept: &CallSet) -> Result<bool, Halt> {
         if !self.last.is_empty() && !self.last.iter().any(|call| kept.contains(*call)) {
             return Ok(false);

@@ -52,7 +52,7 @@ impl<S: Spec> Spec for Keyed<S> {
         certify: bool,
         budget: &mut Budget<'_>,
     ) -> Result<Finding, Halt> {
-        let of_one = |call: &Call<Self>| Call {
+        let without_key = |call: &Call<Self>| Call {
             index: call.index,
             process: call.process,
             start: call.start,
@@ -60,7 +60,7 @@ impl<S: Spec> Spec for Keyed<S> {
             answer: call.answer.clone(),
         };
         budget.with_reserved(size_of::<Call<S>>() as u64 * calls.len() as u64, |budget| {
-            let calls: Vec<Call<S>> = calls.iter().map(of_one).collect();
+            let calls: Vec<Call<S>> = calls.iter().map(without_key).collect();
             self.0.specialised(&calls, certify, budget)
         })
     }

@@ -10,12 +10,19 @@ pub(super) struct ExternalRead {
     pub(super) writer: u32,
 }
 
+/// Positions in the `reads` and `writes` of [`Accesses`].
+#[derive(Clone, Copy, Default)]
+struct Offsets {
+    reads: u32,
+    writes: u32,
+}
+
 /// The read and write sets of a list of transactions. A transaction is identified by its index in
 /// the list.
 #[derive(Default)]
 pub(super) struct Accesses {
     /// For each transaction, its end offsets in `reads` and `writes`.
-    ends: Vec<(u32, u32)>,
+    ends: Vec<Offsets>,
     reads: Vec<ExternalRead>,
     writes: Vec<KeyId>,
 }
@@ -25,31 +32,33 @@ impl Accesses {
     /// Each is `(key, is_write, writer_index)`. Only reads use the index.
     pub(super) fn push(&mut self, accesses: impl Iterator<Item = (KeyId, bool, u32)>) {
         let mut accesses: Vec<_> = accesses.collect();
-        accesses.sort_by_key(|access| access.0);
-        for of_key in accesses.chunk_by(|a, b| a.0 == b.0) {
+        accesses.sort_by_key(|(key, ..)| *key);
+        for of_key in accesses.chunk_by(|(a, ..), (b, ..)| a == b) {
+            // The sort is stable, so this is the first access to the key.
             let (key, is_write, writer) = of_key[0];
             if !is_write {
                 self.reads.push(ExternalRead { key, writer });
             }
-            if of_key.iter().any(|access| access.1) {
+            if of_key.iter().any(|(_, is_write, _)| *is_write) {
                 self.writes.push(key);
             }
         }
-        self.ends.push((self.reads.len() as u32, self.writes.len() as u32));
+        self.ends
+            .push(Offsets { reads: self.reads.len() as u32, writes: self.writes.len() as u32 });
     }
 
-    fn begin(&self, place: u32) -> (u32, u32) {
-        if place == 0 { (0, 0) } else { self.ends[place as usize - 1] }
+    fn begin(&self, place: u32) -> Offsets {
+        if place == 0 { Offsets::default() } else { self.ends[place as usize - 1] }
     }
 
     /// Returns the external reads of a transaction, sorted by key.
     pub(super) fn reads(&self, place: u32) -> &[ExternalRead] {
-        &self.reads[self.begin(place).0 as usize..self.ends[place as usize].0 as usize]
+        &self.reads[self.begin(place).reads as usize..self.ends[place as usize].reads as usize]
     }
 
     /// Returns the keys that a transaction wrote, in ascending order.
     pub(super) fn writes(&self, place: u32) -> &[KeyId] {
-        &self.writes[self.begin(place).1 as usize..self.ends[place as usize].1 as usize]
+        &self.writes[self.begin(place).writes as usize..self.ends[place as usize].writes as usize]
     }
 
     /// Returns the total number of versions: one initial version for each key, and one for each
@@ -64,7 +73,7 @@ impl Accesses {
             None => key as usize,
             Some(_) => {
                 let write = self.writes(writer).partition_point(|other| *other < key);
-                keys + self.begin(writer).1 as usize + write
+                keys + self.begin(writer).writes as usize + write
             }
         }
     }

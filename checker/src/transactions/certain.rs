@@ -35,6 +35,7 @@ pub(super) fn with_reads(
             graph.connect(place, next, Kind::Process, NONE);
         }
         if has_moments {
+            // `count + place` is the moment just before a transaction began; see `dependencies`.
             let end = history.next_after[*txn as usize];
             let next = transactions.partition_point(|txn| *txn < end) as u32;
             if next < count {

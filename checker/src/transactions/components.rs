@@ -56,6 +56,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Searches depth first from `root`. The index of an open vertex drops to the lowest index that
+    /// it reaches. A vertex whose index never dropped is the root of a component.
     fn explore(&mut self, root: u32, budget: &mut Budget<'_>) -> Result<(), Halt> {
         self.enter(root, budget)?;
         while let Some(visit) = self.path.last_mut() {
@@ -90,6 +92,7 @@ impl Search<'_> {
     #[inline]
     fn enter(&mut self, vertex: u32, budget: &mut Budget<'_>) -> Result<(), Halt> {
         budget.spend(1)?;
+        // A vertex that leads only to finished vertices is on no cycle, and needs no frame.
         let is_finished = |other: u32| self.index[other as usize] > self.finished;
         if self.graph.leads_only_to(vertex, is_finished) {
             self.index[vertex as usize] = self.finished;

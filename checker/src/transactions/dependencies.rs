@@ -174,9 +174,12 @@ impl Dependencies<'_> {
         if version == tail {
             return None;
         }
-        let has_next = op.is_write() || self.isolation > Isolation::ReadCommitted;
+        let precedes_next_writer = op.is_write() || self.isolation > Isolation::ReadCommitted;
+        // The successors are numbered: first the next writer, then the readers of a write, and then
+        // the tail if no next writer is known.
         if number == 0 {
-            let next = if has_next { self.versions.next_writer(version, tail) } else { None };
+            let next =
+                if precedes_next_writer { self.versions.next_writer(version, tail) } else { None };
             return Some(Successor { vertex: next.unwrap_or(NONE), kind, key });
         }
         let mut number = number as usize - 1;
@@ -187,7 +190,7 @@ impl Dependencies<'_> {
             }
             number -= readers.len();
         }
-        if !has_next || self.versions.next_writer(version, tail).is_some() {
+        if !precedes_next_writer || self.versions.next_writer(version, tail).is_some() {
             return None;
         }
         let vertex = self.in_tail(txn, op, self.versions.tails.get(&key)?, number)?;
@@ -234,6 +237,8 @@ impl Dependencies<'_> {
         None
     }
 
+    /// Returns the next successor of a tail (its transactions) or of a moment (its transaction, and
+    /// then the next moment).
     fn next_of_helper(&self, frame: &mut Frame) -> Option<Successor> {
         let count = self.transactions();
         let taken = frame.taken;

@@ -78,7 +78,7 @@ fn supposes(case: &Case) -> bool {
     case.iter().any(|(_, basis)| matches!(basis, Basis::Supposed))
 }
 
-/// The fact of such a step already says what follows from it.
+/// Returns whether a step is an `rw` dependency, whose fact already says what follows from it.
 fn is_overwrite(step: &Step) -> bool {
     matches!(step.reason, Reason::Overwrite { .. })
 }
@@ -106,7 +106,9 @@ impl Names<'_> {
         case.iter().map(|(step, basis)| self.step(step, basis, is_first)).chain([end]).collect()
     }
 
-    /// Beside a time axis, "came before" would read as a statement about the clock, so a step says "must be ordered".
+    /// Words one step of a cycle. With `concludes`, a fact is followed by the order that it
+    /// implies. That says "must be ordered", because beside a time axis "came before" would read as
+    /// a statement about the clock.
     fn step(&self, step: &Step, basis: &Basis, concludes: bool) -> String {
         let fact = self.fact(step);
         let [from, to] = [step.from, step.to].map(self.transaction);
@@ -151,6 +153,7 @@ impl Names<'_> {
         }
     }
 
+    /// Says what the two transactions of a step did, as a clause.
     fn fact(&self, step: &Step) -> String {
         let [from, to] = [step.from, step.to].map(self.transaction);
         let verb = self.verb();
@@ -179,6 +182,7 @@ impl Names<'_> {
         }
     }
 
+    /// Words a [`Proof::Conflict`]: two reads that disagree, or two operations of one transaction.
     fn conflict(
         &self,
         kind: AnomalyKind,
@@ -231,6 +235,7 @@ impl Names<'_> {
         }
     }
 
+    /// Words a [`Proof::Access`].
     fn access(
         &self,
         kind: AnomalyKind,

@@ -80,6 +80,8 @@ pub(super) struct Blocks {
 }
 
 impl Blocks {
+    /// Groups the calls into blocks. Fails if a block is illegal on its own, or if cas calls form a
+    /// cycle.
     pub(super) fn new(
         history: &RegisterHistory,
         sources: &Sources,
@@ -87,26 +89,27 @@ impl Blocks {
     ) -> Result<Self, NoOrder> {
         let count = history.calls.len() + 1;
         // Each block begins with a write or with the initial state.
-        let most = history.mutators + 1;
+        let most_blocks = history.mutators + 1;
         budget.spend(2 * count as u64)?;
         let mut blocks = Self {
             replaced_by: vec![NONE; count],
             readers: vec![BoundingCalls::NOTHING; count],
-            heads: Vec::with_capacity(most),
-            zones: Vec::with_capacity(most),
-            bounding_calls: Vec::with_capacity(most),
+            heads: Vec::with_capacity(most_blocks),
+            zones: Vec::with_capacity(most_blocks),
+            bounding_calls: Vec::with_capacity(most_blocks),
         };
         let mut cas_left = blocks.assign_to_sources(history, sources)?;
-        if blocks.readers[count - 1] != BoundingCalls::NOTHING
-            || blocks.replaced_by[count - 1] != NONE
-        {
+        let initial = history.initial() as usize;
+        let is_initial_seen = blocks.readers[initial] != BoundingCalls::NOTHING
+            || blocks.replaced_by[initial] != NONE;
+        if is_initial_seen {
             blocks.build_block(history, history.initial(), &mut cas_left)?;
         }
         for (place, call) in (0_u32..).zip(&history.calls) {
-            let starts = sources.happened[place as usize]
+            let starts_block = sources.happened[place as usize]
                 && call.leaves().is_some()
                 && sources.of[place as usize] == NONE;
-            if starts {
+            if starts_block {
                 blocks.build_block(history, place, &mut cas_left)?;
             }
         }
@@ -156,6 +159,7 @@ impl Blocks {
             let mut own = TimeBounds::NOTHING;
             match history.calls.get(source as usize) {
                 Some(call) => own.add(source, call),
+                // The source is the initial state, which ended before everything else.
                 None => own.first_end = (BEFORE, NONE),
             }
             for layer in [own, self.readers[source as usize].bounds(history)] {

@@ -156,6 +156,7 @@ impl GuessedBlocks {
         self.happened[block as usize] || self.members.contains_key(&block)
     }
 
+    /// Adds a block to the index `forward` or `others`, unless none of its calls happened.
     fn insert(&mut self, block: u32) {
         if !self.has_happened(block) {
             return;
@@ -219,12 +220,12 @@ impl GuessedBlocks {
         };
         let visible = candidates.visible_writes(history, place);
         let sources: Vec<u32> = visible.filter(is_possible).take(MOST_CANDIDATES).collect();
-        let room = |blocks: &mut Self, source: u32| {
+        let overlap = |blocks: &mut Self, source: u32| {
             let block = blocks.block_of(source);
             let Zone { first_end, last_start } = join(blocks.zones[block as usize], span);
             i128::from(first_end) - i128::from(last_start)
         };
-        let most = (0..sources.len()).max_by_key(|chosen| room(self, sources[*chosen]));
+        let most = (0..sources.len()).max_by_key(|chosen| overlap(self, sources[*chosen]));
         let Some(chosen) = most else { return false };
         let block = self.block_of(sources[chosen]);
         self.reads.push(Read { place, span, sources, chosen });
@@ -320,29 +321,33 @@ impl GuessedBlocks {
                     continue;
                 }
                 let without = self.zone_without(from, read);
-                let stays = self.happened[from as usize] || self.members[&from].len() > 1;
+                let from_survives = self.happened[from as usize] || self.members[&from].len() > 1;
                 for chosen in 0..self.reads[read as usize].sources.len() {
                     let source = self.reads[read as usize].sources[chosen];
                     let to = self.block_of(source);
-                    let last = left.get(&(read, source));
-                    if to == from || last.is_some_and(|last| moves - last <= MOVES_BEFORE_RETRY) {
+                    let left_at = left.get(&(read, source));
+                    if to == from
+                        || left_at.is_some_and(|left_at| moves - left_at <= MOVES_BEFORE_RETRY)
+                    {
                         continue;
                     }
                     let but = [from, to];
                     let target = self.zones[to as usize];
                     let with = join(target, span);
                     let count = |zone: Zone| self.conflicts(zone, but).count() as i64;
-                    let mut change = count(with) - count(now);
+                    let mut added_conflicts = count(with) - count(now);
                     if self.has_happened(to) {
-                        change -= count(target) + i64::from(are_in_conflict(now, target));
+                        added_conflicts -= count(target) + i64::from(are_in_conflict(now, target));
                     }
-                    if stays {
-                        change += count(without) + i64::from(are_in_conflict(without, with));
+                    if from_survives {
+                        added_conflicts +=
+                            count(without) + i64::from(are_in_conflict(without, with));
                     }
                     budget.spend(8)?;
-                    let order = (change, hash(moves as u64, &[u64::from(read), chosen as u64]));
-                    if best.is_none_or(|(least, _)| order < least) {
-                        best = Some((order, (read, chosen)));
+                    let rank =
+                        (added_conflicts, hash(moves as u64, &[u64::from(read), chosen as u64]));
+                    if best.is_none_or(|(least, _)| rank < least) {
+                        best = Some((rank, (read, chosen)));
                     }
                 }
             }

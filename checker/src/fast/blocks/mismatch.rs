@@ -65,6 +65,7 @@ pub(super) fn check(
         if open.any(|interval| interval.state != state) {
             continue;
         }
+        // The call is illegal if one interval of the excluded state covers all of it.
         if let Some(interval) = intervals.get(first)
             && interval.from < call.start
             && call.end < interval.to

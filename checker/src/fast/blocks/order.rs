@@ -72,6 +72,8 @@ pub(super) fn order(
     Ok(order)
 }
 
+/// Lists the calls of the `arranged` blocks: each write, then its readers, then the cas that
+/// replaced its state, and so on.
 fn order_without_mismatches(
     history: &RegisterHistory,
     sources: &Sources,

@@ -82,6 +82,7 @@ pub(super) fn find_sources(
 ) -> Result<(), NoOrder> {
     budget.spend(2 * history.calls.len() as u64)?;
     let mut writers = vec![Writers::Nobody; history.states];
+    // State 0 is the initial state.
     writers[0] = Writers::One(history.initial());
     for (place, call) in (0_u32..).zip(&history.calls) {
         if let Some(state) = call.leaves() {
@@ -238,12 +239,15 @@ impl Candidates {
     ) -> impl Iterator<Item = u32> + 'a {
         let call = &history.calls[place as usize];
         let overwriting_write = self.overwriting_write(history, place);
-        let hidden = overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
+        let overwritten_before =
+            overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
         let list = call.needs().map_or(&[][..], |state| &self.lists[state as usize]);
         let began = list.partition_point(|(writer, _)| start_of(history, *writer) <= call.end);
-        let all = list[..began].iter().rev().take_while(move |(_, latest)| *latest >= hidden);
-        all.map(|(writer, _)| *writer)
-            .filter(move |writer| *writer != place && end_of(history, *writer) >= hidden)
+        let all =
+            list[..began].iter().rev().take_while(move |(_, latest)| *latest >= overwritten_before);
+        all.map(|(writer, _)| *writer).filter(move |writer| {
+            *writer != place && end_of(history, *writer) >= overwritten_before
+        })
     }
 
     /// Returns the only write that the call at `place` can have seen, or `None` if there are
@@ -257,7 +261,8 @@ impl Candidates {
     ) -> Result<Option<u32>, NoOrder> {
         let call = &history.calls[place as usize];
         let overwriting_write = self.overwriting_write(history, place);
-        let hidden = overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
+        let overwritten_before =
+            overwriting_write.map_or(BEFORE, |write| history.calls[write as usize].start);
         let list = &self.lists[state as usize];
         // A binary search skips the writes that started after the call ended: there may be many.
         let began = list.partition_point(|(writer, _)| start_of(history, *writer) <= call.end);
@@ -265,10 +270,10 @@ impl Candidates {
         for &(writer, latest) in list[..began].iter().rev() {
             budget.spend(1)?;
             // No earlier write ended late enough to be seen.
-            if latest < hidden {
+            if latest < overwritten_before {
                 break;
             }
-            if end_of(history, writer) < hidden || writer == place {
+            if end_of(history, writer) < overwritten_before || writer == place {
                 continue;
             }
             if only.is_some() {

@@ -75,6 +75,7 @@ pub(crate) fn excerpt(
     let reads = (0..calls.len() as u32).filter_map(|place| read(calls, place));
     let points: Vec<KnownValuePoint> =
         reads.filter(|read| read.end < late.start).chain([began]).collect();
+    // The late read may be too low (sign 1) or too high (sign -1).
     let bounds = [1, -1].map(|sign| Bound::new(&adds, late, sign));
     let cheapest = points
         .iter()
@@ -131,8 +132,10 @@ struct Bound {
     may: Vec<Add>,
     /// The adds of positive amounts that ended before the read started, sorted by start.
     must: Vec<Add>,
-    /// The suffix sums of the amounts in `may` and in `must`.
-    sums: [Vec<i128>; 2],
+    /// The suffix sums of the amounts in `may`.
+    may_sums: Vec<i128>,
+    /// The suffix sums of the amounts in `must`.
+    must_sums: Vec<i128>,
 }
 
 impl Bound {
@@ -143,14 +146,14 @@ impl Bound {
             adds().filter(|add| add.amount > 0 && add.end < late.start).collect();
         may.sort_unstable_by_key(|add| add.end);
         must.sort_unstable_by_key(|add| add.start);
-        let sums = [&may, &must].map(|adds| {
+        let [may_sums, must_sums] = [&may, &must].map(|adds| {
             let mut sums = vec![0; adds.len() + 1];
             for (place, add) in adds.iter().enumerate().rev() {
                 sums[place] = sums[place + 1] + add.amount;
             }
             sums
         });
-        Self { sign, late, may, must, sums }
+        Self { sign, late, may, must, may_sums, must_sums }
     }
 
     /// Returns the indices in `may` and `must` of the first adds that the read can count in
@@ -165,7 +168,7 @@ impl Bound {
     /// Returns how much the adds in `must` can sum to without contradicting the read. The result is
     /// negative if the read is wrong even without those adds.
     fn allowed(&self, point: &KnownValuePoint, may: usize) -> i128 {
-        (self.late.value - point.value) * self.sign - self.sums[0][may]
+        (self.late.value - point.value) * self.sign - self.may_sums[may]
     }
 
     /// Returns an upper bound for the number of adds in the proof. `None` if the value at this
@@ -175,7 +178,7 @@ impl Bound {
         let allowed = self.allowed(point, may);
         // Every amount is at least 1, so `allowed + 1` adds are enough to exceed `allowed`.
         let adds = (self.may.len() - may) as i128 + (allowed + 1).max(0);
-        (self.sums[1][must] > allowed).then_some(adds)
+        (self.must_sums[must] > allowed).then_some(adds)
     }
 
     /// Returns the adds that the proof needs if it begins at this point.

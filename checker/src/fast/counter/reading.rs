@@ -51,6 +51,8 @@ pub(super) enum Adds {
     Unclear(&'static str),
 }
 
+/// Splits the calls into adds and completed reads. If all adds have the same nonzero amount, the
+/// value of each read becomes a number of adds.
 pub(super) fn read(
     initial: Counter,
     calls: &[Call<Counter>],
@@ -84,7 +86,6 @@ pub(super) fn read(
             (Op::Read, None) => {}
             (Op::Read, Some(Ret::Value(value))) => {
                 let above = i128::from(value) - initial;
-                let amount = amount;
                 let adds = if above % amount == 0 { above / amount } else { -1 };
                 let value = u64::try_from(adds).unwrap_or(IMPOSSIBLE);
                 counts.reads.push(Read { place, start, end, value });
@@ -105,7 +106,7 @@ fn read_weighted(
     calls: &[Call<Counter>],
     budget: &mut Budget<'_>,
 ) -> Result<Adds, Halt> {
-    let mut all = 0;
+    let mut absolute_sum = 0;
     let mut times = Vec::with_capacity(2 * calls.len());
     for call in calls {
         budget.spend(1)?;
@@ -114,11 +115,11 @@ fn read_weighted(
             return Ok(Adds::Unclear(INVALID_SPAN));
         }
         if let Op::Add(amount) = call.op {
-            all += i128::from(amount).abs();
+            absolute_sum += i128::from(amount).abs();
         }
         times.extend([call.start, end]);
     }
-    if all + initial.abs() > MOST {
+    if absolute_sum + initial.abs() > MOST {
         return Ok(Adds::Unclear("the sum may overflow 64 bits"));
     }
     times.sort_unstable();
@@ -138,7 +139,8 @@ fn read_weighted(
             (Op::Read, Some(Ret::Value(value))) => {
                 // Clamp out-of-range values to avoid overflow. The clamped value is still out of
                 // range.
-                let value = (i128::from(value) - initial).clamp(-all - 1, all + 1) as i64;
+                let value =
+                    (i128::from(value) - initial).clamp(-absolute_sum - 1, absolute_sum + 1) as i64;
                 history.reads.push(weighted::Read { place, start, end, value });
             }
             _ => return Ok(Adds::Misanswered(place)),

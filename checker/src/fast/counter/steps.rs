@@ -113,7 +113,7 @@ pub(super) fn assign(
     if let Some(conflict) = windows.empty() {
         return Ok(Err(conflict));
     }
-    let beyond = windows.from[steps + 1].0;
+    let (last_read_start, _) = windows.from[steps + 1];
     // The candidates for the next step, earliest deadline (last possible step) first. This favours
     // the adds that the read of the greatest value must count.
     let mut waiting: BinaryHeap<Reverse<(usize, usize)>> = BinaryHeap::new();
@@ -121,9 +121,9 @@ pub(super) fn assign(
     let mut given = Vec::with_capacity(steps);
     let mut instants = Vec::with_capacity(adds.len());
     for step in 1..=steps + 1 {
-        while let Some((add, span)) =
-            arriving.next_if(|(_, add)| add.start <= windows.until[step].0)
-        {
+        let (from, _) = windows.from[step];
+        let (until, limiting_read) = windows.until[step];
+        while let Some((add, span)) = arriving.next_if(|(_, add)| add.start <= until) {
             budget.spend(1)?;
             waiting.push(Reverse((windows.last_by(span.end), add)));
         }
@@ -132,21 +132,23 @@ pub(super) fn assign(
             break;
         }
         let Some(Reverse((last, add))) = waiting.pop() else {
-            return Ok(Err(Conflict { first: windows.until[step].1, second: None }));
+            return Ok(Err(Conflict { first: limiting_read, second: None }));
         };
         if last < step {
             return Ok(Err(windows.passed(last, &given)));
         }
         given.push(last);
-        instants.push((windows.from[step].0.max(adds[add].start), add as u32));
+        instants.push((from.max(adds[add].start), add as u32));
     }
     // The remaining adds take effect after the read of the greatest value. An add that must come
     // earlier is a conflict.
-    if let Some(Reverse((last, _))) = waiting.peek().filter(|next| next.0.0 <= steps) {
+    if let Some(Reverse((last, _))) = waiting.peek()
+        && *last <= steps
+    {
         return Ok(Err(windows.passed(*last, &given)));
     }
     let left = waiting.into_iter().map(|Reverse((_, add))| add);
     let left = left.filter(|add| adds[*add].end < UNENDED);
-    instants.extend(left.map(|add| (beyond.max(adds[add].start), add as u32)));
+    instants.extend(left.map(|add| (last_read_start.max(adds[add].start), add as u32)));
     Ok(Ok(Assignment { instants }))
 }

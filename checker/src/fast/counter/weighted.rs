@@ -50,6 +50,7 @@ pub(super) fn weighted(mut history: History, budget: &mut Budget<'_>) -> Result<
     if let Some(calls) = bounds::conflict(&history, budget)? {
         return Ok(Finding::Illegal { by: NAME, calls });
     }
+    // A counter that only shrinks is checked as one that only grows.
     if history.adds.iter().all(|add| add.amount <= 0) {
         history.negate();
     }

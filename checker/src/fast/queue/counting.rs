@@ -150,11 +150,13 @@ fn find_too_many_out(
                 lost
             }
         };
-        let out = if put.is_none() { item } else { latest_removed.1 };
+        let (overtaker_start, overtaker) = latest_removed;
+        // Without a put, the item was taken too often. Otherwise an item overtook the `lost` ones.
+        let out = if put.is_none() { item } else { overtaker };
         let calls = proof(operations, timeline, &lost, budget, |step| match step.kind {
             StepKind::Put(item) if item == out => step.start < now,
             StepKind::Take(item) if item == out => step.end <= now,
-            StepKind::Put(item) => lost.contains(&item) && step.end < latest_removed.0,
+            StepKind::Put(item) => lost.contains(&item) && step.end < overtaker_start,
             StepKind::Take(item) => lost.contains(&item) && step.start < now,
             StepKind::Empty => false,
             StepKind::UnknownTake | StepKind::UnknownDrain => !lost.is_empty() && step.start < now,
@@ -176,13 +178,15 @@ fn find_never_empty(
     }
     let mut missing = MissingItems::new(operations);
     // The last position so far at which the queue can have been empty.
-    let mut empty = Some(0);
+    let mut last_empty = Some(0);
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
         budget.spend(1)?;
         let step = steps[*step as usize];
         match (step.kind, is_end) {
             (StepKind::Put(item), true) => missing.count_removed(item),
-            (StepKind::Empty, true) if empty.is_none_or(|empty| empty < step.start) => {
+            (StepKind::Empty, true)
+                if last_empty.is_none_or(|last_empty| last_empty < step.start) =>
+            {
                 let calls = never_empty_proof(operations, timeline, step, budget)?;
                 return Ok(Some(Contradiction { end: operations.end_of(step.place), calls }));
             }
@@ -190,7 +194,7 @@ fn find_never_empty(
             (kind, false) => missing.call_started(kind),
         }
         if missing.total <= missing.explained {
-            empty = Some(now);
+            last_empty = Some(now);
         }
     }
     Ok(None)
@@ -243,20 +247,21 @@ fn proof(
     if !operations.has_drains() {
         return Ok(calls.into_iter().collect());
     }
-    let mut whole: BTreeSet<u32> = BTreeSet::new();
+    let mut covered_items: BTreeSet<u32> = BTreeSet::new();
     loop {
         let drained = calls.iter().flat_map(|place| operations.drained_by(*place));
-        let more: BTreeSet<u32> = drained.copied().filter(|item| !whole.contains(item)).collect();
+        let more: BTreeSet<u32> =
+            drained.copied().filter(|item| !covered_items.contains(item)).collect();
         if more.is_empty() {
             return Ok(calls.into_iter().collect());
         }
-        if whole.is_empty() {
-            whole.extend(items);
+        if covered_items.is_empty() {
+            covered_items.extend(items);
         }
-        whole.extend(more);
+        covered_items.extend(more);
         budget.spend(timeline.steps.len() as u64)?;
         calls.extend(places(&|step| match step.kind {
-            StepKind::Put(item) | StepKind::Take(item) => whole.contains(&item),
+            StepKind::Put(item) | StepKind::Take(item) => covered_items.contains(&item),
             StepKind::UnknownTake | StepKind::UnknownDrain => true,
             StepKind::Empty => false,
         }));

@@ -22,6 +22,8 @@ pub(super) fn guess_empty_times(
     if !timeline.steps.iter().any(|step| step.kind == StepKind::Empty) {
         return Ok(Vec::new());
     }
+    // For each item, its ended puts minus its started takes. `missing` sums the positive balances,
+    // and `inside` is the number of all ended puts minus all ended takes.
     let mut balance = vec![0_i64; items];
     let mut missing = 0;
     let mut inside = 0;

@@ -56,8 +56,9 @@ pub(super) fn assign_lost_items(
         let Some(proof) = earliest.get(after).map(|proof| &proofs[*proof as usize]) else {
             break; // Neither this item nor any later one has a deadline.
         };
-        calls.extend([enqueue.place, proof.calls.0]);
-        calls.extend(proof.calls.1);
+        let (proving_dequeue, proving_enqueue) = proof.calls;
+        calls.extend([enqueue.place, proving_dequeue]);
+        calls.extend(proving_enqueue);
         match unknown.next().filter(|dequeue| dequeue.start <= proof.end) {
             None => return Ok(Err(Contradiction { end: proof.end, calls })),
             Some(dequeue) => {

@@ -151,16 +151,16 @@ pub(super) fn order(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
     let mut search = MatchSearch::new(operations.items, timeline, budget)?;
-    let most = MOST_FAILURES.min(FAILURES_PER_CALL * timeline.steps.len() as u64 + 16);
+    let most_failures = MOST_FAILURES.min(FAILURES_PER_CALL * timeline.steps.len() as u64 + 16);
     for attempt in 0.. {
         search.attempt = attempt;
         let failures = search.failures;
-        if failures >= most {
+        if failures >= most_failures {
             break;
         }
         // Restart after a number of failures, because some attempts get stuck.
-        let few = FIRST_FAILURES << (attempt / 2).min(8);
-        if search.run(timeline, most.min(failures + few), budget)? {
+        let before_restart = FIRST_FAILURES << (attempt / 2).min(8);
+        if search.run(timeline, most_failures.min(failures + before_restart), budget)? {
             return Ok(Some(search.calls(operations)));
         }
         search.undo(0);
@@ -227,17 +227,18 @@ impl<'a> MatchSearch<'a> {
         let mut now = 0;
         let mut farthest = 0;
         let mut since_progress = 0;
-        let mut changed = u32::MAX;
+        let mut backtracked_to = u32::MAX;
         while (now as usize) < timeline.events.len() {
             budget.spend(1)?;
             let (step, is_end) = timeline.events[now as usize];
-            let is_taken = is_end && matches!(self.steps[step as usize].kind, StepKind::Take(_));
-            let change = match now {
-                _ if now == changed => 100,
+            let ends_take = is_end && matches!(self.steps[step as usize].kind, StepKind::Take(_));
+            let random_percent = match now {
+                _ if now == backtracked_to => 100,
                 _ if now <= farthest && since_progress > 0 => RANDOM_CHOICE_PERCENT,
                 _ => u64::from(self.attempt > 0),
             };
-            let fits = (!is_taken || self.match_dequeue(now, step, change, random, budget)?)
+            let fits = (!ends_take
+                || self.match_dequeue(now, step, random_percent, random, budget)?)
                 && (at[now as usize].is_empty() || self.remove_all(now, budget)?);
             if fits {
                 for answer in &at[now as usize] {
@@ -257,9 +258,10 @@ impl<'a> MatchSearch<'a> {
                 return Ok(false);
             }
             now = self.backtrack_position(now, since_progress, random);
-            changed = now;
+            backtracked_to = now;
             self.undo(now);
             if random.percent(MOVED_EMPTY_TIMES_PERCENT) {
+                // Guess again for some of the null answers around the part that is redone.
                 for (number, answer) in (0..).zip(&mut answers) {
                     if !(now..farthest + 100).contains(&answer.at) || !random.percent(30) {
                         continue;
@@ -279,6 +281,7 @@ impl<'a> MatchSearch<'a> {
     /// a random earlier position. The longer the search makes no progress, the further it
     /// backtracks.
     fn backtrack_position(&self, now: u32, since_progress: u64, random: &mut Random) -> u32 {
+        // Every 400th failure without progress is unguided, and its reach has no cap.
         let reach = match since_progress % 400 {
             0 => since_progress,
             _ => 20 + 10 * since_progress.min(300),
@@ -398,7 +401,7 @@ impl<'a> MatchSearch<'a> {
         }
         let item = self.item(take);
         let mut best: Option<((usize, u64), u32, Vec<Removal>)> = None;
-        let mut fewest = Vec::new();
+        let mut fewest_blockers = Vec::new();
         for put in self.choices(now, item, budget)? {
             let Some(before) = self.enqueued_before(self.steps[put as usize].start, budget)? else {
                 continue;
@@ -412,19 +415,20 @@ impl<'a> MatchSearch<'a> {
                         (unknown + usize::from(end == NO_END && spares_enqueues), u64::from(end))
                     }
                 };
-                if best.as_ref().is_none_or(|best| key < best.0) {
+                if best.as_ref().is_none_or(|(best_key, ..)| key < *best_key) {
                     best = Some((key, put, removals));
                 }
-            } else if fewest.is_empty() || before.len() < fewest.len() {
-                fewest = before;
+            } else if fewest_blockers.is_empty() || before.len() < fewest_blockers.len() {
+                fewest_blockers = before;
             }
         }
         let Some((_, put, removals)) = best else {
             if self.use_unknown_drain(now, budget)? {
                 return self.match_dequeue(now, take, 0, random, budget);
             }
+            // Mark the items with the number that `run` is about to give this failure.
             self.last_failure[item as usize] = self.failures + 1;
-            for put in fewest {
+            for put in fewest_blockers {
                 let item = self.item(put);
                 self.last_failure[item as usize] = self.failures + 1;
             }
@@ -542,6 +546,7 @@ impl<'a> MatchSearch<'a> {
     /// out. Each enqueue takes effect at the latest of three moments: its start, the moment of the
     /// previous enqueue, and the moment after the queue was last empty.
     fn calls(&self, operations: &Operations) -> Vec<u32> {
+        // The sort key: the position, the turn in the trail, then removals (0) before puts (1).
         let mut order: Vec<((u32, u32, u8), u32)> = Vec::with_capacity(self.steps.len());
         let mut latest = (0, 0);
         let put_in = |put: u32, latest: &mut (u32, u32)| {

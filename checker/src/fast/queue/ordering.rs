@@ -98,6 +98,7 @@ fn sequence(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
     let mut gone = vec![false; clipped.len()];
+    // Each item waits to be released twice: for its enqueue and for its dequeue.
     let mut waits = vec![2_u8; clipped.len()];
     let mut sides =
         [StartsAndEnds::enqueues(history, budget)?, StartsAndEnds::dequeues(clipped, budget)?];
@@ -160,7 +161,8 @@ impl StartsAndEnds {
             self.passed += 1;
         }
         let Some((end, _)) = self.ends.get(self.passed) else { return };
-        while let Some((_, item)) = self.starts.get(self.released).filter(|next| next.0 <= *end) {
+        while let Some((_, item)) = self.starts.get(self.released).filter(|(start, _)| start <= end)
+        {
             self.released += 1;
             waits[*item as usize] -= 1;
             if waits[*item as usize] == 0 {

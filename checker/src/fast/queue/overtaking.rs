@@ -19,17 +19,18 @@ pub(super) fn find(
         item.dequeue.map(|dequeue| (item.enqueue, dequeue))
     };
     let mut ended = history.by_end.iter().filter_map(|item| taken(*item)).peekable();
-    let mut last = None;
+    let mut last_out = None;
     let mut found: Option<Contradiction> = None;
     for item in 0..history.items.len() as u32 {
         budget.spend(1)?;
         let Some((enqueue, dequeue)) = taken(item) else { continue };
         while let Some(before) = ended.next_if(|(before, _)| before.end < enqueue.start) {
-            if last.is_none_or(|(_, late): (_, super::Span)| late.start < before.1.start) {
-                last = Some(before);
+            let (_, its_dequeue) = before;
+            if last_out.is_none_or(|(_, late): (_, super::Span)| late.start < its_dequeue.start) {
+                last_out = Some(before);
             }
         }
-        let Some((first, late)) = last else { continue };
+        let Some((first, late)) = last_out else { continue };
         if dequeue.end < late.start && found.as_ref().is_none_or(|found| dequeue.end < found.end) {
             let calls = vec![first.place, enqueue.place, dequeue.place, late.place];
             found = Some(Contradiction { end: dequeue.end, calls });

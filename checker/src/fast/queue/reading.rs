@@ -17,6 +17,7 @@ use hashbrown::HashTable;
 /// The calls grouped by item, with the first violation found, or the reason to decline.
 type ReadResult = Result<(QueueHistory, Option<Contradiction>), &'static str>;
 
+/// Groups the calls by item. Declines drains, invalid spans and items that are enqueued twice.
 pub(super) fn read<T: Value>(
     calls: &[Call<Queue<T>>],
     budget: &mut Budget<'_>,
@@ -119,6 +120,8 @@ impl<'a, T: Value> Reader<'a, T> {
         }
     }
 
+    /// Records the dequeue of an item, and a contradiction if the item was taken twice, or before
+    /// its enqueue started.
     fn add_dequeue(&mut self, item: usize, dequeue: Span) {
         let Item { enqueue, dequeue: other } = self.history.items[item];
         if let Some(other) = other {
@@ -136,6 +139,7 @@ impl<'a, T: Value> Reader<'a, T> {
         mut self,
         budget: &mut Budget<'_>,
     ) -> Result<(QueueHistory, Option<Contradiction>), Halt> {
+        // Free the table, which is no longer needed.
         self.numbers = HashTable::new();
         let items = &mut self.history.items;
         items.retain(|item| item.dequeue.is_some() || item.enqueue.end < UNENDED);

@@ -238,6 +238,7 @@ impl Operations {
         }
         takes.iter_mut().for_each(|ends| ends.sort_unstable());
         for (drain, items) in self.drains() {
+            // If an item was taken n times by the end of the drain, its n-th put has started.
             let start_of = |item: &u32| {
                 let taken = takes[*item as usize].partition_point(|end| *end <= drain.end);
                 puts[*item as usize].get(taken.wrapping_sub(1)).copied().unwrap_or(drain.end)
@@ -279,6 +280,7 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
+    /// Splits the operations into steps, and numbers their starts and ends in the order of time.
     pub(super) fn new(operations: &Operations, drains: &DrainTiming<'_>) -> Self {
         let mut steps: Vec<Step> = Vec::with_capacity(operations.list.len());
         // The sort key: the time, then starts (0) before drain parts (1) before ends (2), then the

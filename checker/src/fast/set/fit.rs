@@ -95,27 +95,27 @@ struct OrderFitter<'a> {
 /// Looks for a legal order, and for a proof that there is none.
 pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitResult, Halt> {
     let mut fitter = OrderFitter::new(history, budget)?;
-    let few = fitter.reads.len() * fitter.elements.len() <= SMALL_HISTORY;
+    let is_small = fitter.reads.len() * fitter.elements.len() <= SMALL_HISTORY;
     let rounds = (LEAST_ROUNDS + history.calls.len() / CALLS_PER_ROUND).min(MOST_ROUNDS);
-    let every: Vec<u32> = (0..fitter.elements.len() as u32).collect();
-    let mut open = every.clone();
+    let all_elements: Vec<u32> = (0..fitter.elements.len() as u32).collect();
+    let mut disagreeing = all_elements.clone();
     for round in 1..=rounds * EXTENSION {
         fitter.sort(budget)?;
         fitter.find_runs(budget)?;
-        for &element in &open {
+        for &element in &disagreeing {
             if !fitter.choose_changes(element, budget)? {
                 let proof = fitter.refuter().of_element(element, budget)?;
                 return Ok(proof.map_or(FitResult::Nothing, FitResult::Illegal));
             }
         }
-        open = fitter.find_disagreeing(budget)?;
-        if open.is_empty() {
+        disagreeing = fitter.find_disagreeing(budget)?;
+        if disagreeing.is_empty() {
             return Ok(FitResult::Order(fitter.order_calls()));
         }
         let suspects = match round {
-            PROOF_ROUND_IF_SMALL if few => &every,
-            PROOF_ROUND if !few => &open,
-            _ if round == rounds => &every,
+            PROOF_ROUND_IF_SMALL if is_small => &all_elements,
+            PROOF_ROUND if !is_small => &disagreeing,
+            _ if round == rounds => &all_elements,
             _ => &[][..],
         };
         for &element in suspects {
@@ -132,6 +132,8 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
 }
 
 impl<'a> OrderFitter<'a> {
+    /// Converts the times to ranks (see [`Time`]), groups the calls by element, and assumes that
+    /// each read takes effect halfway between its start and its end.
     fn new(history: &'a SetHistory, budget: &mut Budget<'_>) -> Result<Self, Halt> {
         let mut times: Vec<u64> = Vec::with_capacity(2 * history.calls.len());
         for call in &history.calls {
@@ -215,6 +217,7 @@ impl<'a> OrderFitter<'a> {
         for (place, read) in (0..).zip(order.iter()) {
             let shown = history.shown(*read);
             budget.spend(1 + shown.len() as u64 / 4)?;
+            // Merge the two sorted lists. An element that is in only one of them begins a new run.
             let mut i = 0;
             let mut j = 0;
             while i < before.len() || j < shown.len() {
@@ -253,7 +256,8 @@ impl<'a> OrderFitter<'a> {
     }
 
     /// Returns the elements that some read contradicts, or that change more often than their calls
-    /// allow.
+    /// allow. Also counts the wrong elements of each read, and raises the weight of each element
+    /// by the number of reads that contradict it.
     fn find_disagreeing(&mut self, budget: &mut Budget<'_>) -> Result<Vec<u32>, Halt> {
         let Self { history, elements, reads, order, read_times, .. } = self;
         reads.iter_mut().for_each(|read| read.wrong = 0);
@@ -263,7 +267,8 @@ impl<'a> OrderFitter<'a> {
             let mut value = history.initial[number as usize];
             let mut since = 0;
             let mut run = 0;
-            let mut count = 0;
+            let mut wrong_reads = 0;
+            // Each pass covers one phase: the reads `since..until`, which should all show `value`.
             for next in 0..=element.changes.len() {
                 let change = element.changes.get(next);
                 let until = match change {
@@ -274,7 +279,7 @@ impl<'a> OrderFitter<'a> {
                     if of_run.value != value {
                         for place in of_run.from.max(since)..of_run.until.min(until) {
                             reads[order[place as usize] as usize].wrong += 1;
-                            count += 1;
+                            wrong_reads += 1;
                         }
                     }
                     if of_run.until > until {
@@ -285,9 +290,9 @@ impl<'a> OrderFitter<'a> {
                 since = until;
                 value = change.is_some_and(|change| change.value);
             }
-            budget.spend(count as u64)?;
-            element.weight += count;
-            if count > 0 || element.assigned.is_none() {
+            budget.spend(wrong_reads as u64)?;
+            element.weight += wrong_reads;
+            if wrong_reads > 0 || element.assigned.is_none() {
                 disagreeing.push(number);
             }
         }
@@ -338,9 +343,9 @@ impl<'a> OrderFitter<'a> {
     ) -> Result<Time, Halt> {
         let Self { history, random, elements, reads, .. } = self;
         let Read { start, end, at, .. } = reads[read as usize];
-        let here = changes.partition_point(|change| change.0 < at);
-        let later = here + changes[here..].partition_point(|change| change.0 < end);
-        let first = changes.partition_point(|change| change.0 <= start);
+        let here = changes.partition_point(|(time, ..)| *time < at);
+        let later = here + changes[here..].partition_point(|(time, ..)| *time < end);
+        let first = changes.partition_point(|(time, ..)| *time <= start);
         budget.spend((later - first.min(here)) as u64)?;
         let mut best_rank = (i64::MAX, 0);
         let mut best_time = at;
@@ -403,6 +408,8 @@ impl<'a> OrderFitter<'a> {
                 if used || !requirement.answered {
                     continue;
                 }
+                // This call changes nothing. It takes effect at its start if the element is then in
+                // the required state, and otherwise after the next change.
                 let next = changes.partition_point(|change| change.at <= requirement.start);
                 let before = next.checked_sub(1).map_or(*initial, |last| changes[last].value);
                 let at = match changes.get(next) {

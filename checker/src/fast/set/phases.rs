@@ -159,8 +159,9 @@ pub(super) fn find_changes(
     let mut changes = Vec::new();
     for (value, began) in sweep.cheapest() {
         // Every moment between two events is equally good, so a random one is chosen.
-        let from = last.max(events[began - 1].1);
-        let until = events.get(began).map_or(from + 1.0, |event| event.0);
+        let (_, previous_end, _) = events[began - 1];
+        let from = last.max(previous_end);
+        let until = events.get(began).map_or(from + 1.0, |(next_start, ..)| *next_start);
         last = from + (until - from) * random.fraction();
         changes.push(Change { at: last, value });
     }
@@ -186,7 +187,7 @@ fn events(
         let until = run.until as usize;
         while from < until {
             // The reads up to the next start or end of a call make one event.
-            let next = events[..calls].partition_point(|event| event.0 < reads.at[from]);
+            let next = events[..calls].partition_point(|(time, ..)| *time < reads.at[from]);
             let to = match next < calls {
                 true => from + reads.at[from..until].partition_point(|at| *at <= events[next].0),
                 false => until,
@@ -218,6 +219,7 @@ impl Sweep<'_> {
             Event::End(place) => {
                 let requirement = self.requirements[place as usize];
                 let began = self.begun[place as usize];
+                // If the call was answered, the opposite state cannot have lasted throughout it.
                 let others = &mut self.phases[usize::from(!requirement.value)].all;
                 while requirement.answered
                     && others.front().is_some_and(|phase| phase.began < began)
@@ -242,10 +244,12 @@ impl Sweep<'_> {
         let prices = [0, 1].map(|value: usize| self.open[value].iter().map(price).min());
         let cheapest = [0, 1].map(|value: usize| self.phases[value].cheapest());
         for value in [0, 1] {
+            // Enter the state `value` from the other one. The noise breaks ties.
             if let (Some(price), Some((cost, node))) = (prices[value], cheapest[1 - value]) {
                 let cost = cost + price + random.below(3) as i64;
                 self.begin(value, now, cost, node);
             }
+            // Leave the state `value` and return to it at once.
             if let ([Some(there), Some(back)], Some((cost, node))) = (prices, cheapest[value]) {
                 self.nodes.push((value == 0, now, Some(node)));
                 let node = self.nodes.len() as u32 - 1;
@@ -269,6 +273,7 @@ impl Sweep<'_> {
             phases.push((value, began));
             node = before;
         }
+        // The initial phase does not begin with a change.
         phases.pop();
         phases.reverse();
         phases

@@ -71,7 +71,7 @@ impl<'a> Refuter<'a> {
         all.extend(&answers);
         let Some(time) = illegal_at(initial, &all) else { return Ok(None) };
         answers.truncate(answers.partition_point(|requirement| requirement.end <= time));
-        let holds = |answers: &[Requirement], budget: &mut Budget<'_>| {
+        let is_illegal = |answers: &[Requirement], budget: &mut Budget<'_>| {
             let mut requirements = visible_changes(own, answers);
             requirements.extend(answers);
             budget.spend(2 * requirements.len() as u64)?;
@@ -79,17 +79,18 @@ impl<'a> Refuter<'a> {
         };
         // The last few answers are usually enough, so start with a short suffix and double it.
         let mut count = 1;
-        while !holds(&answers[answers.len().saturating_sub(count)..], budget)? {
+        while !is_illegal(&answers[answers.len().saturating_sub(count)..], budget)? {
             if count >= answers.len() {
                 return Ok(None);
             }
             count *= 2;
         }
         answers.drain(..answers.len().saturating_sub(count));
+        // Remove each answer that the contradiction does not need.
         let mut place = 0;
         while place < answers.len() && answers.len() <= MOST_SHRUNK {
             let removed = answers.remove(place);
-            if !holds(&answers, budget)? {
+            if !is_illegal(&answers, budget)? {
                 answers.insert(place, removed);
                 place += 1;
             }
@@ -107,18 +108,20 @@ impl<'a> Refuter<'a> {
         let mut chosen: Vec<u32> = answers.iter().map(|requirement| requirement.call).collect();
         for (element, own) in (0..).zip(&self.requirements) {
             budget.spend((1 + answers.len()) as u64)?;
-            let mut of_it: Vec<Requirement> = Vec::new();
+            let mut about_element: Vec<Requirement> = Vec::new();
             for requirement in answers {
                 let value = match self.history.calls[requirement.call as usize].kind {
                     CallKind::Read { read } => self.history.shows(read, element),
                     CallKind::Contains { element: other, value } if other == element => value,
                     _ => continue,
                 };
-                of_it.push(Requirement { value, ..*requirement });
+                about_element.push(Requirement { value, ..*requirement });
             }
             let relied = match element == disputed {
-                true => visible_changes(own, &of_it),
-                false => required_changes(self.history.initial[element as usize], own, &of_it),
+                true => visible_changes(own, &about_element),
+                false => {
+                    required_changes(self.history.initial[element as usize], own, &about_element)
+                }
             };
             chosen.extend(relied.iter().map(|requirement| requirement.call));
         }

@@ -117,8 +117,8 @@ impl<'a> ObservedStates<'a> {
         loop {
             let known = state.map(|state| self.next[state as usize]).filter(|next| *next != EMPTY);
             let text = known.and_then(|next| self.get(next)).map(|entry| entry.text);
-            if let Some((text, rest)) =
-                text.and_then(|text| Some((text, self.texts.strip_text_prefix(text, string)?)))
+            if let Some(text) = text
+                && let Some(rest) = self.texts.strip_text_prefix(text, string)
             {
                 string = rest;
                 state = known;
@@ -176,6 +176,7 @@ impl<'a> ObservedStates<'a> {
             let mut state = EMPTY;
             for (nth, &text) in parts.iter().enumerate() {
                 state = self.see(state, text, read);
+                // A text that is only ever written cannot follow another text.
                 if nth > 0 && self.texts.appends(text).is_empty() {
                     return Ok(Reads::Conflict(vec![read]));
                 }
@@ -270,10 +271,12 @@ impl<'a> ObservedStates<'a> {
             match (written, possible.is_empty()) {
                 // A write made the state.
                 (true, true) => {}
+                // Either a write or an append may have made the state, or nothing can have.
                 (true, false) | (false, true) => return Ok(false),
                 (false, false) => left.push((state, possible)),
             }
         }
+        // An append makes only one state, so each match rules it out for the other states.
         while let Some(sure) = left.iter().position(|(_, possible)| possible.len() == 1) {
             let (state, possible) = left.swap_remove(sure);
             origins.by.insert(possible[0], state);
@@ -288,6 +291,7 @@ impl<'a> ObservedStates<'a> {
     }
 
     /// Returns a call that rules out `append` as the cause of `state`, if there is one.
+    /// The module documentation lists the three rules.
     fn rules_out(&self, append: u32, state: StringId) -> Option<u32> {
         let entry = self.get(state)?;
         if self.once(entry.before) && self.end(entry.first) < self.start(append) {

@@ -34,7 +34,7 @@ impl<'a> Texts<'a> {
         calls: &'a [Call<Text>],
         budget: &mut Budget<'_>,
     ) -> Result<Result<Self, &'static str>, Halt> {
-        let mut brought: Vec<(&str, bool, u32)> = Vec::with_capacity(calls.len());
+        let mut changes: Vec<(&str, bool, u32)> = Vec::with_capacity(calls.len());
         let mut emptying = Vec::new();
         for (place, call) in (0..).zip(calls) {
             budget.spend(1)?;
@@ -48,13 +48,13 @@ impl<'a> Texts<'a> {
             match (text.is_empty(), is_write) {
                 (true, true) => emptying.push(place),
                 (true, false) => return Ok(Err("an empty text is appended")),
-                (false, _) => brought.push((text, is_write, place)),
+                (false, _) => changes.push((text, is_write, place)),
             }
         }
-        budget.spend(brought.len() as u64)?;
-        brought.sort_unstable();
+        budget.spend(changes.len() as u64)?;
+        changes.sort_unstable();
         let mut groups: Vec<Group<'a>> = Vec::new();
-        for (nth, (text, is_write, _)) in (0..).zip(&brought) {
+        for (nth, (text, is_write, _)) in (0..).zip(&changes) {
             match groups.last_mut() {
                 Some(group) if group.text == *text => group.calls.end = nth + 1,
                 _ => groups.push(Group { text, calls: nth..nth + 1, appends: 0 }),
@@ -66,7 +66,7 @@ impl<'a> Texts<'a> {
         let mut lengths: Vec<usize> = groups.iter().map(|group| group.text.len()).collect();
         lengths.sort_unstable();
         lengths.dedup();
-        let places = brought.into_iter().map(|(_, _, place)| place).collect();
+        let places = changes.into_iter().map(|(_, _, place)| place).collect();
         Ok(Ok(Self { groups, places, emptying, lengths }))
     }
 

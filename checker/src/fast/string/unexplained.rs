@@ -111,6 +111,7 @@ pub(crate) fn find(
 /// Returns whether this write can be the last one before a read that shows `rest` after the write's
 /// text.
 fn explains(write: Option<Span>, rest: &str, read: Span, visible: &[&Mutator<'_>]) -> bool {
+    // The letters of the appends that must (`least`) and can (`most`) lie between the two calls.
     let mut least: Letters = [0; 256];
     let mut most: Letters = [0; 256];
     for append in visible.iter().filter(|other| !other.is_write) {

@@ -241,6 +241,8 @@ pub(super) fn of_overwritten_reads(anomaly: Anomaly) -> Finding {
     Finding { anomaly, cases: vec![case] }
 }
 
+/// Turns cycles that together rule out every order of the writes into an anomaly. The mildest cycle
+/// becomes the first case and names the anomaly.
 fn by_cases(evidence: &dyn Evidence, level: Level, cycles: Vec<Cycle>) -> Finding {
     let mut rules_out = level;
     if level.isolation() >= Isolation::Snapshot {

@@ -19,6 +19,8 @@ use std::rc::Rc;
 /// The cost of a step in a proof. An edge of process order costs less, because a run of such edges
 /// is one step.
 const STEP: u32 = 16;
+/// The cost of relying on an order that is only supposed.
+const SUPPOSITION: u32 = 4 * STEP;
 
 /// Returns the cycles, the last found first, or `None` if some order has no cycle that the level
 /// forbids.
@@ -91,13 +93,15 @@ struct Prover<'a, 'b> {
 }
 
 impl Prover<'_, '_> {
-    /// Refutes all orders of the `open` pairs of writes.
+    /// Refutes all orders of the `open` pairs of writes. Returns `None` if some order has no
+    /// forbidden cycle.
     fn refute(&mut self, mut open: Vec<WriteOrder>) -> Result<Option<Refutation>, Halt> {
         loop {
             self.paths.clear();
             if let Some(found) = self.cheapest_cycle()? {
                 return Ok(Some(found));
             }
+            // If one order of a pair closes a cycle, the opposite order is forced.
             let mut forced = Vec::new();
             let mut rest = Vec::new();
             for order in open {
@@ -113,13 +117,14 @@ impl Prover<'_, '_> {
             }
             open = rest;
             if forced.is_empty() {
+                // Suppose an order. If its refutation uses the supposition, the opposite is forced.
                 let Some(order) = open.pop() else { return Ok(None) };
                 let edges = self.graph.edges.len();
                 self.add(
                     order,
                     Refutation {
                         suppositions: [edges].into(),
-                        cost: 4 * STEP,
+                        cost: SUPPOSITION,
                         ..Refutation::default()
                     },
                 );
@@ -213,7 +218,10 @@ impl Prover<'_, '_> {
                 _ => edge.kind != Kind::Overwrite,
             };
             let cost = match (number as usize).checked_sub(self.certain) {
-                Some(premise) => premises[premise].1.cost.saturating_add(STEP),
+                Some(premise) => {
+                    let (_, opposite) = &premises[premise];
+                    opposite.cost.saturating_add(STEP)
+                }
                 None if edge.kind == Kind::Process => 1,
                 None if graph.place(edge.from).is_none() => 0,
                 None => STEP,

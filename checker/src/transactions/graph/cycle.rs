@@ -53,22 +53,23 @@ pub(in crate::transactions) fn shortest_cycle(
 /// Returns which vertices are on a cycle, or on a path from one cycle to another.
 fn core(graph: &Graph) -> Vec<bool> {
     let mut core = vec![true; graph.len()];
+    // Remove the vertices that no cycle leads to, and then those that lead to no cycle.
     for vertex in graph.sort(|_| 0) {
         core[vertex as usize] = false;
     }
-    let mut left = vec![0_u32; graph.len()];
+    let mut successors = vec![0_u32; graph.len()];
     for edge in &graph.edges {
-        left[edge.from as usize] += u32::from(core[edge.to as usize]);
+        successors[edge.from as usize] += u32::from(core[edge.to as usize]);
     }
-    let mut ends: Vec<u32> = (0..graph.len() as u32)
-        .filter(|vertex| core[*vertex as usize] && left[*vertex as usize] == 0)
+    let mut sinks: Vec<u32> = (0..graph.len() as u32)
+        .filter(|vertex| core[*vertex as usize] && successors[*vertex as usize] == 0)
         .collect();
-    while let Some(vertex) = ends.pop() {
+    while let Some(vertex) = sinks.pop() {
         core[vertex as usize] = false;
         for edge in graph.entering(vertex) {
-            left[edge.from as usize] -= 1;
-            if core[edge.from as usize] && left[edge.from as usize] == 0 {
-                ends.push(edge.from);
+            successors[edge.from as usize] -= 1;
+            if core[edge.from as usize] && successors[edge.from as usize] == 0 {
+                sinks.push(edge.from);
             }
         }
     }
@@ -95,19 +96,28 @@ fn any_cycle(graph: &Graph, core: &[bool]) -> Option<Vec<u32>> {
     Some(cycle)
 }
 
+/// How a search reached a vertex.
+#[derive(Clone, Copy, Default)]
+struct Visit {
+    round: u32,
+    distance: u32,
+    /// The last edge of the path to the vertex.
+    edge: u32,
+}
+
 /// A breadth-first search that is repeated from many vertices.
 struct Search<'a> {
     graph: &'a Graph,
     core: &'a [bool],
-    /// For each vertex: the last round that visited it, its distance, and its parent edge.
-    found: Vec<(u32, u32, u32)>,
+    /// The last visit of each vertex.
+    found: Vec<Visit>,
     round: u32,
     queue: VecDeque<(u32, u32)>,
 }
 
 impl<'a> Search<'a> {
     fn new(graph: &'a Graph, core: &'a [bool]) -> Self {
-        let found = vec![(0, 0, 0); graph.len()];
+        let found = vec![Visit::default(); graph.len()];
         Self { graph, core, found, round: 0, queue: VecDeque::new() }
     }
 
@@ -126,7 +136,7 @@ impl<'a> Search<'a> {
         self.extend(start, 0, limit, |kind| kind == through);
         while let Some((vertex, distance)) = self.queue.pop_front() {
             budget.spend(1)?;
-            if self.found[vertex as usize].1 < distance {
+            if self.found[vertex as usize].distance < distance {
                 continue;
             }
             if vertex == start {
@@ -137,6 +147,8 @@ impl<'a> Search<'a> {
         Ok(None)
     }
 
+    /// Queues the successors of `vertex` that it reaches by a shorter path than before, within
+    /// `limit`. An edge that adds no length queues its end first, as in a 0-1 breadth-first search.
     fn extend(&mut self, vertex: u32, distance: u32, limit: u32, is_used: impl Fn(Kind) -> bool) {
         let from = self.graph.place(vertex);
         for (number, edge) in self.graph.leaving(vertex) {
@@ -147,10 +159,10 @@ impl<'a> Search<'a> {
             let is_step = to.is_some() && to != from;
             let next = distance + u32::from(is_step);
             let found = &mut self.found[edge.to as usize];
-            if next > limit || (found.0 == self.round && found.1 <= next) {
+            if next > limit || (found.round == self.round && found.distance <= next) {
                 continue;
             }
-            *found = (self.round, next, number);
+            *found = Visit { round: self.round, distance: next, edge: number };
             if is_step {
                 self.queue.push_back((edge.to, next));
             } else {
@@ -163,7 +175,7 @@ impl<'a> Search<'a> {
         let mut path = Vec::new();
         let mut vertex = start;
         loop {
-            let edge = self.found[vertex as usize].2;
+            let edge = self.found[vertex as usize].edge;
             path.push(edge);
             vertex = self.graph.edges[edge as usize].from;
             if vertex == start {

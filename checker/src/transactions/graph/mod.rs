@@ -224,6 +224,8 @@ impl Graph {
     /// Turns the edges of a path or cycle into the dependencies between its transactions.
     pub(super) fn links(&self, path: &[u32]) -> Vec<Link> {
         let mut links = Vec::new();
+        // A link may pass through helper vertices. It has the kind of the edge that leaves its
+        // first transaction.
         let mut open = None;
         for edge in path.iter().map(|edge| self.edges[*edge as usize]) {
             if let Some(from) = self.place(edge.from) {

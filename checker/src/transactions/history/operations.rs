@@ -107,6 +107,7 @@ impl Operations<'_> {
         }
     }
 
+    /// Appends an operation to the transaction, and moves the flag `LAST` to it.
     pub(super) fn push(&mut self, op: PackedOp) {
         self.add_key(op.key());
         let place = self.history.ops.len();

@@ -38,7 +38,7 @@ impl ListText {
     }
 
     /// Replaces the list by a longer one with the text `text`. `ends` holds the end offsets of the
-    /// elements after the first `known`.
+    /// elements after the first `known`. Does nothing unless this list has exactly that many.
     pub(super) fn extend(&mut self, known: usize, text: &[u8], ends: &[u32]) {
         if known == self.ends.len() {
             self.text.extend_from_slice(&text[self.text.len().min(text.len())..]);

@@ -29,6 +29,7 @@ pub(super) fn check(
 ) -> Result<(), Halt> {
     let versions = Versions::new(history);
     if let Some(value) = versions.ambiguous.first() {
+        // Reads of a value that was written twice cannot be matched, so such keys are left out.
         findings.written_twice(history, *value);
         let rest = history.without_keys_of(&versions.ambiguous);
         drop(versions);
@@ -105,6 +106,7 @@ impl<'a> Component<'a> {
         (is_acyclic == Ok(true) && !self.has_open_order()).then_some(level)
     }
 
+    /// Looks for a violation of `level` in this component.
     fn check(
         &self,
         level: Level,
@@ -128,6 +130,7 @@ impl<'a> Component<'a> {
         })
     }
 
+    /// Returns the anomaly of a short cycle in `graph`, if there is a cycle.
     fn cycle(&self, level: Level, graph: &Graph, budget: &mut Budget<'_>) -> Option<Finding> {
         let through = match level.isolation() {
             Isolation::ReadUncommitted => Kind::Write,
@@ -140,6 +143,8 @@ impl<'a> Component<'a> {
         Some(cases::of_cycle(self, level, &links).into())
     }
 
+    /// Looks for a cycle. Read atomic, causal and snapshot isolation can be violated without one,
+    /// so the solver then decides these levels.
     fn check_graph(
         &self,
         level: Level,

@@ -39,6 +39,8 @@ pub(super) fn list_reads(history: &History, versions: &Versions) -> Vec<Anomaly>
 }
 
 impl ListReads<'_> {
+    /// Records an impossible access of `txn`. `also` lists further transactions that the proof
+    /// needs.
     fn add(
         &mut self,
         kind: AnomalyKind,
@@ -145,6 +147,8 @@ impl ListReads<'_> {
         }
     }
 
+    /// Checks that a read shows the version after the previous operation of its transaction on the
+    /// key, and that no other append came between those operations.
     fn check_read(&mut self, place: usize, version: u32, seen: &mut KeyAccessSummary) {
         if version != seen.version || seen.has_gap {
             // The proof needs another transaction that wrote between the two versions. Without that
@@ -161,6 +165,9 @@ impl ListReads<'_> {
         seen.has_gap = false;
     }
 
+    /// Checks an append against the earlier operations of its transaction on the key. They must not
+    /// have read it or come after it in the list. No other transaction may have read the version
+    /// that the previous append made.
     fn check_write(&mut self, key: KeyId, version: u32, seen: &mut KeyAccessSummary) {
         let tail = self.versions.tail_version(key);
         if version != tail && seen.read != NONE && version <= seen.read {
@@ -196,11 +203,13 @@ impl ListReads<'_> {
                 continue;
             };
             let writer = |value| self.versions.odd_writer(*key, value);
-            let first = self.versions.first[*key as usize];
-            let other = self.versions.witness(*key, first + place as u32 + 1);
-            let both = [writer(list[place]), self.versions.any_writer(first + place as u32 + 1)];
+            // The first version of the longest list that this read disagrees with.
+            let disputed = self.versions.first[*key as usize] + place as u32 + 1;
+            let other = self.versions.witness(*key, disputed);
+            let rival_writers = [writer(list[place]), self.versions.any_writer(disputed)];
             if let Some(other) = other {
-                let transactions = [*txn, other].into_iter().chain(both.into_iter().flatten());
+                let transactions =
+                    [*txn, other].into_iter().chain(rival_writers.into_iter().flatten());
                 let shown = &longest[..self.length_shown(other, *key, place)];
                 let proof = Proof::Conflict {
                     key: *key,

@@ -17,6 +17,7 @@ pub(super) fn shortened(history: &History, versions: &Versions, cycle: &[Link]) 
     let mut short = Vec::new();
     let mut place = 0;
     while let Some(link) = cycle.get(place) {
+        // Find the farthest link up to which one dependency can replace the path.
         let ends = place + 1..cycle.len().min(place + LONGEST);
         let found = ends.rev().filter(|last| cycle[*last].to != link.from).find_map(|last| {
             let next = cycle[(last + 1) % cycle.len()];

@@ -110,6 +110,8 @@ fn decide(
     }
 }
 
+/// Looks for a violation of an isolation model, which holds if the level `stronger` does.
+///
 /// A stronger level leaves fewer orders of the writes to registers, and may be much faster to
 /// confirm. So the two searches take turns, until that level is known to be violated.
 fn decide_isolation(
@@ -128,6 +130,7 @@ fn decide_isolation(
     };
     loop {
         match budget.at_most(steps, |budget| search::decide(committed, rule, budget)) {
+            // This fails only if the whole budget is spent, not just this turn.
             Err(Halt::Steps) => budget.spend(0)?,
             found => {
                 return Ok(
@@ -135,6 +138,7 @@ fn decide_isolation(
                 );
             }
         }
+        // `with_reserved` takes back what `check_within` reserves.
         let (report, _) = budget.with_reserved(0, |budget| {
             Ok(budget.at_most(steps, |budget| check_within(history, &[stronger], budget)))
         })?;

@@ -21,25 +21,31 @@ pub(super) fn lost_update(committed: &Committed<'_>, rule: Isolation) -> Option<
     if !matches!(rule.writes, Scope::SameKey | Scope::All) {
         return None;
     }
-    let mut updaters = Table::default();
-    let reads =
-        committed.places().flat_map(|place| committed.reads(place).map(move |read| (place, read)));
-    reads.filter(|(place, read)| committed.write(*place, read.key).is_some()).find_map(
-        |(place, Op { key, writer, .. })| {
-            let first = updaters.insert((key, writer), place).filter(|first| *first != place)?;
-            let [writer, txn, other] = [writer, first, place]
-                .map(|place| committed.transactions.get(place as usize).copied());
-            let mut transactions = Vec::from_iter([writer, txn, other].into_iter().flatten());
+    // For each version, the last transaction that read it and also wrote its key.
+    let mut updaters = Table::<(KeyId, u32), u32>::default();
+    for place in committed.places() {
+        for Op { key, writer, .. } in committed.reads(place) {
+            if committed.write(place, key).is_none() {
+                continue;
+            }
+            let Some(first) = updaters.insert((key, writer), place) else { continue };
+            if first == place {
+                continue;
+            }
+            let [txn, other] = [first, place].map(|place| committed.transactions[place as usize]);
+            let mut transactions = vec![txn, other];
+            // The initial version has no writer.
+            transactions.extend(committed.transactions.get(writer as usize));
             transactions.sort_unstable();
-            let proof = Proof::Access { txn: txn?, key, value: None, other };
-            Some(Anomaly {
+            return Some(Anomaly {
                 kind: AnomalyKind::LostUpdate,
                 rules_out: Level::SnapshotIsolation,
                 transactions,
-                proof,
-            })
-        },
-    )
+                proof: Proof::Access { txn, key, value: None, other: Some(other) },
+            });
+        }
+    }
+    None
 }
 
 /// Removes ever smaller runs of transactions while the rest is refuted, and describes what is left.
@@ -90,6 +96,7 @@ pub(super) fn prove(
     Finding::from_cases(cases, rules_out, with_witnesses(&members, is_ordered))
 }
 
+/// Describes a hop by its transactions and the values that they read and wrote.
 fn step(committed: &Committed<'_>, hop: Hop) -> Step {
     let history = committed.history;
     let values = |op: Op| match history.access(history.ops[op.index as usize]) {
@@ -115,6 +122,8 @@ fn step(committed: &Committed<'_>, hop: Hop) -> Step {
     Step { from, to, reason }
 }
 
+/// Returns how the order of writes that a hop needs is known: the reads show it, the later writer
+/// read from the earlier one, or it is only supposed.
 fn basis(committed: &Committed<'_>, hop: Hop) -> Basis {
     let Some(order) = committed.premise(hop) else { return Basis::Shown };
     let read = committed.reads(order.to).find(|read| read.writer == order.from);

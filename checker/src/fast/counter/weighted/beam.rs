@@ -15,6 +15,8 @@ use std::ops::{Add, Range, Sub};
 /// How many gaps the search can backtrack over. More are seldom needed: adds that are open at the
 /// same time are counted within fewer gaps, unless there are hundreds of clients.
 pub(super) const KEPT: usize = 512;
+/// How many gaps the first retry backtracks over.
+const FIRST_BACKTRACK: usize = 16;
 /// Approximate bytes held per step of the [`Trail`].
 const BYTES_PER_STEP: usize = 64;
 
@@ -96,8 +98,10 @@ pub(super) fn search<S: Strategy>(
     loop {
         let layer = layers.back().expect("the last is never dropped");
         if gap == gaps.all.len() {
-            return Ok(Some(gaps.order(trail.into_path(layer.paths[0].1))));
+            let (_, cheapest_path) = layer.paths[0];
+            return Ok(Some(gaps.order(trail.into_path(cheapest_path))));
         }
+        // Once the search gets farther than ever before, it returns to the narrow beam.
         if gap > farthest {
             width = S::WIDTH;
             back = 0;
@@ -117,7 +121,7 @@ pub(super) fn search<S: Strategy>(
         let Some(wider) = S::WIDER.get(tries) else { return Ok(None) };
         width = *wider;
         tries += 1;
-        back = (2 * back).max(16);
+        back = (2 * back).max(FIRST_BACKTRACK);
         let again = back.min(layers.len() - 1);
         layers.truncate(layers.len() - again);
         gap -= again;
@@ -141,8 +145,9 @@ impl<S: Strategy> Layer<S> {
         strategy.admit(&mut states, self.started as u32..started as u32, budget)?;
         let mut choices = Vec::new();
         for (place, state) in states.iter().enumerate() {
+            let (cost_so_far, _) = self.paths[place];
             for (cost, adds) in strategy.choices(gap, state, width, budget)? {
-                choices.push((self.paths[place].0 + cost, place, adds));
+                choices.push((cost_so_far + cost, place, adds));
             }
         }
         choices.sort_by(|a, b| a.0.partial_cmp(&b.0).unwrap_or(Ordering::Equal));
@@ -156,7 +161,8 @@ impl<S: Strategy> Layer<S> {
             if let Some(state) = strategy.count(gap, &states[place], &adds, kept, budget)?
                 && !next.states.iter().any(|other| S::is_like(other, &state))
             {
-                let step = trail.push(self.paths[place].1, adds);
+                let (_, previous_step) = self.paths[place];
+                let step = trail.push(previous_step, adds);
                 next.states.push(state);
                 next.paths.push((cost - *least.get_or_insert(cost), step));
             }

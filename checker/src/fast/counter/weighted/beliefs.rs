@@ -139,6 +139,8 @@ fn window(add: &Add, gaps: &[Gap]) -> Window {
     Window { first, links: links.collect(), never }
 }
 
+/// Returns the costs of an add in each gap of its window. The gaps are visited last to first, so
+/// that `later` is the total weight of being counted in a later gap, or never.
 fn costs(window: &Window) -> Vec<Costs> {
     let mut later = window.never;
     let mut costs = Vec::with_capacity(window.links.len());

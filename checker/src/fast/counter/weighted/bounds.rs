@@ -45,14 +45,16 @@ pub(super) fn conflict(
             |pair: &Pair| first.as_ref().is_none_or(|first| pair.late.end < first.late.end);
         first = found.filter(sooner).or(first);
     }
-    let odd = not_divisible(history, budget)?;
-    Ok(match (first, odd) {
-        (Some(pair), odd) if odd.is_none_or(|odd| pair.late.end <= odd.end) => {
+    let indivisible = not_divisible(history, budget)?;
+    Ok(match (first, indivisible) {
+        (Some(pair), indivisible)
+            if indivisible.is_none_or(|indivisible| pair.late.end <= indivisible.end) =>
+        {
             Some(proof(history, &pair))
         }
-        (_, Some(odd)) => {
-            let adds = history.adds.iter().filter(|add| add.start <= odd.end);
-            Some(sorted(adds.map(|add| add.place).chain([odd.place])))
+        (_, Some(indivisible)) => {
+            let adds = history.adds.iter().filter(|add| add.start <= indivisible.end);
+            Some(sorted(adds.map(|add| add.place).chain([indivisible.place])))
         }
         _ => None,
     })
@@ -77,8 +79,9 @@ fn not_divisible(history: &History, budget: &mut Budget<'_>) -> Result<Option<Re
             divisor = greatest_common_divisor(divisor, add.amount.unsigned_abs());
         }
         budget.spend(1)?;
-        if read.value.unsigned_abs().checked_rem(divisor).unwrap_or(read.value.unsigned_abs()) != 0
-        {
+        // While the divisor is 0, no add can have changed the value, so only 0 is possible.
+        let magnitude = read.value.unsigned_abs();
+        if magnitude.checked_rem(divisor).unwrap_or(magnitude) != 0 {
             return Ok(Some(read));
         }
     }
@@ -139,28 +142,30 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
     Ok(first)
 }
 
+/// Returns the reads of `pair` and the adds that prove their contradiction; see "The proof" in the
+/// module documentation.
 fn proof(history: &History, pair: &Pair) -> Vec<u32> {
     let Pair { early, late, sign } = pair;
-    let seen = |add: &Add| early.is_some_and(|read| add.start <= read.end);
+    let early_may_count = |add: &Add| early.is_some_and(|read| add.start <= read.end);
     let base = early.map_or(0, |read| read.value * sign);
-    let gone = |add: &Add| early.is_some_and(|read| add.end < read.start);
+    let early_must_count = |add: &Add| early.is_some_and(|read| add.end < read.start);
     let mut calls: Vec<u32> = early.iter().map(|read| read.place).chain([late.place]).collect();
-    let mut shown = base;
+    let mut least_possible = base;
     for add in history.adds.iter().filter(|add| add.start <= late.end) {
         let lowers = add.amount * sign < 0;
-        if lowers && !gone(add) {
-            shown += add.amount * sign;
+        if lowers && !early_must_count(add) {
+            least_possible += add.amount * sign;
         }
-        if lowers || seen(add) {
+        if lowers || early_may_count(add) {
             calls.push(add.place);
         }
     }
     for add in &history.adds {
-        if shown > late.value * sign {
+        if least_possible > late.value * sign {
             break;
         }
-        if add.amount * sign > 0 && add.end < late.start && !seen(add) {
-            shown += add.amount * sign;
+        if add.amount * sign > 0 && add.end < late.start && !early_may_count(add) {
+            least_possible += add.amount * sign;
             calls.push(add.place);
         }
     }
@@ -228,6 +233,7 @@ impl MaxSegmentTree {
         self.nodes[1].total()
     }
 
+    /// Returns the index of the greatest number.
     fn place(&self) -> usize {
         let mut node = 1;
         while node < self.size {
@@ -238,6 +244,7 @@ impl MaxSegmentTree {
         node - self.size
     }
 
+    /// Returns the number at an index, with all increments applied.
     fn at(&self, place: usize) -> i64 {
         let mut node = place + self.size;
         let mut number = self.nodes[node].maximum;
@@ -253,6 +260,7 @@ impl MaxSegmentTree {
         self.update(place + self.size);
     }
 
+    /// Adds `by` to the first `places` numbers.
     fn raise(&mut self, places: usize, by: i64) {
         // Increase the nodes that together cover the prefix.
         let mut from = self.size;
@@ -273,6 +281,7 @@ impl MaxSegmentTree {
         self.update(last);
     }
 
+    /// Recomputes the maxima of the ancestors of `node`.
     fn update(&mut self, mut node: usize) {
         while node > 1 {
             node /= 2;

@@ -5,6 +5,9 @@ use std::collections::BinaryHeap;
 
 /// The cost of an unreachable sum.
 const IMPOSSIBLE: f32 = 1e9;
+/// Reachable sums cost less than this. The margin allows for negative costs that were added to
+/// [`IMPOSSIBLE`].
+const POSSIBLE_BELOW: f32 = IMPOSSIBLE / 2.0;
 
 /// An add that may be chosen. The cost can be negative.
 pub(super) struct Item {
@@ -57,7 +60,7 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
     let mut partial_subsets = BinaryHeap::from([first]);
     let mut found = Vec::new();
     while found.len() < most
-        && let Some(mut best) = partial_subsets.pop().filter(|best| best.cost < IMPOSSIBLE / 2.0)
+        && let Some(mut best) = partial_subsets.pop().filter(|best| best.cost < POSSIBLE_BELOW)
     {
         // Make the cheapest choice for each remaining item, and queue the opposite choice as
         // another partial subset.
@@ -65,9 +68,9 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
             let without = least(place + 1, best.sum);
             let with = least(place + 1, best.sum + item.amount) + item.cost;
             let takes = with < without;
-            let other = if takes { without } else { with };
-            if other < IMPOSSIBLE / 2.0 {
-                let cost = best.chosen_cost + other;
+            let opposite_cost = if takes { without } else { with };
+            if opposite_cost < POSSIBLE_BELOW {
+                let cost = best.chosen_cost + opposite_cost;
                 let mut other =
                     PartialSubset { cost, items: place + 1, chosen: best.chosen.clone(), ..best };
                 other.choose(item, !takes);

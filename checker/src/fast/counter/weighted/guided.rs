@@ -64,18 +64,19 @@ impl Strategy for Guided<'_> {
     ) -> Result<Choices<f32>, Halt> {
         let Gap { sum, from, .. } = self.gaps[gap];
         let mut rest = sum;
-        let mut base = 0.0;
+        let mut base_cost = 0.0;
         let mut items = Vec::new();
         let mut due = Vec::new();
         for &add in open {
             let Add { amount, end, .. } = self.adds[add as usize];
             let costs = self.beliefs.costs(add, gap);
             if end < from {
+                // The add ended before a read of this gap started, so it must be counted now.
                 rest -= amount;
                 due.push(add);
-                base += costs.map_or(0.0, |costs| costs.now);
+                base_cost += costs.map_or(0.0, |costs| costs.now);
             } else if let Some(costs) = costs {
-                base += costs.later;
+                base_cost += costs.later;
                 let cost = costs.now - costs.later;
                 if amount <= sum && cost < MOST_COST {
                     items.push(Item { add, amount: amount as usize, cost });
@@ -86,7 +87,7 @@ impl Strategy for Guided<'_> {
         budget.spend((items.len() * (rest + 1)) as u64 / 16 + open.len() as u64)?;
         let mut found = cheapest(&items, rest, CHOICES);
         for (cost, adds) in &mut found {
-            *cost += base;
+            *cost += base_cost;
             adds.extend(&due);
         }
         found.retain(|(_, adds)| self.respects_time(adds, open));

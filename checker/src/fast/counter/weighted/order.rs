@@ -25,6 +25,10 @@ const LATEST_UNKNOWN: usize = 24;
 const RESERVE: usize = 8;
 /// The maximum number of candidate adds in one subset-sum search.
 const MOST_ITEMS: usize = 96;
+/// With at most this many open adds left, none is counted without trying alternatives.
+const FEW_OPEN: usize = 16;
+/// With more open adds, the subset-sum search is left a sum of about this many average amounts.
+const SEARCHED_AMOUNTS: i64 = 12;
 /// Approximate bytes held per add.
 const BYTES_PER_ADD: usize = 256;
 
@@ -114,8 +118,9 @@ impl Strategy for Deadlines<'_> {
         let mut rest = sum - self.sum(&state.open[..due]);
         // If there are very many adds, those that end first are counted without trying
         // alternatives.
-        let several = self.sum(&state.open[due..]) / (state.open.len() - due).max(1) as i64 * 12;
-        while state.open.len() - due > 16 && rest > several.max(1) {
+        let average = self.sum(&state.open[due..]) / (state.open.len() - due).max(1) as i64;
+        let searched_sum = (average * SEARCHED_AMOUNTS).max(1);
+        while state.open.len() - due > FEW_OPEN && rest > searched_sum {
             rest -= self.adds[state.open[due] as usize].amount;
             due += 1;
         }
@@ -165,6 +170,7 @@ impl Strategy for Deadlines<'_> {
         };
         let open = left(&state.open);
         let latest = chosen.iter().map(|add| self.adds[*add as usize].start).max().unwrap_or(0);
+        // An add that ended before a chosen add started cannot be left for later.
         if open.first().is_some_and(|add| self.end(*add) < latest) {
             return Ok(None);
         }
@@ -175,6 +181,8 @@ impl Strategy for Deadlines<'_> {
         ahead.retain(|add| self.end(*add) >= from);
         ahead.sort_by_key(|add| self.end(*add));
         let extra = state.extra + self.sum(&unknown);
+        // The adds that are counted before real time requires it must fit into the slack of the
+        // later gaps.
         let mut early = extra + self.sum(&ahead);
         let mut ending = ahead.iter().peekable();
         for later in &self.gaps[gap + 1..] {
@@ -204,5 +212,6 @@ pub(super) fn cost(left: u32) -> i64 {
     // A difference of a few events should not matter.
     let left = u64::from(left) + 8;
     let whole = left.ilog2();
+    // The four bits after the leading one approximate the fraction of the logarithm.
     i64::from(whole) * 16 + (left << 4 >> whole & 15) as i64
 }

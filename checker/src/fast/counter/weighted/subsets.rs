@@ -10,6 +10,10 @@ const MOST_WORDS: usize = 1 << 10;
 /// as they add, one in four gaps between reads holds more than two adds, and one in 250 holds more
 /// than eight.
 const LISTED: usize = 6;
+/// The size that stands for subsets of any size.
+const ANY_SIZE: usize = LISTED + 1;
+/// The number of sizes, from 0 to [`ANY_SIZE`].
+const SIZES: usize = ANY_SIZE + 1;
 /// The step limit for enumerating the subsets of one size.
 const STEPS_OF_A_SIZE: u64 = 2_000;
 
@@ -33,6 +37,8 @@ struct Sums {
 }
 
 impl Sums {
+    /// Computes the reachable sums up to `sum`. Returns `None` if all items together sum to less.
+    /// If the bit sets would be too large, they are left out and `words` is 0.
     fn new(items: &[Item], sum: i64, budget: &mut Budget<'_>) -> Result<Option<Self>, Halt> {
         if sum > items.iter().map(|item| item.amount).sum() {
             return Ok(None);
@@ -43,17 +49,18 @@ impl Sums {
             sums.words = 0;
             return Ok(Some(sums));
         }
-        let row = (LISTED + 2) * words;
+        let row = SIZES * words;
         budget.spend((row * items.len()) as u64 / 16)?;
         sums.bits = vec![0; row * (items.len() + 1)];
-        for size in [0, LISTED + 1] {
+        // The empty suffix reaches only the sum 0.
+        for size in [0, ANY_SIZE] {
             sums.bits[row * items.len() + size * words] = 1;
         }
         for place in (0..items.len()).rev() {
             let (these, those) = sums.bits[place * row..].split_at_mut(row);
             these.copy_from_slice(&those[..row]);
-            for size in 1..LISTED + 2 {
-                let fewer = if size > LISTED { size } else { size - 1 };
+            for size in 1..SIZES {
+                let fewer = if size == ANY_SIZE { size } else { size - 1 };
                 let from = &those[fewer * words..(fewer + 1) * words];
                 join_shifted(
                     &mut these[size * words..(size + 1) * words],
@@ -74,7 +81,7 @@ impl Sums {
             return true;
         }
         let bit = sum as usize;
-        let word = (place * (LISTED + 2) + size) * self.words + bit / 64;
+        let word = (place * SIZES + size) * self.words + bit / 64;
         self.bits[word] >> (bit % 64) & 1 == 1
     }
 }
@@ -107,9 +114,9 @@ pub(super) fn subsets(
     let alike = (0..items.len()).map(before).collect();
     let mut search =
         Search { items, sums: &sums, alike, chosen: Vec::new(), found: Vec::new(), steps: 0 };
-    for size in 0..LISTED + 2 {
+    for size in 0..SIZES {
         // Subsets of more than `LISTED` adds are tried only if there are too few smaller ones.
-        if size > LISTED && search.found.len() >= most {
+        if size == ANY_SIZE && search.found.len() >= most {
             break;
         }
         search.steps = 0;
@@ -134,9 +141,11 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Extends `chosen` by `size` items from index `from` on that sum to `sum`, and adds each
+    /// result to `found`. Stops when `found` has `most` entries or the steps run out.
     fn list(&mut self, from: usize, size: usize, sum: i64, most: usize) {
         self.steps += 1;
-        if size == 0 || size > LISTED && sum == 0 {
+        if size == 0 || size == ANY_SIZE && sum == 0 {
             if sum == 0 {
                 let chosen = self.chosen.iter().map(|place| &self.items[*place]);
                 let cost = chosen.clone().map(|item| item.cost).sum();
@@ -144,7 +153,7 @@ impl Search<'_> {
             }
             return;
         }
-        let fewer = if size > LISTED { size } else { size - 1 };
+        let fewer = if size == ANY_SIZE { size } else { size - 1 };
         for place in from..self.items.len() {
             if self.steps > STEPS_OF_A_SIZE || self.found.len() >= most {
                 return;

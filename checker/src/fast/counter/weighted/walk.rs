@@ -108,6 +108,7 @@ pub(super) fn find_due(
     search(history, true, budget)
 }
 
+/// Runs the beam search. With `only_due`, an add is placed only when it ends or a read needs it.
 fn search(
     history: &History,
     only_due: bool,
@@ -118,7 +119,7 @@ fn search(
     let explained = walk.open(&mut first, budget)?;
     first.step = walk.steps.push(START, explained);
     let mut prefixes = PrefixesByEnd::from([(walk.next_end(&first), vec![first])]);
-    let mut places: Vec<PrefixesByEnd> = Vec::new();
+    let mut restart_points: Vec<PrefixesByEnd> = Vec::new();
     let mut width = WIDTH;
     let mut farthest = 0;
     let mut ends = 0;
@@ -131,12 +132,13 @@ fn search(
                 return Ok(None);
             }
             width *= 4;
-            places.truncate(places.len().saturating_sub(back).max(1));
+            restart_points.truncate(restart_points.len().saturating_sub(back).max(1));
             back += 1;
-            prefixes = places.last().expect("the beginning is one").clone();
+            prefixes = restart_points.last().expect("the beginning is one").clone();
             ends = 1;
             continue;
         };
+        // No answered call is open any more, so the order is complete.
         if end == UNENDED {
             let calls = walk.steps.into_path(list[0].step).into_iter().flatten();
             return Ok(Some(calls.map(|call| walk.calls[call as usize].place).collect()));
@@ -144,12 +146,13 @@ fn search(
         if ends % ENDS == 0 {
             let mut place = prefixes.clone();
             place.insert(end, list.clone());
-            places.push(place);
-            if places.len() > PLACES {
-                places.remove(0);
+            restart_points.push(place);
+            if restart_points.len() > PLACES {
+                restart_points.remove(0);
             }
         }
         ends += 1;
+        // Well past the point at which the narrow beam failed, the search returns to that beam.
         if end > farthest + ENDS as u32 {
             width = WIDTH;
             back = 1;
@@ -157,7 +160,7 @@ fn search(
         if width == WIDTH {
             farthest = farthest.max(end);
         }
-        let held = prefixes.values().map(Vec::len).sum::<usize>() * (places.len() + 1);
+        let held = prefixes.values().map(Vec::len).sum::<usize>() * (restart_points.len() + 1);
         budget.hold((held * BYTES_PER_PREFIX + walk.steps.len() * BYTES_PER_STEP) as u64)?;
         match only_due {
             true => walk.pass_due(end, list, &mut prefixes, width, budget)?,
@@ -245,7 +248,7 @@ impl Walk {
         }
         promise += prefix.adds.iter().map(|add| cost(call(add).end - end)).sum::<i64>();
         for read in prefix.reads.iter().map(call) {
-            let far = read.value.unwrap_or(0) - prefix.sum;
+            let distance = read.value.unwrap_or(0) - prefix.sum;
             let by_then = self.calls.partition_point(|call| call.start <= read.end);
             let [later_up, later_down] = match by_then > prefix.started {
                 true => {
@@ -253,13 +256,14 @@ impl Walk {
                 }
                 false => [0, 0],
             };
-            let reach = if far > 0 { up + later_up } else { -(down + later_down) };
-            if far.abs() > reach {
+            let reach = if distance > 0 { up + later_up } else { -(down + later_down) };
+            if distance.abs() > reach {
                 return None;
             }
-            let share = (far.abs() << 6) / reach.max(1);
-            promise -=
-                far.abs().min(1 << 20) * DISTANCE / i64::from(8 + (read.end - end).min(1 << 20));
+            // `share` is in 64ths of `reach`, so its square is shifted back by 12 bits.
+            let share = (distance.abs() << 6) / reach.max(1);
+            promise -= distance.abs().min(1 << 20) * DISTANCE
+                / i64::from(8 + (read.end - end).min(1 << 20));
             promise -= (SHARE * share * share) >> 12;
         }
         Some(promise)

@@ -116,6 +116,8 @@ impl<'a> Changes<'a> {
         self.open(&self.groups[group as usize], from, to)
     }
 
+    /// Returns the calls of a group that overlap `from..=to`, latest start first: the answered
+    /// ones, and then at most [`MOST_UNKNOWN`] of unknown outcome.
     fn open<'b>(&'b self, group: &'b Group, from: u64, to: u64) -> impl Iterator<Item = u32> + 'b {
         let begun = |calls: &'b [u32]| {
             let count = calls.partition_point(|call| self.span(*call).last_start <= to);

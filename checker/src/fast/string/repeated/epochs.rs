@@ -131,7 +131,9 @@ impl<'a> Epochs<'a> {
     pub(super) fn update(&mut self, epoch: u32) {
         self.timeline.remove(epoch);
         let is_shown = self.is_shown(epoch);
-        if self.of[epoch as usize] != NONE || !is_shown && !self.changes.is_answered(epoch) {
+        let is_in_other_epoch = self.of[epoch as usize] != NONE;
+        let must_happen = || is_shown || self.changes.is_answered(epoch);
+        if is_in_other_epoch || !must_happen() {
             return;
         }
         let steps = &self.steps[epoch as usize];
@@ -185,6 +187,7 @@ impl<'a> Epochs<'a> {
     pub(super) fn adopt(&mut self, read: u32, explanation: Explanation) {
         let Explanation { epoch, keep, is_cleared, appends, at, .. } = explanation;
         self.weights[read as usize] += u64::from(explanation.rank.displaced > 0);
+        // Take the appends away from the other epochs that use them.
         for (append, _) in &appends {
             if let Some((other, position)) =
                 self.position(*append).filter(|(other, _)| *other != epoch)
@@ -192,14 +195,14 @@ impl<'a> Epochs<'a> {
                 self.cut(other, position);
             }
         }
-        let mut left = self.steps[epoch as usize].split_off(keep);
+        let mut dropped = self.steps[epoch as usize].split_off(keep);
         if is_cleared {
             for step in &mut self.steps[epoch as usize] {
                 self.waiting.append(&mut step.readers);
                 step.span = NOTHING;
             }
         }
-        for step in &mut left {
+        for step in &mut dropped {
             self.waiting.append(&mut step.readers);
             self.of[step.change as usize] = NONE;
         }
@@ -213,7 +216,7 @@ impl<'a> Epochs<'a> {
         step.readers.push(read);
         step.span = join(step.span, self.changes.span(read));
         self.update(epoch);
-        for step in left {
+        for step in dropped {
             self.update(step.change);
         }
     }
@@ -223,6 +226,7 @@ impl<'a> Epochs<'a> {
         let mut order = Vec::with_capacity(self.strings.len());
         for epoch in self.timeline.order() {
             let steps = &self.steps[epoch as usize];
+            // An append that no read shows is an epoch without steps.
             if steps.is_empty() {
                 order.push(epoch);
             }

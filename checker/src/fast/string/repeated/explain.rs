@@ -107,11 +107,12 @@ impl Epochs<'_> {
     fn ways_to_join(&self, epoch: u32, shown: &str) -> Vec<(usize, bool)> {
         let steps = &self.steps[epoch as usize];
         let common = steps.iter().take_while(|step| shown.starts_with(step.string)).count();
-        let is_there = common > 0 && steps[common - 1].string.len() == shown.len();
+        let has_whole_string = common > 0 && steps[common - 1].string.len() == shown.len();
         let mut ways = vec![(common, false)];
-        if is_there && common < steps.len() {
+        if has_whole_string && common < steps.len() {
             ways.push((steps.len(), false));
         }
+        // The read may also take the write for itself and evict everything else.
         if steps.len() > 1 || !steps[0].readers.is_empty() {
             ways.push((1, true));
         }

@@ -34,10 +34,11 @@ impl Epochs<'_> {
             self.of[other as usize] = NONE;
             self.update(epoch);
         } else {
+            // Both are writes, which identify their epochs, so the two exchange their steps.
             self.timeline.remove(other);
             self.steps.swap(other as usize, change as usize);
-            for (epoch, write) in [(other, other), (change, change)] {
-                self.steps[epoch as usize][0].change = write;
+            for epoch in [other, change] {
+                self.steps[epoch as usize][0].change = epoch;
                 for step in &self.steps[epoch as usize][1..] {
                     self.of[step.change as usize] = epoch;
                 }
@@ -61,6 +62,8 @@ impl Epochs<'_> {
             let Some(zone) = self.zone_with(epoch, other, change) else { continue };
             let rivals = self.timeline.conflicts(zone, epoch).filter(|rival| *rival != change);
             let mut displaced: u64 = rivals.map(|rival| self.weight_of_epoch(rival)).sum();
+            // An answered call that is replaced needs a place of its own. If it has none, it counts
+            // double, as in `weight_of_epoch`.
             if self.changes.is_answered(other) {
                 let span = self.changes.span(other);
                 let is_between =

@@ -158,6 +158,7 @@ impl<'a> Sweep<'a> {
         true
     }
 
+    /// Processes the end of an append, and frees its slot.
     fn end(&mut self, place: u32) {
         let slot = self.slots[place as usize];
         self.open[self.appends[place as usize].text as usize].retain(|open| open.slot != slot);
@@ -222,6 +223,7 @@ impl<'a> Sweep<'a> {
     fn with(&mut self, partial: &Partial, text: u32, length: u32) -> Option<Partial> {
         let mut open = self.open[text as usize].iter();
         let next = partial.length + length;
+        // Use the open append that ends first, or else the next one of unknown outcome.
         let mut with = match open.find(|open| !has(&partial.used, open.slot)).copied() {
             Some(Open { append, .. }) => {
                 let mut with = self.then(partial, append, next);
@@ -244,6 +246,7 @@ impl<'a> Sweep<'a> {
         passed.all(|(_, slot)| has(&with.used, *slot)).then_some(with)
     }
 
+    /// Returns a copy of `partial` with `append` as its last step, and a string of `length` bytes.
     fn then(&mut self, partial: &Partial, append: u32, length: u32) -> Partial {
         self.steps.push((append, partial.last));
         let mut then = Partial { length, last: self.steps.len() as u32 - 1, ..partial.clone() };

@@ -26,6 +26,7 @@ pub(super) struct Places {
 }
 
 impl Places {
+    /// Finds where each text can begin in `string`, the longest read.
     pub(super) fn new(
         texts: &Texts<'_>,
         string: &str,
@@ -56,6 +57,7 @@ impl Places {
             shortest,
         };
         for place in 0..string.len() {
+            // No text extends across the end of a read.
             let rest = &string.as_bytes()[place..next_end[place + 1]];
             budget.spend(1 + texts.steps(rest))?;
             for text in texts.beginnings(rest) {
