@@ -65,6 +65,7 @@ impl World {
                 }
             }
             Action::Split { side, way, time } => {
+                // `side` has one bit for each node, starting with node 1.
                 self.cut(way, time, |node| side >> (node - 1) & 1 == 1);
             }
             Action::Heal => self.network.heal(),
@@ -86,14 +87,15 @@ impl World {
         match target {
             Target::Node(id) => Some(id),
             Target::Leader => {
-                let leads = |id: &NodeId| self.nodes[place(*id)].term_led();
+                let term_led = |id: &NodeId| self.nodes[place(*id)].term_led();
                 let all = 1..=self.nodes.len() as NodeId;
-                all.filter(|id| leads(id).is_some()).max_by_key(leads)
+                all.filter(|id| term_led(id).is_some()).max_by_key(term_led)
             }
             Target::Former => self.event_faults.fork.map(|(leader, _)| leader),
         }
     }
 
+    /// Cuts the links between the nodes that `inside` selects and all others, for `time`.
     pub(super) fn cut(
         &mut self,
         direction: Direction,

@@ -54,10 +54,10 @@ impl World {
         }
         self.run_until(self.now);
         let random = &mut Random::new(self.plan.seed, self.plan.episode, Purpose::Breakage);
-        let mut whole: Vec<NodeId> = all.collect();
+        let mut candidates: Vec<NodeId> = all.collect();
         let mut broken = Vec::new();
         for _ in 0..self.settings.broken {
-            let id = whole.remove(random.below(whole.len() as u64) as usize);
+            let id = candidates.remove(random.below(candidates.len() as u64) as usize);
             let how = random.below(5);
             broken.push(id);
             if self.tolerates_failure_of(&broken) {
@@ -79,6 +79,7 @@ impl World {
         everywhere.into_iter().all(works)
     }
 
+    /// Breaks a node for the rest of the episode. `how` is a random number below 5.
     fn break_node(&mut self, id: NodeId, how: u64) {
         let cut = |direction| (direction, format!("n{id} is cut off {direction}"));
         let (direction, text) = match how {
@@ -106,26 +107,28 @@ impl World {
     /// Runs the liveness phase: writes are acknowledged continuously, one node leads, and the logs
     /// are equal in the end.
     pub(super) fn liveness_phase(&mut self) {
-        let calm = self.now;
+        let start = self.now;
         let end = self.plan.length;
-        let phase = end.saturating_sub(calm);
-        self.run_until(calm + phase / 2);
-        let settled = self.oracle.facts.terms_led;
+        let phase = end.saturating_sub(start);
+        // The cluster has the first half of the phase to settle on a leader.
+        self.run_until(start + phase / 2);
+        let terms_at_half_time = self.oracle.facts.terms_led;
         let members = self.leader_configuration().cloned();
         let mut inherited = InheritedLog::default();
         while self.now < end && self.oracle.violation.is_none() {
             let before = self.healthy_progress(&mut inherited);
             self.run_until((self.now + SECOND).min(end));
-            let last = self.clients.last_change;
+            let last_acknowledged = self.clients.last_change;
             let now = self.now;
             // With one entry per append and slow disks, a quorum may have to catch up before a
             // write can be acknowledged.
             let catches_up = self.healthy_progress(&mut inherited) > before;
-            self.check_progress(now.saturating_sub(last) <= WRITE_GAP_MAX || catches_up, || {
-                format!("no change was acknowledged since {} s", last / SECOND)
-            });
+            self.check_progress(
+                now.saturating_sub(last_acknowledged) <= WRITE_GAP_MAX || catches_up,
+                || format!("no change was acknowledged since {} s", last_acknowledged / SECOND),
+            );
         }
-        let changes = self.oracle.facts.terms_led - settled;
+        let changes = self.oracle.facts.terms_led - terms_at_half_time;
         // A late membership change may remove the leader, so the leader may also change if the
         // configuration has changed.
         let stays = changes == 0 || self.leader_configuration() != members.as_ref();
@@ -139,18 +142,18 @@ impl World {
     fn drain(&mut self, end: Time) {
         self.clients.stopped = true;
         let mut inherited = InheritedLog::default();
-        let mut known = self.healthy_progress(&mut inherited);
-        let mut since = end;
-        let going = |world: &World| world.oracle.violation.is_none();
+        let mut best_progress = self.healthy_progress(&mut inherited);
+        let mut last_advance = end;
+
         while self.unfinished().is_some()
-            && going(self)
-            && self.now < (since + STALL_MAX).min(end + DRAIN_MAX)
+            && self.oracle.violation.is_none()
+            && self.now < (last_advance + STALL_MAX).min(end + DRAIN_MAX)
         {
             self.run_until(self.now + SECOND / 2);
-            let knows = self.healthy_progress(&mut inherited);
-            if knows > known {
-                known = knows;
-                since = self.now;
+            let progress = self.healthy_progress(&mut inherited);
+            if progress > best_progress {
+                best_progress = progress;
+                last_advance = self.now;
             }
         }
         let unfinished = self.unfinished();

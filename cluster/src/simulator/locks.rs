@@ -107,6 +107,7 @@ impl Locks {
         }
     }
 
+    /// Ends a lease and releases its locks. Returns true, because that is always allowed.
     fn end_lease(&mut self, ended: u64) -> bool {
         self.renewals.remove(&ended);
         self.held.retain(|_, (_, lease)| *lease != ended);

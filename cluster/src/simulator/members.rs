@@ -30,31 +30,33 @@ impl World {
         self.event(leader, Event::Change { tag, change });
     }
 
-    fn change(&self, now: &Configuration, request: MembershipRequest) -> Option<Change> {
+    /// Turns a request into a change of the `current` configuration, if one is possible.
+    fn change(&self, current: &Configuration, request: MembershipRequest) -> Option<Change> {
         let add_outsider = || {
-            let id = (1..=self.nodes.len() as NodeId).find(|id| !now.contains(*id))?;
+            let id = (1..=self.nodes.len() as NodeId).find(|id| !current.contains(*id))?;
             Some(Change::AddLearner { id, address: format!("n{id}").into() })
         };
         match request {
-            MembershipRequest::Enroll => match now.learners.first() {
+            MembershipRequest::Enroll => match current.learners.first() {
                 Some(&id) => Some(Change::Promote { id }),
                 None => add_outsider(),
             },
             MembershipRequest::Expel(target) => {
-                let id = self.resolve(target).filter(|id| now.contains(*id))?;
+                let id = self.resolve(target).filter(|id| current.contains(*id))?;
                 let leaves_enough_voters =
-                    now.learners.contains(&id) || now.voters.len() >= VOTERS_MIN;
+                    current.learners.contains(&id) || current.voters.len() >= VOTERS_MIN;
                 leaves_enough_voters.then_some(Change::Remove { id })
             }
             MembershipRequest::Voters(bits) => {
                 let chosen = |id: &NodeId| bits >> (id - 1) & 1 == 1;
-                let voters: BTreeSet<NodeId> = now.members().into_iter().filter(chosen).collect();
+                let voters: BTreeSet<NodeId> =
+                    current.members().into_iter().filter(chosen).collect();
                 (!voters.is_empty()).then_some(Change::Voters(voters))
             }
             MembershipRequest::Replace(target) => {
-                let gone = self.resolve(target).filter(|id| now.voters.contains(id))?;
-                if let Some(learner) = now.learners.first() {
-                    let mut voters = now.voters.clone();
+                let gone = self.resolve(target).filter(|id| current.voters.contains(id))?;
+                if let Some(learner) = current.learners.first() {
+                    let mut voters = current.voters.clone();
                     voters.remove(&gone);
                     voters.insert(*learner);
                     return Some(Change::Voters(voters));

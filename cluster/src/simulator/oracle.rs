@@ -260,6 +260,7 @@ impl Oracle {
         }
     }
 
+    /// Checks log matching for an entry. `before` is the term of the entry that precedes it.
     fn check_entry(&mut self, id: NodeId, entry: &Entry, before: Term) {
         let place = entry.index as usize - 1;
         if self.written.len() <= place {
@@ -303,7 +304,7 @@ impl Oracle {
         }
     }
 
-    /// Checks a message that a node sends.
+    /// Checks that the sender's disk holds the vote or the entries that a message promises.
     pub(super) fn check_message(&mut self, node: &Node, message: &Message) {
         let disk = &node.disk;
         let voted = |whom| {
@@ -333,7 +334,7 @@ impl Oracle {
         });
     }
 
-    /// Checks a new leader.
+    /// Checks election safety and leader completeness for a new leader.
     pub(super) fn check_leader(&mut self, id: NodeId, term: Term, node: &Node) {
         let other = *self.leaders.entry(term).or_insert_with(|| {
             self.facts.terms_led += 1;
@@ -344,6 +345,7 @@ impl Oracle {
         let Some(core) = &node.raft else { return };
         self.check_votes(id, term, core.configuration());
         // Only entries that are still in the log are compared. The snapshot covers earlier entries.
+        // The core also knows the term of the entry just before its first one.
         let kept = (1..).zip(&self.committed).skip(core.first().saturating_sub(2) as usize);
         let mut lacks = kept
             .filter(|(index, known)| known.seen < term && core.term_at(*index) != Some(known.term));

@@ -54,10 +54,10 @@ impl Server {
         applied: Option<&Applied>,
     ) -> Vec<(Request, Reply)> {
         let decided = self.by_index.remove(&index).unwrap_or_default();
-        let reply = |(proposed, tag)| {
+        let reply = |(proposed_term, tag)| {
             let request = self.take(tag)?;
             let reply = match applied {
-                Some(applied) if proposed == term => to_reply(&applied.answer),
+                Some(applied) if proposed_term == term => to_reply(&applied.answer),
                 _ => Reply::Refused("superseded"),
             };
             Some((request, reply))

@@ -34,6 +34,7 @@ pub fn shrink_with(
     let before = |(time, _): &&Timed| *time <= end;
     let mut kept: Vec<Timed> = first.actions.iter().filter(before).copied().collect();
     let cut = simulate(&Plan { actions: Some(kept.clone()), ..plan.clone() });
+    // The original plan and the shortened one have taken a run each.
     let mut runs_left = runs.saturating_sub(2);
     let mut outcome = if still_fails(&cut) {
         cut

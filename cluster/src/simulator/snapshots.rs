@@ -48,14 +48,15 @@ impl World {
         node.entries_since_snapshot = 0;
         let snapshot = raft.snapshot_at_applied();
         let bugs = self.plan.bugs;
-        let of_content = [Bug::SnapshotDropsSessions, Bug::SnapshotDetachesLeases];
-        let store = if of_content.iter().any(|bug| bugs.has(*bug)) {
+        let content_bugs = [Bug::SnapshotDropsSessions, Bug::SnapshotDetachesLeases];
+        let store = if content_bugs.iter().any(|bug| bugs.has(*bug)) {
+            // A plain clone would bypass the code that has these bugs.
             let blocks = node.store.export().map(Ok);
             Store::import(bugs, blocks).unwrap_or_default()
         } else {
             node.store.clone()
         };
-        for bug in [of_content[0], of_content[1], Bug::SnapshotOffByOne] {
+        for bug in content_bugs.into_iter().chain([Bug::SnapshotOffByOne]) {
             if bugs.has(bug) {
                 self.mark(id, bug, Mark::Reached);
                 self.mark(id, bug, Mark::Triggered);
@@ -88,7 +89,7 @@ impl World {
 
     /// Sends a leader's newest snapshot, which covers at least `snapshot`.
     pub(super) fn send_snapshot(&mut self, from: NodeId, to: NodeId, snapshot: &Snapshot) {
-        let [luck, long, late] = [(); 3].map(|()| self.snapshots.next());
+        let [luck, duration_draw, delay_draw] = [(); 3].map(|()| self.snapshots.next());
         let is_cut = self.network.is_cut(self.now, from, to);
         let [sender, receiver] = [from, to].map(|id| &self.nodes[place(id)]);
         let (Some(raft), Some(file)) = (&sender.raft, &sender.disk.file) else { return };
@@ -101,21 +102,23 @@ impl World {
             abandoned: false,
             file: file.clone(),
         };
-        let at = |shift: u32, per_thousand: u64| (luck >> shift) % 1000 < per_thousand;
-        let time = MS + long % self.settings.transfer_time;
-        let breaks = is_cut || receiver.raft.is_none() || at(0, self.settings.broken_transfers);
+        // Each decision shifts `luck` by another number of bits.
+        let chance = |shift: u32, per_thousand: u64| (luck >> shift) % 1000 < per_thousand;
+        let duration = MS + duration_draw % self.settings.transfer_time;
+        let breaks = is_cut || receiver.raft.is_none() || chance(0, self.settings.broken_transfers);
         if breaks && !self.network.is_reliable {
-            return self.end_transfer(&transfer, self.now + time, snapshot.last.index, false);
+            return self.end_transfer(&transfer, self.now + duration, snapshot.last.index, false);
         }
-        transfer.abandoned = at(16, self.settings.late_transfers) && !self.network.is_reliable;
-        let mut arrival = self.now + time;
+        transfer.abandoned = chance(16, self.settings.late_transfers) && !self.network.is_reliable;
+        let mut arrival = self.now + duration;
         if transfer.abandoned {
             self.end_transfer(&transfer, arrival, snapshot.last.index, false);
-            arrival += late % self.settings.transfers_late_by;
+            arrival += delay_draw % self.settings.transfers_late_by;
         }
         self.queue.add(arrival, SimulationEvent::SnapshotArrived(Box::new(transfer)));
     }
 
+    /// Tells the sender at `time` whether its snapshot up to `index` has arrived.
     fn end_transfer(
         &mut self,
         transfer: &SnapshotTransfer,

@@ -65,7 +65,10 @@ impl SnapshotHeader {
     }
 
     fn read(reader: &mut dyn Read) -> io::Result<SnapshotHeader> {
-        let mut bytes = vec![0; 16];
+        /// The size of the magic, the format and the length, which precede the body.
+        const PREFIX: usize = 16;
+        const CRC: usize = 4;
+        let mut bytes = vec![0; PREFIX];
         reader.read_exact(&mut bytes)?;
         if &bytes[..8] != MAGIC {
             return Err(damage("it does not start with RAFTSNAP"));
@@ -75,9 +78,9 @@ impl SnapshotHeader {
         if length > BODY_MAX {
             return Err(damage("its header is too long"));
         }
-        bytes.resize(16 + length + 4, 0);
-        reader.read_exact(&mut bytes[16..])?;
-        let (covered, crc) = bytes.split_at(16 + length);
+        bytes.resize(PREFIX + length + CRC, 0);
+        reader.read_exact(&mut bytes[PREFIX..])?;
+        let (covered, crc) = bytes.split_at(PREFIX + length);
         if crc32c::crc32c(covered) != u32_at(crc, 0) {
             return Err(damage("the checksum of its header is wrong"));
         }
@@ -85,7 +88,7 @@ impl SnapshotHeader {
             let message = format!("it has format {format}; this program reads {FORMAT}");
             return Err(damage(message));
         }
-        SnapshotHeader::decode(&covered[16..]).ok_or_else(|| damage("its header is not valid"))
+        SnapshotHeader::decode(&covered[PREFIX..]).ok_or_else(|| damage("its header is not valid"))
     }
 
     fn decode(mut body: &[u8]) -> Option<SnapshotHeader> {
@@ -166,12 +169,14 @@ pub(super) struct BlockReader {
 }
 
 impl BlockReader {
+    /// Reads and verifies the next block. Returns `None` after an intact trailer.
     fn step(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut head = [0; 8];
         self.reader.read_exact(&mut head)?;
         let length = u32_at(&head, 0) as usize;
         let crc = u32_at(&head, 4);
         if length == 0 {
+            // No block is empty, so this is the start of the trailer.
             let mut trailer = [0; 16];
             trailer[..8].copy_from_slice(&head);
             self.reader.read_exact(&mut trailer[8..])?;

@@ -91,12 +91,12 @@ impl SnapshotFiles {
     /// Reads the newest snapshot, if there is one. Changes nothing on the disk.
     pub(crate) fn read_newest(&self) -> Result<Option<(Snapshot, Store)>, SnapshotError> {
         let Some(newest) = self.newest()? else { return Ok(None) };
-        let loaded = self.read(&file::name(newest))?;
-        if loaded.0.last != newest {
-            let message = format!("it holds the state as of {}", loaded.0.last);
+        let (snapshot, store) = self.read(&file::name(newest))?;
+        if snapshot.last != newest {
+            let message = format!("it holds the state as of {}", snapshot.last);
             return Err(self.damaged(&file::name(newest), message));
         }
-        Ok(Some(loaded))
+        Ok(Some((snapshot, store)))
     }
 
     /// Removes all leftover files, and makes the newest snapshot durable. It must have been read.
@@ -182,18 +182,18 @@ impl SnapshotFiles {
     /// Reads and verifies a whole file.
     fn read(&self, name: &str) -> Result<(Snapshot, Store), SnapshotError> {
         let reader = self.disk.reader(name, 0).map_err(|e| self.failed("open", name, e))?;
-        let sort = |error: io::Error| match error.kind() {
+        let classify = |error: io::Error| match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
                 self.damaged(name, error.to_string())
             }
             _ => self.failed("read", name, error),
         };
-        let (head, mut blocks) = file::open(reader).map_err(sort)?;
+        let (head, mut blocks) = file::open(reader).map_err(classify)?;
         let file::SnapshotHeader { cluster, snapshot } = head;
         if cluster != self.cluster {
             return Err(self.damaged(name, format!("it belongs to cluster {cluster}")));
         }
-        let mut store = Store::import(self.bugs, &mut blocks).map_err(sort)?;
+        let mut store = Store::import(self.bugs, &mut blocks).map_err(classify)?;
         let claimed = snapshot.last.index;
         let held = store.applied();
         if self.bugs.has(Bug::SnapshotOffByOne) {

@@ -99,6 +99,7 @@ impl SnapshotFiles {
     ) -> Result<(Snapshot, Store), SnapshotError> {
         let name = file::incoming_name(&offer);
         let taken = self.write_chunks(&offer, chunks);
+        // The partial file stays, so that the next transfer can resume.
         if matches!(taken, Ok(written) if written < offer.size) {
             return Err(self.failed("write", &name, io::Error::other("the transfer broke off")));
         }

@@ -126,6 +126,7 @@ impl SnapshotFiles {
         let start = Instant::now();
         let mut writer = FileWriter::create(&*self.disk, name)?;
         if name != TEMPORARY_NAME {
+            // Only with the bug `snapshot-in-place`: the incomplete file gets a durable name.
             self.disk.sync()?;
         }
         let head = SnapshotHeader { cluster: self.cluster, snapshot: snapshot.clone() };

@@ -142,6 +142,18 @@ fn checksum(salt: u64, sequence: u64, payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, payload)
 }
 
+/// The first byte of each kind of item.
+mod tag {
+    pub(super) const HARD_STATE: u8 = 1;
+    pub(super) const TRUNCATE_FROM: u8 = 2;
+    pub(super) const COMMAND: u8 = 3;
+    pub(super) const NOOP: u8 = 4;
+    pub(super) const SEAL: u8 = 5;
+    pub(super) const RESET: u8 = 6;
+    pub(super) const COMPACTION: u8 = 7;
+    pub(super) const CONFIGURATION: u8 = 8;
+}
+
 /// An item of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Item {
@@ -167,17 +179,24 @@ pub(super) struct Compaction {
 impl Item {
     /// Returns the number of bytes that [`Item::encode`] adds.
     pub(super) fn size(&self) -> usize {
+        const TAG: usize = 1;
+        const NUMBER: usize = 8;
+        const LENGTH: usize = 4;
+        const POSITION: usize = 2 * NUMBER;
+        const HARD_STATE: usize = 2 * NUMBER;
         match self {
-            Item::HardState(_) => 17,
-            Item::TruncateFrom(_) => 9,
+            Item::HardState(_) => TAG + HARD_STATE,
+            Item::TruncateFrom(_) => TAG + NUMBER,
             Item::Entry(entry) => match &entry.payload {
-                Payload::Command(command) => 21 + command.len(),
-                Payload::Noop => 17,
-                Payload::Configuration(configuration) => 21 + members::encode(configuration).len(),
+                Payload::Command(command) => TAG + POSITION + LENGTH + command.len(),
+                Payload::Noop => TAG + POSITION,
+                Payload::Configuration(configuration) => {
+                    TAG + POSITION + LENGTH + members::encode(configuration).len()
+                }
             },
-            Item::Seal => 1,
-            Item::Reset(_) => 17,
-            Item::Compaction(_) => 41,
+            Item::Seal => TAG,
+            Item::Reset(_) => TAG + POSITION,
+            Item::Compaction(_) => TAG + POSITION + NUMBER + HARD_STATE,
         }
     }
 
@@ -187,24 +206,27 @@ impl Item {
             put_numbers(bytes, numbers);
         };
         match self {
-            Item::HardState(state) => put(1, &[state.term, state.vote.unwrap_or(0)]),
-            Item::TruncateFrom(index) => put(2, &[*index]),
+            Item::HardState(state) => put(tag::HARD_STATE, &[state.term, state.vote.unwrap_or(0)]),
+            Item::TruncateFrom(index) => put(tag::TRUNCATE_FROM, &[*index]),
             Item::Entry(Entry { index, term, payload }) => match payload {
                 Payload::Command(command) => {
-                    put(3, &[*index, *term]);
+                    put(tag::COMMAND, &[*index, *term]);
                     put_field(bytes, command);
                 }
-                Payload::Noop => put(4, &[*index, *term]),
+                Payload::Noop => put(tag::NOOP, &[*index, *term]),
                 Payload::Configuration(configuration) => {
-                    put(8, &[*index, *term]);
+                    put(tag::CONFIGURATION, &[*index, *term]);
                     put_field(bytes, &members::encode(configuration));
                 }
             },
-            Item::Seal => put(5, &[]),
-            Item::Reset(position) => put(6, &[position.index, position.term]),
+            Item::Seal => put(tag::SEAL, &[]),
+            Item::Reset(position) => put(tag::RESET, &[position.index, position.term]),
             Item::Compaction(Compaction { base, first_segment, hard_state }) => {
                 let vote = hard_state.vote.unwrap_or(0);
-                put(7, &[base.index, base.term, *first_segment, hard_state.term, vote]);
+                put(
+                    tag::COMPACTION,
+                    &[base.index, base.term, *first_segment, hard_state.term, vote],
+                );
             }
         }
     }
@@ -212,20 +234,20 @@ impl Item {
     /// Decodes one item from the front of `input`.
     fn decode(input: &mut &[u8]) -> Option<Item> {
         Some(match take(input)? {
-            [1] => Item::HardState(take_hard_state(input)?),
-            [2] => Item::TruncateFrom(take_number(input)?),
-            [kind @ (3 | 4 | 8)] => {
+            [tag::HARD_STATE] => Item::HardState(take_hard_state(input)?),
+            [tag::TRUNCATE_FROM] => Item::TruncateFrom(take_number(input)?),
+            [kind @ (tag::COMMAND | tag::NOOP | tag::CONFIGURATION)] => {
                 let Position { index, term } = take_position(input)?;
                 let payload = match kind {
-                    3 => Payload::Command(Arc::from(take_slice(input)?)),
-                    4 => Payload::Noop,
+                    tag::COMMAND => Payload::Command(Arc::from(take_slice(input)?)),
+                    tag::NOOP => Payload::Noop,
                     _ => Payload::Configuration(Arc::new(members::decode(take_slice(input)?)?)),
                 };
                 Item::Entry(Entry { index, term, payload })
             }
-            [5] => Item::Seal,
-            [6] => Item::Reset(take_position(input)?),
-            [7] => Item::Compaction(Compaction {
+            [tag::SEAL] => Item::Seal,
+            [tag::RESET] => Item::Reset(take_position(input)?),
+            [tag::COMPACTION] => Item::Compaction(Compaction {
                 base: take_position(input)?,
                 first_segment: take_number(input)?,
                 hard_state: take_hard_state(input)?,

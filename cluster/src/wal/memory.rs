@@ -226,6 +226,7 @@ impl Inner {
         }
     }
 
+    /// Counts a mutating operation. Fails once the limit of [`MemoryDisk::fail_after`] is reached.
     fn change(&mut self) -> io::Result<()> {
         match &mut self.left {
             None => Ok(()),

@@ -97,6 +97,8 @@ impl NextSegment {
         self.full.is_none_or(|since| since.elapsed() >= FULL_DISK_RETRY)
     }
 
+    /// Keeps a prepared file, or applies the policy to the error. The returned reaction matters
+    /// only if there is no file.
     fn record_result(&mut self, result: io::Result<Box<dyn DiskFile>>) -> io::Result<Reaction> {
         let error = match result {
             Ok(file) => {

@@ -102,8 +102,8 @@ pub(crate) fn scan(
     let (stale, numbers) = segment_numbers(disk)?;
     let mut scan = Scan { node, stale, ..Scan::default() };
     let mut report = RecoveryReport { segments: numbers.len() as u64, ..RecoveryReport::default() };
-    let begin = numbers.first().copied().unwrap_or(1);
-    let mut replay = Replay::new(begin == 1);
+    let oldest = numbers.first().copied().unwrap_or(1);
+    let mut replay = Replay::new(oldest == 1);
     let mut last = None;
     let mut next_sequence = 1;
     for expected in numbers.iter().copied() {
@@ -112,8 +112,9 @@ pub(crate) fn scan(
         // The previous segment may lack its seal, because the new segment is created first. The
         // seal takes one sequence number, so the new segment starts after that number.
         let first = next_sequence + u64::from(scan.tail.is_some());
-        let follows = (expected == 1 || expected > begin).then_some(first);
-        let header = check_header(disk, &name, &bytes, (node, expected, follows))?;
+        // If earlier segments were deleted, the oldest one may start at any sequence number.
+        let expected_first = (expected == 1 || expected > oldest).then_some(first);
+        let header = check_header(disk, &name, &bytes, (node, expected, expected_first))?;
         let first = header.first;
         let is_last = numbers.last() == Some(&expected);
         let segment = Segment { disk, name: &name, bytes: &bytes, header };
@@ -124,7 +125,8 @@ pub(crate) fn scan(
         if let Some(index) = replay.reset.take() {
             scan.sealed.iter_mut().for_each(|segment| segment.highest = index);
         }
-        if let (Some(tail), true) = (&mut scan.tail, is_last && end.sequence == first) {
+        let is_unused = is_last && end.sequence == first;
+        if is_unused && let Some(tail) = &mut scan.tail {
             // The segment was created but never used, because of a crash before the previous one
             // was sealed.
             tail.leftover = Some(name);
@@ -151,16 +153,16 @@ pub(crate) fn scan(
             }
         }
     }
-    if begin > replay.first_segment() {
-        let message = format!("this segment is missing, but segment {begin} exists");
-        return Err(damage(disk, &segment_name(begin - 1), 0, message));
+    if oldest > replay.first_segment() {
+        let message = format!("this segment is missing, but segment {oldest} exists");
+        return Err(damage(disk, &segment_name(oldest - 1), 0, message));
     }
-    scan.stale.extend(begin..replay.first_segment());
+    scan.stale.extend(oldest..replay.first_segment());
     if let Some(tail) = &mut scan.tail {
         tail.last = last;
     }
-    let begin = segment_name(begin);
-    let log = replay.finish().map_err(|message| damage(disk, &begin, 0, message))?;
+    let oldest = segment_name(oldest);
+    let log = replay.finish().map_err(|message| damage(disk, &oldest, 0, message))?;
     scan.last = log.base.index + log.entries.len() as u64;
     scan.hard_state = log.hard_state;
     Ok((scan, log, report))
@@ -176,11 +178,12 @@ fn segment_numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), WalError> {
     Ok((numbers, after))
 }
 
+/// Decodes a segment's header, and checks its owner, number, first sequence number and size.
 fn check_header(
     disk: &dyn Disk,
     name: &str,
     bytes: &[u8],
-    (node, number, follows): (u64, u64, Option<u64>),
+    (node, number, expected_first): (u64, u64, Option<u64>),
 ) -> Result<Header, WalError> {
     let header = Header::decode(bytes).map_err(|message| damage(disk, name, 0, message))?;
     if header.node != node {
@@ -189,7 +192,7 @@ fn check_header(
     }
     let message = if header.number != number {
         format!("the file holds segment {}", header.number)
-    } else if let Some(first) = follows.filter(|first| header.first != *first) {
+    } else if let Some(first) = expected_first.filter(|first| header.first != *first) {
         format!("records {first} to {} are missing before this segment", header.first - 1)
     } else if header.size != bytes.len() as u64 {
         format!("the file has {} bytes where it was made with {}", bytes.len(), header.size)
@@ -219,7 +222,7 @@ struct SegmentEnd {
 }
 
 impl Segment<'_> {
-    /// Passes the records of the segment to `replay`, and finds where they end.
+    /// Passes the records of the segment to `replay`, and returns their end and their number.
     fn replay(&self, first: u64, replay: &mut Replay) -> Result<(SegmentEnd, u64), WalError> {
         let mut end = SegmentEnd {
             offset: SEGMENT_HEADER_SIZE,

@@ -110,10 +110,12 @@ impl Replay {
         if self.known_base == KnownBase::Nothing {
             return Ok(());
         }
-        if index > last + 1 || (index <= base && self.known_base == KnownBase::IndexAndTerm) {
+        let cuts_into_known_base = index <= base && self.known_base == KnownBase::IndexAndTerm;
+        if index > last + 1 || cuts_into_known_base {
             return Err(format!("the log up to entry {last} is truncated from {index}"));
         }
         if index <= base {
+            // The truncation reaches into a deleted segment, so the next entry sets the base anew.
             self.known_base = KnownBase::Nothing;
         }
         self.contents.entries.truncate(index.saturating_sub(base + 1) as usize);
@@ -134,6 +136,7 @@ impl Replay {
         Ok(())
     }
 
+    /// Checks a compaction against the entries, and keeps it for [`Replay::finish`] to apply.
     fn compact(&mut self, compact: Compaction) -> Result<(), String> {
         let Position { index, term } = compact.base;
         let last = self.last();
@@ -143,8 +146,8 @@ impl Replay {
         if is_known && index > last {
             return Err(format!("entries up to {index} are forgotten, but {last} is the last"));
         }
-        if let Some(held) = index.checked_sub(self.contents.base.index + 1)
-            && let Some(entry) = self.contents.entries.get(held as usize)
+        if let Some(offset) = index.checked_sub(self.contents.base.index + 1)
+            && let Some(entry) = self.contents.entries.get(offset as usize)
             && entry.term != term
         {
             let held = entry.term;

@@ -170,25 +170,27 @@ impl Segments {
     pub(super) fn flush(&mut self) -> io::Result<()> {
         self.next_segment.prepare(self.offset > self.header.size / 2)?;
         let mut payload = Vec::new();
-        let mut reached = self.durable;
+        let mut last_ticket = self.durable;
         while let Some(queued) = self.queue.pop_front() {
             let mut item = match queued {
                 Queued::Item(item) => item,
                 Queued::End(ticket) => {
-                    reached = ticket;
+                    last_ticket = ticket;
                     continue;
                 }
             };
             let size = item.size();
-            let full = payload.len() + size > PAYLOAD_MAX;
-            let is_refused = self.refuses(&item);
-            if !payload.is_empty() && (full || is_refused || !self.fits(payload.len() + size)) {
+            let is_record_full = payload.len() + size > PAYLOAD_MAX;
+            let needs_newer_format = self.refuses(&item);
+            if !payload.is_empty()
+                && (is_record_full || needs_newer_format || !self.fits(payload.len() + size))
+            {
                 self.write_payload(&payload)?;
                 payload.clear();
             }
-            if is_refused || !self.fits(payload.len() + size) {
+            if needs_newer_format || !self.fits(payload.len() + size) {
                 self.queue.push_front(Queued::Item(item));
-                self.durable = reached;
+                self.durable = last_ticket;
                 match self.start_segment(size)? {
                     None => continue,
                     Some(Reaction::Pretend) => return self.pretend_written(),
@@ -201,7 +203,7 @@ impl Segments {
         if !payload.is_empty() {
             self.write_payload(&payload)?;
         }
-        self.durable = reached;
+        self.durable = last_ticket;
         self.remove_obsolete()
     }
 
@@ -223,15 +225,15 @@ impl Segments {
     /// are dropped.
     fn compact_ahead(&mut self) -> io::Result<()> {
         self.remove_obsolete()?;
-        let mut reach = self.last;
+        let mut highest_base = self.last;
         let mut found = None;
         for (place, queued) in self.queue.iter().enumerate() {
             match queued {
                 Queued::Item(Item::Reset(_)) => break,
                 Queued::Item(Item::TruncateFrom(index)) => {
-                    reach = reach.min(index.saturating_sub(1));
+                    highest_base = highest_base.min(index.saturating_sub(1));
                 }
-                Queued::Item(Item::Compaction(compact)) if compact.base.index <= reach => {
+                Queued::Item(Item::Compaction(compact)) if compact.base.index <= highest_base => {
                     found = Some((place, compact.clone()));
                 }
                 Queued::Item(_) | Queued::End(_) => {}
@@ -245,8 +247,9 @@ impl Segments {
         }
         let mut at = 0;
         self.queue.retain(|queued| {
+            let is_later = at > place;
             at += 1;
-            at > place + 1 || !matches!(queued, Queued::Item(Item::Compaction(_)))
+            is_later || !matches!(queued, Queued::Item(Item::Compaction(_)))
         });
         let mut item = Item::Compaction(compact);
         let mut payload = Vec::new();
@@ -368,6 +371,7 @@ impl Segments {
             format: FORMAT,
             number: self.header.number + 1,
             salt: new_salt(),
+            // The seal of the current segment takes one sequence number.
             first: self.sequence + 1,
             size: length,
             ..self.header

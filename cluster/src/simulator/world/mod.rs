@@ -116,6 +116,7 @@ impl World {
 
     /// Processes events until `end` or the first violation.
     pub(super) fn run_until(&mut self, end: Time) {
+        const FNV_PRIME: u64 = 0x0100_0000_01b3;
         while self.oracle.violation.is_none() {
             let Some((time, sequence, event)) = self.queue.next(end) else {
                 self.now = end;
@@ -123,16 +124,13 @@ impl World {
             };
             self.now = time;
             self.oracle.now = time;
-            self.digest = (self.digest ^ time ^ (sequence << 40)).wrapping_mul(0x0100_0000_01b3);
+            self.digest = (self.digest ^ time ^ (sequence << 40)).wrapping_mul(FNV_PRIME);
             self.handle(event);
         }
     }
 
     pub(super) fn handle(&mut self, event: SimulationEvent) {
-        let event = match self.hold_if_paused(event) {
-            Some(event) => event,
-            None => return,
-        };
+        let Some(event) = self.hold_if_paused(event) else { return };
         match event {
             SimulationEvent::Deliver(message) => {
                 self.record_step(|| format!("{message}"));
@@ -155,7 +153,10 @@ impl World {
             SimulationEvent::SnapshotTransferEnded { node, incarnation, to, index, arrived } => {
                 self.transfer_ended(node, incarnation, to, index, arrived);
             }
-            SimulationEvent::Action(number) => self.act(self.actions[number].1),
+            SimulationEvent::Action(number) => {
+                let (_time, action) = self.actions[number];
+                self.act(action);
+            }
             SimulationEvent::Request { node, request } => self.receive_request(node, request),
             SimulationEvent::Reply { client, attempt, reply } => {
                 self.clients.answered(self.now, client, attempt, reply, &mut self.queue);
@@ -223,6 +224,7 @@ impl World {
         self.effects = effects;
     }
 
+    /// Carries out the effects of one step. A crash that one of them triggers follows the last one.
     fn carry_out(&mut self, id: NodeId, effects: &mut Vec<Effect>) {
         let mut crash_for = None;
         for effect in effects.drain(..) {
@@ -385,6 +387,7 @@ impl World {
         self.queue.add(time, SimulationEvent::Synced { node: id, incarnation: node.incarnation });
     }
 
+    /// Ends the running sync, unless the disk is stalled, and starts the next one.
     fn synced(&mut self, id: NodeId, incarnation: u64) {
         let node = &mut self.nodes[place(id)];
         if node.incarnation != incarnation {
@@ -417,7 +420,10 @@ impl World {
         let applied = node.store.apply_entry(entry);
         if !self.plan.bugs.is_empty() {
             for (_, mark) in node.store.take_marks() {
-                *(if mark == Mark::Reached { &mut self.reached } else { &mut self.triggered }) += 1;
+                match mark {
+                    Mark::Reached => self.reached += 1,
+                    Mark::Triggered => self.triggered += 1,
+                }
             }
         }
         node.entries_since_snapshot += 1;
@@ -476,9 +482,10 @@ impl World {
         };
         let leads = raft.role() == Role::Leader;
         let is_read = server::is_read(request.kind);
+        let reads_locally = is_read && (bugs.has(Bug::FollowerRead) || leader_of_learner.is_some());
         if !leads
             && request.forward
-            && !(is_read && (bugs.has(Bug::FollowerRead) || leader_of_learner.is_some()))
+            && !reads_locally
             && let Some(leader) = raft.leader()
         {
             let request = Request { forward: false, ..request };

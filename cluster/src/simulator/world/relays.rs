@@ -14,6 +14,7 @@ impl World {
         let node = &mut self.nodes[place(id)];
         let bugs = self.plan.bugs;
         let relays = self.layers.relays as usize;
+        // Each incarnation numbers its requests from a range of its own.
         let first_request = node.incarnation << 32;
         let settings = Settings { id, relays, election: ELECTION_TIMEOUT, first_request, bugs };
         node.relays = self.layers.has_relays(bugs).then(|| Box::new(Relays::new(settings)));
