@@ -50,6 +50,7 @@ pub(crate) async fn evict_all(context: &Context<'_>) -> Result<(), EnvironmentEr
     command_each(context, DiskCommand::Evict).await.map(drop)
 }
 
+/// Like [`command_all`], but continues past disks that do not reply.
 async fn command_each(
     context: &Context<'_>,
     command: DiskCommand,
@@ -113,13 +114,16 @@ pub(crate) async fn restart_after(
 /// Returns how much a counter of these disks grew between two replies, summed over the nodes.
 fn counter_growth(before: &Value, after: &[NodeReply], counter: fn(&DiskCounters) -> u64) -> u64 {
     let before = Vec::<NodeReply>::deserialize(before).unwrap_or_default();
-    let first = |node: NodeId| {
+    let count_before = |node: NodeId| {
         before
             .iter()
             .find(|reply| reply.node == node)
             .map_or(0, |reply| counter(&reply.answer.figures))
     };
-    after.iter().map(|reply| counter(&reply.answer.figures).saturating_sub(first(reply.node))).sum()
+    after
+        .iter()
+        .map(|reply| counter(&reply.answer.figures).saturating_sub(count_before(reply.node)))
+        .sum()
 }
 
 /// Returns evidence that is effective if the given disk counter increased.

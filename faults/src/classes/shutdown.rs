@@ -55,7 +55,8 @@ async fn start_and_stop(
         }
     };
     // The start fails if the stop interrupts it.
-    tokio::join!(environment.restart(node), stop).1
+    let (_started, stopped) = tokio::join!(environment.restart(node), stop);
+    stopped
 }
 
 /// Restarts the nodes. A node that had to be killed has still been down, so the fault had an effect.

@@ -41,6 +41,9 @@ const RESTARTS: std::ops::RangeInclusive<i32> = 512..=516;
 const ERESTARTNOHAND: i64 = 514;
 /// Continues the call as [`RESTART_SYSCALL`], with the deadline that the kernel has stored.
 const ERESTART_RESTARTBLOCK: i32 = 516;
+/// The kernel's `FUTEX_BITSET_MATCH_ANY`.
+const MATCH_ANY_BITS: i32 = -1;
+const NANOSECOND: Nanos = 1;
 const MICROSECOND: Nanos = 1000;
 
 /// A system call, from its first entry to its last exit.
@@ -98,6 +101,7 @@ impl Call {
         call == IO_URING_ENTER || (call == TIMER_SETTIME && self.replaced.is_some())
     }
 
+    /// Handles the entry of the call: converts its time argument, if any, to the machine's time.
     pub(super) fn enter(&mut self, thread: Thread, registers: &mut Registers, table: &Table) {
         self.replaced = self.translate(thread, registers, table).map(|(index, value)| {
             registers.set_argument(index, value);
@@ -117,22 +121,28 @@ impl Call {
         let arguments = registers.arguments();
         let copy = registers.scratch();
         if let Some((index, clock)) = deadline_argument(registers) {
-            let deadline = thread.read_time(arguments[index], 1)?;
+            let deadline = thread.read_time(arguments[index], NANOSECOND)?;
             self.deadline = Some((clock, deadline));
-            thread.write_time(copy, table.machine_time(clock, deadline), 1)?;
+            thread.write_time(copy, table.machine_time(clock, deadline), NANOSECOND)?;
             return Some((index, copy));
         }
         let id = arguments[0] as i32;
-        let has_flag = arguments[1] & 1 != 0;
+        let has_abstime_flag = arguments[1] & 1 != 0;
         let (index, unit, clock, is_absolute) = match registers.call() {
             // The kernel would begin the whole timeout again after each restart.
             EPOLL_WAIT | EPOLL_PWAIT => {
+                const TIMEOUT_ARGUMENT: usize = 3;
                 let waited = (Clock::STEADY.now() - self.began.machine) / MILLION;
-                let timeout = Nanos::from(arguments[3] as i32);
-                return (waited > 0 && timeout > 0).then(|| (3, (timeout - waited).max(0) as u64));
+                let timeout = Nanos::from(arguments[TIMEOUT_ARGUMENT] as i32);
+                return (waited > 0 && timeout > 0)
+                    .then(|| (TIMEOUT_ARGUMENT, (timeout - waited).max(0) as u64));
             }
-            TIMERFD_SETTIME => (2, 1, timers::clock_of_descriptor(thread.0, id)?, has_flag),
-            TIMER_SETTIME => (2, 1, timers::clock_of_timer(thread.0, id)?, has_flag),
+            TIMERFD_SETTIME => {
+                (2, NANOSECOND, timers::clock_of_descriptor(thread.0, id)?, has_abstime_flag)
+            }
+            TIMER_SETTIME => {
+                (2, NANOSECOND, timers::clock_of_timer(thread.0, id)?, has_abstime_flag)
+            }
             SETITIMER if id == libc::ITIMER_REAL => (1, MICROSECOND, Clock::STEADY, false),
             _ => return None,
         };
@@ -154,6 +164,8 @@ impl Call {
         Some((index, copy))
     }
 
+    /// Handles the exit of the call: restores its argument, and keeps a wait from timing out early
+    /// by the node's clock.
     pub(super) fn exit(&self, thread: Thread, registers: &mut Registers, table: &Table) -> Exit {
         let arguments = self.entry.arguments();
         if let Some(index) = self.replaced {
@@ -173,7 +185,9 @@ impl Call {
         {
             // After a signal, the program sleeps for the rest that the kernel reports.
             let rest = arguments[if call == NANOSLEEP { 1 } else { 3 }];
-            thread.read_time(rest, 1).and_then(|time| thread.write_time(rest, time + lost, 1));
+            thread
+                .read_time(rest, NANOSECOND)
+                .and_then(|time| thread.write_time(rest, time + lost, NANOSECOND));
         }
         if restart(thread, registers) {
             return Exit::Restart;
@@ -234,11 +248,13 @@ pub(super) fn restart(thread: Thread, registers: &mut Registers) -> bool {
     // After an earlier pause, only the arguments tell that this is the C library's wait for a time of day.
     let [_, flags, .., bits] = registers.arguments().map(|argument| argument as i32);
     let wall_wait = libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME;
-    if (registers.call(), flags & !libc::FUTEX_PRIVATE_FLAG, bits)
-        == (RESTART_SYSCALL, wall_wait, -1)
-    {
+    let is_restarted_wall_wait = registers.call() == RESTART_SYSCALL
+        && flags & !libc::FUTEX_PRIVATE_FLAG == wall_wait
+        && bits == MATCH_ANY_BITS;
+    if is_restarted_wall_wait {
         registers.set_call(FUTEX);
     }
+    // A `close` has freed its descriptor even if it fails, so it must not run again.
     let must_change = (error == EINTR && registers.call() != CLOSE)
         || (error == ERESTART_RESTARTBLOCK && deadline_argument(registers).is_some());
     // The kernel looks at the internal error only if the thread has something pending.
@@ -257,7 +273,7 @@ pub(super) fn answer(
 ) -> Option<()> {
     let [first, second, ..] = registers.arguments();
     let (clock, address, unit) = match (registers.call(), registers.error()) {
-        (CLOCK_GETTIME, Some(0)) => (Clock::new(first)?, second, 1),
+        (CLOCK_GETTIME, Some(0)) => (Clock::new(first)?, second, NANOSECOND),
         (GETTIMEOFDAY, Some(0)) => (Clock::WALL, first, MICROSECOND),
         (TIME, None) => (Clock::WALL, first, SECOND),
         _ => return None,

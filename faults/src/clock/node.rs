@@ -113,6 +113,7 @@ impl std::fmt::Debug for NodeClock {
     }
 }
 
+/// Scans for new processes until the node is released after its skew, or its clocks are dropped.
 fn keep_scanning(shared: &Weak<Mutex<ClockState>>) {
     let mut scanned = Instant::now();
     loop {

@@ -26,6 +26,7 @@ pub(crate) fn probe() -> Result<(), String> {
     RESULT.clone()
 }
 
+/// Forks a child, sets its wall clock ahead, and asks the child whether it sees that.
 fn try_on_child() -> io::Result<()> {
     let (mut ours, mut theirs) = UnixStream::pair()?;
     [&ours, &theirs].iter().try_for_each(|end| end.set_read_timeout(Some(ANSWER_LIMIT)))?;

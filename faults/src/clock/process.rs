@@ -25,6 +25,7 @@ impl Process {
         let auxiliary = std::fs::read(format!("/proc/{pid}/auxv"))?;
         let words: Vec<u64> =
             auxiliary.as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect();
+        // The auxiliary vector consists of pairs of a key and a value.
         let base = match words.chunks_exact(2).find(|pair| pair[0] == libc::AT_SYSINFO_EHDR) {
             Some(pair) => pair[1],
             None if words.iter().all(|word| *word == 0) => return Err(ErrorKind::NotFound.into()),

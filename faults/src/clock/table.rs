@@ -26,7 +26,13 @@ impl Clock {
         match id as libc::clockid_t {
             libc::CLOCK_REALTIME_ALARM => Some(Self::WALL),
             libc::CLOCK_BOOTTIME_ALARM => Some(Self(libc::CLOCK_BOOTTIME)),
-            id @ (0 | 1 | 4..=7 | libc::CLOCK_TAI) => Some(Self(id)),
+            id @ (libc::CLOCK_REALTIME
+            | libc::CLOCK_MONOTONIC
+            | libc::CLOCK_MONOTONIC_RAW
+            | libc::CLOCK_REALTIME_COARSE
+            | libc::CLOCK_MONOTONIC_COARSE
+            | libc::CLOCK_BOOTTIME
+            | libc::CLOCK_TAI) => Some(Self(id)),
             _ => None,
         }
     }
@@ -99,6 +105,7 @@ impl Table {
         if skew.rate_ppm != self.skew.rate_ppm {
             for clock in Clock::all() {
                 let line = &mut self.lines[clock.0 as usize];
+                // A wall clock may jump, so it drops what it has gained in an earlier drift.
                 let last = if clock.is_wall() { Line::default() } else { *line };
                 *line = last.continued(clock.now(), rate_ppm);
             }

@@ -65,8 +65,10 @@ impl Registers {
 
     /// Makes the thread execute its system call again.
     pub(super) fn repeat_call(&mut self) {
+        const SYSCALL_INSTRUCTION_BYTES: u64 = 2;
+        // The instruction takes the number of the call from the register of the result.
         self.set_result(self.call());
-        self.0[Self::COUNTER] -= 2;
+        self.0[Self::COUNTER] -= SYSCALL_INSTRUCTION_BYTES;
     }
 
     /// Returns the address of four words that the program does not use during a system call.
@@ -150,6 +152,7 @@ impl Thread {
                 Err(error) if has_ended(&error) || self.is_ending() => return Ok(None),
                 text => text?,
             };
+            // The line ends with the program counter, unless the thread is running.
             if let Some((_, counter)) = text.trim_end().rsplit_once(" 0x") {
                 return Ok(u64::from_str_radix(counter, 16).ok().filter(|counter| *counter != 0));
             } else if Instant::now() >= deadline {
@@ -171,8 +174,9 @@ impl Thread {
 
     /// Returns whether the thread has given up its memory. Only root may then read most of its files in `/proc`.
     pub(super) fn is_ending(self) -> bool {
-        !std::fs::read(format!("/proc/{}/statm", self.0))
-            .is_ok_and(|sizes| !sizes.starts_with(b"0 "))
+        let sizes = std::fs::read(format!("/proc/{}/statm", self.0));
+        let has_memory = sizes.is_ok_and(|sizes| !sizes.starts_with(b"0 "));
+        !has_memory
     }
 
     pub(super) fn exists(self) -> bool {

@@ -23,7 +23,8 @@ pub(super) fn clock_of_descriptor(pid: i32, fd: i32) -> Option<Clock> {
 /// Returns the clock of a timer from `timer_create`.
 pub(super) fn clock_of_timer(pid: i32, id: i32) -> Option<Clock> {
     let text = fs::read_to_string(format!("/proc/{pid}/timers")).ok()?;
-    Clock::new(field(text.split_once(&format!("ID: {id}\nsignal"))?.1, "ClockID:")?.parse().ok()?)
+    let (_, timer) = text.split_once(&format!("ID: {id}\nsignal"))?;
+    Clock::new(field(timer, "ClockID:")?.parse().ok()?)
 }
 
 /// Returns whether a process has a timer from `timer_create` on a clock that can be off.
@@ -77,17 +78,21 @@ impl Timer {
         let clock = if flags & libc::TFD_TIMER_ABSTIME == 0 { Clock::STEADY } else { clock };
         let interval = time("it_interval:")?;
         let ticks = field(&text, "ticks:")?.parse().ok()?;
-        let left = [time("it_value:")?, if ticks > 0 { interval } else { 0 }]
-            .into_iter()
-            .find(|left| *left > 0)?;
+        let left = match time("it_value:")? {
+            left if left > 0 => left,
+            _ if ticks > 0 && interval > 0 => interval,
+            _ => return None,
+        };
         let deadline = table.node_time(clock, clock.now() + left);
         Some(Self { fd, clock, flags, deadline, interval: table.unstretch(clock, interval), ticks })
     }
 
+    /// Arms the timer by the clocks of `table`, and gives it its unread expirations back.
     pub(super) fn set(&self, table: &Table) {
         let spec =
             |time: Nanos| TimeSpec::from(Duration::from_nanos(time.try_into().unwrap_or(u64::MAX)));
         let origin = if self.flags & libc::TFD_TIMER_ABSTIME == 0 { self.clock.now() } else { 0 };
+        // A value of 0 would disarm the timer.
         let value = (table.machine_time(self.clock, self.deadline) - origin).max(1);
         let times = Expiration::IntervalDelayed(
             spec(value),

@@ -117,6 +117,7 @@ impl Tracees {
         result
     }
 
+    /// Traces all threads of a process, and patches its vDSO. Returns whether the patch is new.
     fn adopt_process(&mut self, pid: i32) -> io::Result<bool> {
         let is_traced = |id| self.threads.contains_key(&Thread(id));
         match Process::open(self.vdso, pid, self.has_drift) {
@@ -149,6 +150,7 @@ impl Tracees {
             }
             for &thread in &new {
                 let activity = self.threads.get(&thread).map(|tracee| &tracee.activity);
+                // A thread in a traced call stops by itself before it returns to its code.
                 if matches!(activity, Some(Activity::Calling(call)) if !call.may_read_timer()) {
                     continue;
                 }
@@ -253,14 +255,14 @@ impl Tracees {
         let tracee = self.threads.entry(thread).or_default();
         let mut registers = before;
         let table = &self.table;
-        let mut is_done = false;
+        let mut must_detach = false;
         tracee.is_reading &= status != CALL_STOP;
         tracee.activity = match (tracee.activity, status) {
             _ if status >> 8 == libc::PTRACE_EVENT_EXEC => {
                 let patch = || {
                     Process::open(self.vdso, thread.0, self.has_drift)?.patch(std::iter::empty())
                 };
-                is_done = !self.is_active || patch().is_err();
+                must_detach = !self.is_active || patch().is_err();
                 Activity::Running
             }
             (Activity::Calling(call), CALL_STOP) => {
@@ -278,7 +280,7 @@ impl Tracees {
                     Exit::Restart => Activity::Restarting(call),
                     Exit::ReturnAt(due) => Activity::Held(due, 0),
                     Exit::Return => {
-                        is_done = !self.is_active;
+                        must_detach = !self.is_active;
                         Activity::Running
                     }
                 }
@@ -308,7 +310,7 @@ impl Tracees {
         }
         match tracee.activity {
             Activity::Held(..) => Ok(()),
-            _ if is_done => thread.control(Request::Detach, 0).map(|()| self.on_end(thread)),
+            _ if must_detach => thread.control(Request::Detach, 0).map(|()| self.on_end(thread)),
             _ if is_pause(status) => thread.control(Request::Listen, 0),
             // A smaller status is a signal, which is passed on.
             _ => thread.control(Request::Resume, if status < CALL_STOP { status } else { 0 }),

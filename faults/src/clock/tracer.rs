@@ -24,6 +24,8 @@ use std::time::Duration;
 const MAX_WAITS: usize = 40;
 /// A shorter wait costs less in a loop than with the alarm.
 const SPIN_LIMIT: Nanos = 30_000;
+/// A time that has passed, so that a timer expires at once. 0 would disarm the timer.
+const AT_ONCE: Nanos = 1;
 const ALARM_STACK_WORDS: usize = 4096;
 
 type Job = Box<dyn FnOnce(&mut Tracees) + Send>;
@@ -54,7 +56,7 @@ impl Tracer {
         let (reply, result) = mpsc::sync_channel(1);
         let job: Job = Box::new(move |tracees| drop(reply.send(job(tracees))));
         drop(self.jobs.as_ref().map(|jobs| jobs.try_send(job)));
-        ring_at(&self.timer, 1);
+        ring_at(&self.timer, AT_ONCE);
         for _ in 0..MAX_WAITS {
             match result.recv_timeout(STOP_LIMIT) {
                 Ok(result) => return Ok(result),
@@ -69,7 +71,7 @@ impl Tracer {
 impl Drop for Tracer {
     fn drop(&mut self) {
         self.jobs = None;
-        ring_at(&self.timer, 1);
+        ring_at(&self.timer, AT_ONCE);
     }
 }
 
@@ -77,6 +79,7 @@ impl Drop for Tracer {
 fn reap_threads(pid: i32) {
     for thread in numbers_in(pid, "task").filter(|thread| *thread != pid) {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/task/{thread}/stat"));
+        // The state follows the name, which is in parentheses. `Z` is a zombie.
         if stat.is_ok_and(|stat| stat.rsplit(')').next().is_some_and(|rest| rest.starts_with(" Z")))
         {
             let _ =
@@ -91,6 +94,7 @@ fn ring_at(timer: &TimerFd, time: Nanos) {
     let _ = timer.set(time, TimerSetTimeFlags::TFD_TIMER_ABSTIME);
 }
 
+/// The tracer's loop: resumes the held threads that are due, runs a job, and handles all stops.
 fn serve(mut tracees: Tracees, jobs: &Receiver<Job>, timer: &TimerFd) -> io::Result<()> {
     let alarm = Alarm::start(timer)?;
     let mut stops = Vec::new();

@@ -21,6 +21,22 @@ pub(super) const JUMP_BYTES: usize = 5;
 /// The length of the code for one function.
 const CALL_BYTES: usize = 8;
 const BYPASS_BYTES: usize = 24;
+// The sizes of the structures of ELF64, and the offsets of their fields, named as in elf(5).
+const SEGMENT_HEADER_BYTES: usize = 56;
+const SECTION_HEADER_BYTES: usize = 64;
+const SYMBOL_BYTES: usize = 24;
+const E_PHOFF: usize = 32;
+const E_SHOFF: usize = 40;
+const E_PHNUM: usize = 56;
+const E_SHNUM: usize = 60;
+const P_MEMSZ: usize = 40;
+const SH_TYPE: usize = 4;
+const SH_OFFSET: usize = 24;
+const SH_SIZE: usize = 32;
+const SH_LINK: usize = 40;
+const ST_VALUE: usize = 8;
+const ST_SIZE: usize = 16;
+
 const SEGMENT_LOAD: usize = 1;
 const SECTION_SYMBOLS: usize = 11;
 
@@ -59,7 +75,8 @@ impl Vdso {
         if loaded_bytes(&original).is_none_or(|loaded| loaded > code) {
             return Err("the vDSO of this kernel has no room for the code of clock faults".into());
         }
-        let bypass = bypass(&original, entries[0], code);
+        let clock_gettime = entries[0];
+        let bypass = bypass(&original, clock_gettime, code);
         let mut patched = [&original[..code], bypass.as_deref().unwrap_or_default()].concat();
         patched.resize(calls, 0);
         for (&entry, (_, call)) in entries.iter().zip(FUNCTIONS) {
@@ -70,7 +87,7 @@ impl Vdso {
         }
         let mut bypassed = patched.clone();
         let target = bypass.map_or(calls, |_| code);
-        bypassed[entries[0]..][..JUMP_BYTES].copy_from_slice(&jump(entries[0], target));
+        bypassed[clock_gettime..][..JUMP_BYTES].copy_from_slice(&jump(clock_gettime, target));
         Ok(Self { original, patched, bypassed, entries, code, calls })
     }
 }
@@ -107,6 +124,7 @@ fn bypass(elf: &[u8], entry: usize, place: usize) -> Option<Vec<u8>> {
     Some(code)
 }
 
+/// Returns a copy of this process's vDSO.
 fn own_mapping() -> Option<Vec<u8>> {
     let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
     let line = maps.lines().find(|line| line.ends_with(" [vdso]"))?;
@@ -117,31 +135,35 @@ fn own_mapping() -> Option<Vec<u8>> {
     Some(unsafe { std::slice::from_raw_parts(start as *const u8, end - start) }.to_vec())
 }
 
+/// Reads a little-endian number of `bytes` bytes.
 fn number(elf: &[u8], at: usize, bytes: usize) -> Option<usize> {
     Some(elf.get(at..at + bytes)?.iter().rfold(0, |sum, byte| sum << 8 | usize::from(*byte)))
 }
 
 /// Returns the end of the loaded segment. The vDSO has only one.
 fn loaded_bytes(elf: &[u8]) -> Option<usize> {
-    let first = number(elf, 32, 8)?;
-    let count = number(elf, 56, 2)?;
-    let mut headers = (0..count).map(|index| first + 56 * index);
-    number(elf, headers.find(|at| number(elf, *at, 4) == Some(SEGMENT_LOAD))? + 40, 8)
+    let first = number(elf, E_PHOFF, 8)?;
+    let count = number(elf, E_PHNUM, 2)?;
+    let mut headers = (0..count).map(|index| first + SEGMENT_HEADER_BYTES * index);
+    let header = headers.find(|at| number(elf, *at, 4) == Some(SEGMENT_LOAD))?;
+    number(elf, header + P_MEMSZ, 8)
 }
 
 /// Returns the place of a function that is long enough for a jump.
 fn function(elf: &[u8], name: &str) -> Option<usize> {
-    let first = number(elf, 40, 8)?;
-    let count = number(elf, 60, 2)?;
-    let mut headers = (0..count).map(|index| first + 64 * index);
-    let header = headers.find(|at| number(elf, at + 4, 4) == Some(SECTION_SYMBOLS))?;
-    let names = number(elf, first + 64 * number(elf, header + 40, 4)? + 24, 8)?;
-    let start = number(elf, header + 24, 8)?;
-    let size = number(elf, header + 32, 8)?;
+    let first = number(elf, E_SHOFF, 8)?;
+    let count = number(elf, E_SHNUM, 2)?;
+    let mut headers = (0..count).map(|index| first + SECTION_HEADER_BYTES * index);
+    let header = headers.find(|at| number(elf, at + SH_TYPE, 4) == Some(SECTION_SYMBOLS))?;
+    let names_section = number(elf, header + SH_LINK, 4)?;
+    let names = number(elf, first + SECTION_HEADER_BYTES * names_section + SH_OFFSET, 8)?;
+    let start = number(elf, header + SH_OFFSET, 8)?;
+    let size = number(elf, header + SH_SIZE, 8)?;
     let name_of = |at| elf.get(names + number(elf, at, 4)?..)?.split(|byte| *byte == 0).next();
-    let symbol =
-        (start..start + size).step_by(24).find(|at| name_of(*at) == Some(name.as_bytes()))?;
-    let place = number(elf, symbol + 8, 8)?;
-    let length = number(elf, symbol + 16, 8)?;
+    let symbol = (start..start + size)
+        .step_by(SYMBOL_BYTES)
+        .find(|at| name_of(*at) == Some(name.as_bytes()))?;
+    let place = number(elf, symbol + ST_VALUE, 8)?;
+    let length = number(elf, symbol + ST_SIZE, 8)?;
     (length >= JUMP_BYTES && place + length <= loaded_bytes(elf)?).then_some(place)
 }

@@ -74,11 +74,14 @@ impl Content {
         }
         let first = offset / PAGE as u64;
         let page = if wants_data {
-            *self.pages.range(first..).find(|(_, page)| !Arc::ptr_eq(page, &UNWRITTEN_PAGE))?.0
+            let (number, _) =
+                self.pages.range(first..).find(|(_, page)| !Arc::ptr_eq(page, &UNWRITTEN_PAGE))?;
+            *number
         } else {
             (first..).find(|page| self.written(*page).is_none())?
         };
         let found = (page * PAGE as u64).clamp(offset, self.size);
+        // The end of the file counts as a hole.
         (found < self.size || !wants_data).then_some(found)
     }
 
@@ -90,6 +93,7 @@ impl Content {
             }
             let place = within..within + piece.len();
             let bytes = &bytes[piece];
+            // A page whose bytes do not change stays shared.
             if page[place.clone()] != *bytes {
                 Arc::make_mut(page)[place].copy_from_slice(bytes);
             }

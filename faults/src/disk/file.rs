@@ -183,6 +183,7 @@ impl File {
         self.forget_all_but(VERSION_LIMIT);
     }
 
+    /// Drops all but the newest `kept` changes, and resets the age of the writeback.
     fn forget_all_but(&mut self, kept: usize) {
         let forgotten = self.changes.drain(..self.changes.len().saturating_sub(kept));
         self.oldest = forgotten.map(|change| change.time).next_back().unwrap_or(self.oldest);
@@ -266,6 +267,7 @@ impl File {
             .iter()
             .filter(|page| self.version(cut.time, Some(**page)).written(**page).is_some());
         let sectors = placed.flat_map(|&page| {
+            // If the freeing of a page is lost, its old place holds nothing that was written later.
             let freed = cut.lost.iter().find(|(_, reshape)| reshape.frees(page));
             let version = self.version(freed.map_or(time, |(at, _)| time.min(at - 1)), Some(page));
             (0..PAGE / SECTOR).map(move |sector| ((page, sector), version.sector(page, sector)))
@@ -279,6 +281,8 @@ impl File {
             let times = self.changes.iter().map(|change| (1, change.time));
             random.weighted(&times.filter(|(_, time)| *time < end).collect::<Vec<_>>())
         };
+        // The power interrupts the writeback of the version at `last`. A complete writeback of the
+        // version at `earlier` may precede it.
         let mut older = draw_before(u64::MAX, random);
         if older.is_some() && random.chance(LATEST_VERSION_PERCENT) {
             older = None;
@@ -348,17 +352,17 @@ impl File {
         lost: &mut LostData,
     ) {
         let has_survivors = torn != Torn::Nothing && self.is_dirty();
-        let left = if has_survivors {
+        let survivor = if has_survivors {
             self.draw_survivor(torn, cut, random)
         } else {
             self.durable.clone()
         };
-        lost.bytes += match self.differing_bytes(&self.live, &left) {
-            0 => self.live.size().abs_diff(left.size()),
+        lost.bytes += match self.differing_bytes(&self.live, &survivor) {
+            0 => self.live.size().abs_diff(survivor.size()),
             bytes => bytes,
         };
-        lost.torn_bytes += self.differing_bytes(&left, &self.durable);
-        *self = Self { live: left.clone(), durable: left, ..Self::default() };
+        lost.torn_bytes += self.differing_bytes(&survivor, &self.durable);
+        *self = Self { live: survivor.clone(), durable: survivor, ..Self::default() };
     }
 }
 

@@ -80,7 +80,7 @@ impl Header {
     pub(super) fn parse(request: &[u8]) -> nix::Result<(Self, Arguments<'_>)> {
         let mut arguments = Arguments(request);
         let mut fields = Arguments(arguments.bytes(HEADER_BYTES)?);
-        fields.u32()?;
+        let _length = fields.u32()?;
         let operation = fields.u32()?;
         let unique = fields.u64()?;
         let inode = fields.u64()?;
@@ -121,12 +121,13 @@ impl<'a> Arguments<'a> {
 
 /// Encodes a reply: the result of an operation, or its error.
 pub(super) fn encode_reply(unique: u64, result: Result<Vec<u8>, Errno>) -> Vec<u8> {
+    const REPLY_HEADER_BYTES: u32 = 16;
     let (error, body) = match result {
         Ok(body) => (0, body),
         Err(errno) => (-(errno as i32), Vec::new()),
     };
     let mut bytes = Body::default();
-    bytes.u32(16 + body.len() as u32).u32(error.cast_unsigned()).u64(unique);
+    bytes.u32(REPLY_HEADER_BYTES + body.len() as u32).u32(error.cast_unsigned()).u64(unique);
     bytes.0.extend(body);
     bytes.0
 }
@@ -146,18 +147,22 @@ impl Body {
         self
     }
 
-    fn attributes(&mut self, of: Stat) -> &mut Self {
-        self.u64(of.inode).u64(of.size).u64(of.taken / 512);
-        let Times { accessed, modified, changed } = of.times;
+    /// Appends a `struct fuse_attr`. It counts space in units of 512 bytes, and ends with the block
+    /// size and a word of flags.
+    fn attributes(&mut self, stat: Stat) -> &mut Self {
+        self.u64(stat.inode).u64(stat.size).u64(stat.taken / 512);
+        let Times { accessed, modified, changed } = stat.times;
         self.u64(accessed.as_secs()).u64(modified.as_secs()).u64(changed.as_secs());
         self.u32(accessed.subsec_nanos()).u32(modified.subsec_nanos()).u32(changed.subsec_nanos());
-        self.u32(of.mode).u32(of.links).u32(of.user).u32(of.group);
-        self.u32(of.device).u32(4096).u32(0)
+        self.u32(stat.mode).u32(stat.links).u32(stat.user).u32(stat.group);
+        self.u32(stat.device).u32(4096).u32(0)
     }
 }
 
 /// Returns the reply to `INIT`, the first request. Fails if the kernel speaks an unsupported version.
 pub(super) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
+    const TIME_GRANULARITY_NS: u32 = 1;
+    const UNUSED_FIELDS: usize = 8;
     let major = arguments.u32()?;
     let minor = arguments.u32()?;
     let read_ahead = arguments.u32()?;
@@ -168,29 +173,31 @@ pub(super) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
     let mut body = Body::default();
     body.u32(MAJOR).u32(MINOR).u32(read_ahead).u32(offered & WANTED_FEATURES);
     // Allow 12 background requests, with a congestion threshold of 9.
-    body.u32(12 | 9 << 16).u32(WRITE_LIMIT_BYTES as u32).u32(1);
-    body.u32((WRITE_LIMIT_BYTES / 4096) as u32);
-    for _ in 0..8 {
+    body.u32(12 | 9 << 16).u32(WRITE_LIMIT_BYTES as u32).u32(TIME_GRANULARITY_NS);
+    let max_pages = (WRITE_LIMIT_BYTES / 4096) as u32;
+    body.u32(max_pages);
+    for _ in 0..UNUSED_FIELDS {
         body.u32(0);
     }
     Ok(body.0)
 }
 
-fn cache_ns(of: Stat) -> u32 {
-    if of.mode & S_IFMT == S_IFDIR { DIRECTORY_CACHE_NS } else { 0 }
+fn cache_ns(stat: Stat) -> u32 {
+    if stat.mode & S_IFMT == S_IFDIR { DIRECTORY_CACHE_NS } else { 0 }
 }
 
 /// Returns the reply to a lookup. The kernel may not cache the name, so a power loss is visible at once.
-pub(super) fn lookup_reply(of: Stat) -> Vec<u8> {
+pub(super) fn lookup_reply(stat: Stat) -> Vec<u8> {
     let mut body = Body::default();
-    body.u64(of.inode).u64(0).u64(0).u64(0).u32(0).u32(cache_ns(of)).attributes(of);
+    // The zeros are the generation, the seconds of both cache times, and the name's nanoseconds.
+    body.u64(stat.inode).u64(0).u64(0).u64(0).u32(0).u32(cache_ns(stat)).attributes(stat);
     body.0
 }
 
 /// Returns the reply to a request for attributes.
-pub(super) fn attributes_reply(of: Stat) -> Vec<u8> {
+pub(super) fn attributes_reply(stat: Stat) -> Vec<u8> {
     let mut body = Body::default();
-    body.u64(0).u32(cache_ns(of)).u32(0).attributes(of);
+    body.u64(0).u32(cache_ns(stat)).u32(0).attributes(stat);
     body.0
 }
 

@@ -181,6 +181,8 @@ impl Tree {
         }
     }
 
+    /// Applies a naming to the durable directory. The inode that is left without the name loses a
+    /// reference.
     fn commit_name(&mut self, (directory, name, inode): Naming) {
         let kind = self.inodes.get_mut(&directory).map(|directory| &mut directory.kind);
         let unnamed = match (kind, inode) {
@@ -198,20 +200,20 @@ impl Tree {
             let synced = &self.inodes[&inode];
             return self.commit_until(if only_data { synced.data_changed } else { synced.changed });
         }
-        let mut together = BTreeSet::from([inode]);
-        let is_of = |together: &BTreeSet<u64>, record: &Record| {
-            record.places().iter().any(|(inode, _)| together.contains(inode))
+        let mut linked = BTreeSet::from([inode]);
+        let touches = |linked: &BTreeSet<u64>, record: &Record| {
+            record.places().iter().any(|(inode, _)| linked.contains(inode))
         };
         let mut before = 0;
-        while before < together.len() {
-            before = together.len();
+        while before < linked.len() {
+            before = linked.len();
             for record in &self.journal {
-                if is_of(&together, record) {
-                    together.extend(record.namings().iter().map(|(directory, ..)| directory));
+                if touches(&linked, record) {
+                    linked.extend(record.namings().iter().map(|(directory, ..)| directory));
                 }
             }
         }
-        self.commit(|record| is_of(&together, record));
+        self.commit(|record| touches(&linked, record));
     }
 
     /// Makes the content and the length of a file durable, like `fsync`.
@@ -238,6 +240,8 @@ impl Tree {
         self.sync_pages(inode, &pages_of(offset, length), true)
     }
 
+    /// Makes these pages of a file durable, with the records that they need. `only_data` is set for
+    /// `fdatasync`.
     pub(super) fn sync_pages(
         &mut self,
         inode: u64,
@@ -253,11 +257,11 @@ impl Tree {
             );
         }
         // On ext4, the other pages have no blocks yet, so the journal knows nothing of them.
-        if is_whole
-            || !only_data
-            || self.promises == Promises::Posix
-            || !self.file(inode)?.is_in_place(pages)
-        {
+        let can_skip_journal = !is_whole
+            && only_data
+            && self.promises == Promises::Ext4
+            && self.file(inode)?.is_in_place(pages);
+        if !can_skip_journal {
             self.commit_for(inode, only_data);
         }
         let file = self.file_mut(inode)?;
@@ -321,7 +325,8 @@ impl Tree {
     /// Simulates a power loss. With [`Torn::Nothing`], only what is durable survives. Otherwise some unsynced changes of
     /// names and lengths survive too, and the unsynced sectors that `torn` keeps.
     pub fn lose(&mut self, torn: Torn, random: &mut Random) -> LostData {
-        self.lose_inodes(torn, random).0
+        let (lost, _files) = self.lose_inodes(torn, random);
+        lost
     }
 
     /// Like [`lose`](Self::lose), and also returns the paths of the files that lost bytes or their name. `torn_file` has

@@ -29,6 +29,7 @@ impl Tree {
         };
         let Links { names, subdirectories, .. } = self.inodes[&inode].links;
         let has_dots = attributes.directory && (names > 0 || inode == ROOT);
+        // A directory is linked by its name, by its `.`, and by the `..` of each subdirectory.
         let links = if has_dots { 2 + subdirectories } else { names };
         let taken = attributes.taken;
         let mode = file_type | attributes.mode;
@@ -115,9 +116,11 @@ impl Tree {
         let mut next = vec![ROOT];
         while let Some(directory) = next.pop() {
             for (_, child) in self.entries(directory).unwrap_or_default() {
-                next.extend(
-                    self.inodes.get(&child).filter(|inode| inode.links.names == 0).map(|_| child),
-                );
+                let is_unvisited =
+                    self.inodes.get(&child).is_some_and(|inode| inode.links.names == 0);
+                if is_unvisited {
+                    next.push(child);
+                }
                 self.count_name(directory, child, true);
             }
         }

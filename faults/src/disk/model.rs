@@ -420,11 +420,11 @@ impl Tree {
     /// Returns whether the file is dirty and has a durable name.
     #[must_use]
     pub fn has_news(&self, inode: u64) -> bool {
-        let named = |inode_: &Inode| match &inode_.kind {
+        let has_durable_name = |directory: &Inode| match &directory.kind {
             Kind::Directory { durable, .. } => durable.values().any(|number| *number == inode),
             Kind::File(_) => false,
         };
-        self.is_dirty(inode) && self.inodes.values().any(named)
+        self.is_dirty(inode) && self.inodes.values().any(has_durable_name)
     }
 
     /// Returns all files that processes see.
@@ -445,6 +445,8 @@ impl Tree {
         })
     }
 
+    /// Collects one version of all files. `look` returns the names of a directory as `Ok`, and the
+    /// content of a file as `Err`.
     fn image<'a>(&'a self, look: impl Fn(&'a Inode) -> Result<&'a Names, &'a Content>) -> Image {
         let mut image = Image::default();
         let mut next = vec![(String::new(), ROOT)];

@@ -135,6 +135,7 @@ pub fn keep_capabilities() -> nix::Result<()> {
     // From `linux/capability.h`: CAP_NET_ADMIN, CAP_NET_RAW, CAP_SYS_CHROOT (for `setns`), CAP_SYS_PTRACE (for
     // `/proc/PID/fd`) and CAP_SYS_ADMIN.
     const KEPT: [libc::c_ulong; 5] = [12, 13, 18, 19, 21];
+    const INHERITABLE: usize = 2;
     const VERSION: u32 = 0x2008_0522;
     // Each set has 32 capabilities in three words: the effective, the permitted and the inheritable ones.
     let mut header = [VERSION, 0];
@@ -142,7 +143,7 @@ pub fn keep_capabilities() -> nix::Result<()> {
     // SAFETY: the arrays have the layout that this version of the calls reads and writes.
     unsafe {
         Errno::result(libc::syscall(libc::SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()))?;
-        sets[0][2] = KEPT.iter().map(|number| 1 << number).sum();
+        sets[0][INHERITABLE] = KEPT.iter().map(|number| 1 << number).sum();
         Errno::result(libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr()))?;
     }
     KEPT.into_iter().try_for_each(|number| set_ambient(libc::PR_CAP_AMBIENT_RAISE, number))
@@ -161,6 +162,7 @@ fn set_ambient(action: libc::c_int, capability: libc::c_ulong) -> nix::Result<()
         .map(drop)
 }
 
+/// Writes `text` to an existing file with a single `write`.
 pub(crate) fn set(file: &str, text: &str) -> nix::Result<()> {
     let file = open(file, OFlag::O_WRONLY | OFlag::O_CLOEXEC, Mode::empty())?;
     nix::unistd::write(&file, text.as_bytes()).map(drop)

@@ -60,7 +60,7 @@ pub(super) fn add_name(
 ) -> nix::Result<u64> {
     let directory = header.inode;
     let parent = tree.stat(directory)?;
-    let inherited = parent.mode & libc::S_ISGID;
+    let inherited_setgid = parent.mode & libc::S_ISGID;
     let (inode, special) = match header.operation {
         op::LINK => {
             let inode = fields.u64()?;
@@ -71,7 +71,7 @@ pub(super) fn add_name(
         op::MKDIR => {
             let mode = fields.u32()?;
             let _umask = fields.u32()?;
-            (tree.make_directory(directory, fields.name()?, mode | inherited)?, None)
+            (tree.make_directory(directory, fields.name()?, mode | inherited_setgid)?, None)
         }
         op::SYMLINK => {
             let name = fields.name()?;
@@ -81,7 +81,7 @@ pub(super) fn add_name(
         op::MKNOD => {
             let mode = fields.u32()?;
             let device = fields.u32()?;
-            fields.bytes(8)?;
+            let _umask_and_padding = fields.bytes(8)?;
             let file_type = mode & libc::S_IFMT;
             let special =
                 (file_type != libc::S_IFREG).then_some(Special::Node { file_type, device });
@@ -95,12 +95,16 @@ pub(super) fn add_name(
         _ => {
             let _flags = fields.u32()?;
             let mode = fields.u32()?;
-            fields.bytes(8)?;
+            let _umask_and_open_flags = fields.bytes(8)?;
             (tree.create(directory, fields.name()?, mode)?, None)
         }
     };
     tree.metadata_mut(inode)?.special = special;
-    adopt(tree, inode, (header.user, if inherited == 0 { header.group } else { parent.group }))?;
+    adopt(
+        tree,
+        inode,
+        (header.user, if inherited_setgid == 0 { header.group } else { parent.group }),
+    )?;
     if header.operation != op::TMPFILE {
         touch(tree, directory)?;
     }
@@ -122,13 +126,13 @@ pub(super) fn remove_name(
         }
         op::RMDIR => tree.remove_directory(directory, fields.name()?)?,
         _ => {
-            let other = fields.u64()?;
+            let new_directory = fields.u64()?;
             let (flags, _padding) = match header.operation {
                 op::RENAME2 => (fields.u32()?, fields.u32()?),
                 _ => (0, 0),
             };
             let from = (directory, fields.name()?);
-            let to = (other, fields.name()?);
+            let to = (new_directory, fields.name()?);
             let inodes = [from, to].map(|(directory, name)| tree.lookup(directory, name));
             match flags {
                 // The kernel has already refused `RENAME_NOREPLACE` if the new name exists.
@@ -137,7 +141,7 @@ pub(super) fn remove_name(
                 _ => return Err(Errno::EINVAL),
             }
             inodes.into_iter().flatten().try_for_each(|inode| touch_inode(tree, inode))?;
-            touch(tree, other)?;
+            touch(tree, new_directory)?;
         }
     }
     touch(tree, directory)
@@ -162,9 +166,10 @@ pub(super) fn set_attributes(
     const MODIFIED: u32 = 1 << 5;
     const DROP_PRIVILEGES: u32 = 1 << 11;
     let which = fields.u32()?;
-    fields.bytes(12)?;
+    let _padding_and_handle = fields.bytes(12)?;
     let size = fields.u64()?;
     let _lock_owner = fields.u64()?;
+    // The times come in the order of access, modification and change.
     let seconds = [fields.u64()?, fields.u64()?, fields.u64()?];
     let nanoseconds = [fields.u32()?, fields.u32()?, fields.u32()?];
     let [mode, _, user, group] = [fields.u32()?, fields.u32()?, fields.u32()?, fields.u32()?];
@@ -212,7 +217,8 @@ pub(super) fn write(
     fields: &mut Arguments<'_>,
 ) -> nix::Result<Vec<u8>> {
     const DROP_PRIVILEGES: u32 = 1 << 2;
-    if write_flags(*fields)?.0 & DROP_PRIVILEGES != 0 {
+    let (fuse_flags, _) = write_flags(*fields)?;
+    if fuse_flags & DROP_PRIVILEGES != 0 {
         drop_privileges(tree, inode)?;
     }
     let (offset, bytes) = written(fields)?;
@@ -231,7 +237,7 @@ pub(super) fn write_flags(mut fields: Arguments<'_>) -> nix::Result<(u32, i32)> 
 /// Parses the offset and the bytes of a write.
 pub(super) fn written<'a>(fields: &mut Arguments<'a>) -> nix::Result<(u64, &'a [u8])> {
     let (_, offset, size) = handle_and_range(fields)?;
-    fields.bytes(20)?;
+    let _flags_and_lock_owner = fields.bytes(20)?;
     Ok((offset, fields.bytes(size)?))
 }
 
@@ -257,7 +263,8 @@ pub(super) fn change(header: Header, mut fields: Arguments<'_>) -> Option<(&'sta
 
 /// Returns the kind of a request that is a [`change`].
 pub(super) fn kind(header: Header, fields: Arguments<'_>) -> Option<OperationKind> {
-    Some(match change(header, fields)?.0 {
+    let (verb, _) = change(header, fields)?;
+    Some(match verb {
         "sync" => OperationKind::Sync,
         "write" | "resize" => OperationKind::Write,
         _ => OperationKind::Name,
@@ -298,6 +305,7 @@ pub(super) fn control(fields: &mut Arguments<'_>) -> nix::Result<Vec<u8>> {
     match (request as u16).to_be_bytes() {
         // `FS_IOC_GETFLAGS` and `FS_IOC_GETVERSION` write an `int`, although their numbers say `long`.
         [b'f' | b'v', 1] => Ok(vec![0; HEADER_BYTES + out_size.min(4) as usize]),
+        // 31 is `FS_IOC_FSGETXATTR`, and 32 is `FS_IOC_FSSETXATTR`.
         [b'X', 31] => Ok(vec![0; HEADER_BYTES + out_size as usize]),
         [b'f' | b'v', _] | [b'X', 32] => Err(Errno::EOPNOTSUPP),
         _ => Err(Errno::ENOTTY),

@@ -204,6 +204,8 @@ impl Watch {
         }
     }
 
+    /// Returns whether a thread is the controller's. Remembers the last other thread, to spare a
+    /// look into `/proc`.
     pub(super) fn is_controller(&mut self, thread: i32) -> bool {
         let has_thread =
             |process| std::fs::exists(format!("/proc/{process}/task/{thread}")).unwrap_or(false);
@@ -234,6 +236,7 @@ impl Watch {
         let extends = end > tree.attributes(header.inode).ok()?.size;
         let unit =
             if extends && tree.promises == Promises::Ext4 { PAGE as u64 } else { SECTOR as u64 };
+        // The seed chooses one of the borders inside the write. Without any, it cannot tear.
         let borders = (end.checked_sub(1)? / unit).checked_sub(offset / unit)?;
         let border = (offset / unit + 1 + self.seed.checked_rem(borders)?) * unit;
         let (kept, lost) = bytes.split_at((border - offset) as usize);
@@ -249,7 +252,8 @@ impl Wanted {
                 .filter(|path| matches(pattern, path))
                 .map(|path| Moment::DuringWrite(path.to_owned())),
             Moment::Between(after, before) => {
-                if after.is_some() == self.after.is_some() && matches(before, operation) {
+                let is_first_half_met = after.is_some() == self.after.is_some();
+                if is_first_half_met && matches(before, operation) {
                     let Some(skips) = self.skips.checked_sub(1) else {
                         return Some(Moment::Between(self.after.take(), operation.to_owned()));
                     };
@@ -272,7 +276,8 @@ fn find_path(tree: &Tree, inode: u64) -> Option<String> {
     }
     let (parent, name) = tree.inodes.iter().find_map(|(number, other)| match &other.kind {
         Kind::Directory { live, .. } => {
-            Some((*number, live.iter().find(|(_, child)| **child == inode)?.0))
+            let (name, _) = live.iter().find(|(_, child)| **child == inode)?;
+            Some((*number, name))
         }
         Kind::File(_) => None,
     })?;

@@ -114,9 +114,8 @@ impl Entry {
     /// Shortens the wait for a moment, so that the entry ends by `end` if it can.
     pub fn limit_wait(&mut self, end: Duration) {
         if let Some(mut aim) = self.aim() {
-            aim.within = whole_milliseconds(
-                aim.within.saturating_sub(self.latest_end().saturating_sub(end)),
-            );
+            let overrun = self.latest_end().saturating_sub(end);
+            aim.within = whole_milliseconds(aim.within.saturating_sub(overrun));
             self.set_aim(Some(&aim));
         }
     }
@@ -212,10 +211,8 @@ impl Entry {
 
 /// Removes an option from a `how`, which becomes null if it has no other.
 fn remove_option(how: &mut Value, name: &str) {
-    if how
-        .as_object_mut()
-        .is_some_and(|options| options.remove(name).is_some() && options.is_empty())
-    {
+    let Some(options) = how.as_object_mut() else { return };
+    if options.remove(name).is_some() && options.is_empty() {
         *how = Value::Null;
     }
 }

@@ -38,6 +38,7 @@ pub(super) async fn forward_call(
     None
 }
 
+/// Opens the call at the target, and forwards the request and the reply until the call ends.
 async fn pass_on(
     relay: &Arc<RelayLink>,
     sender: SendRequest<Bytes>,

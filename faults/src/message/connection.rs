@@ -23,7 +23,8 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 /// How long to flush the last replies if the target has closed its connection with calls unanswered.
 const FLUSH_TIME: Duration = Duration::from_millis(2);
 /// The flow control windows of a stream and of a connection, in bytes.
-const WINDOWS: (u32, u32) = (1 << 20, 4 << 20);
+const STREAM_WINDOW: u32 = 1 << 20;
+const CONNECTION_WINDOW: u32 = 4 << 20;
 /// The maximum number of concurrent calls on a connection.
 const MAX_CALLS: u32 = 128;
 /// The limit on cancelled calls per connection. It is above the HTTP/2 library's default, because callers cancel every
@@ -42,12 +43,12 @@ async fn dial(relay: &RelayLink) -> std::io::Result<TcpStream> {
 pub(super) async fn relay_connection(relay: Arc<RelayLink>, down: TcpStream) {
     let connecting = timeout(CONNECT_LIMIT, dial(&relay)).await;
     let Ok(Ok(up)) = connecting else { return };
-    let prompt = down.set_nodelay(true).and_then(|()| up.set_nodelay(true));
+    let no_delay = down.set_nodelay(true).and_then(|()| up.set_nodelay(true));
     let Ok(Ok(Some((sender, up, down)))) = timeout(HANDSHAKE_LIMIT, handshake(up, down)).await
     else {
         return;
     };
-    if prompt.is_ok() {
+    if no_delay.is_ok() {
         relay.set_sender(sender.clone());
         serve(relay, sender, up, down).await;
     }
@@ -59,8 +60,8 @@ async fn handshake(
     down: TcpStream,
 ) -> Result<Option<(SendRequest<Bytes>, TargetConnection, CallerConnection)>, h2::Error> {
     let (sender, mut up) = client::Builder::new()
-        .initial_window_size(WINDOWS.0)
-        .initial_connection_window_size(WINDOWS.1)
+        .initial_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .enable_push(false)
         .max_concurrent_reset_streams(MAX_RESETS)
         .max_local_error_reset_streams(Some(MAX_RESETS))
@@ -72,8 +73,8 @@ async fn handshake(
         pong = pings.ping(Ping::opaque()) => { pong?; }
     }
     let down = server::Builder::new()
-        .initial_window_size(WINDOWS.0)
-        .initial_connection_window_size(WINDOWS.1)
+        .initial_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(MAX_CALLS)
         .max_concurrent_reset_streams(MAX_RESETS)
         .max_pending_accept_reset_streams(MAX_RESETS)
@@ -87,6 +88,7 @@ async fn handshake(
     Ok(Some((sender, up, down)))
 }
 
+/// Forwards calls until the caller closes its connection, or until shortly after the target does.
 async fn serve(
     relay: Arc<RelayLink>,
     sender: SendRequest<Bytes>,
@@ -94,26 +96,26 @@ async fn serve(
     mut down: CallerConnection,
 ) {
     let mut calls = JoinSet::new();
-    let mut last = None;
+    let mut close_at = None;
     let mut unanswered = Vec::new();
     loop {
         if calls.is_empty() && !unanswered.is_empty() {
-            last = last.map(|last: Instant| last.min(Instant::now() + FLUSH_TIME));
+            close_at = close_at.map(|close_at: Instant| close_at.min(Instant::now() + FLUSH_TIME));
         }
         tokio::select! {
-            ended = &mut up, if last.is_none() => {
+            ended = &mut up, if close_at.is_none() => {
                 if ended.is_err() {
                     return;
                 }
                 down.graceful_shutdown();
-                last = Some(Instant::now() + DRAIN_LIMIT);
+                close_at = Some(Instant::now() + DRAIN_LIMIT);
             }
             accepted = down.accept() => {
                 let Some(Ok((request, respond))) = accepted else { return };
                 calls.spawn(call::forward_call(Arc::clone(&relay), sender.clone(), request, respond));
             }
             Some(call) = calls.join_next() => unanswered.extend(call.ok().flatten()),
-            () = sleep_until(last.unwrap_or_else(Instant::now)), if last.is_some() => return,
+            () = sleep_until(close_at.unwrap_or_else(Instant::now)), if close_at.is_some() => return,
         }
     }
 }

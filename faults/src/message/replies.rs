@@ -96,6 +96,7 @@ impl Reply {
         Ok(RequestEnd::Sent)
     }
 
+    /// Counts a message of the reply, and returns whether it is dropped.
     fn loses(&mut self, relay: &RelayLink) -> bool {
         self.arrived += 1;
         let number = relay.next_reply_number();

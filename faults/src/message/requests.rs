@@ -144,11 +144,13 @@ impl Requests {
         Ok(())
     }
 
+    /// Sends, drops, delays or duplicates one complete message, as the link's rule decides.
     async fn message(&mut self, message: Bytes) -> Result<(), CallFailure> {
         self.arrived += 1;
         if self.arrived == 2 {
-            let (way, replays) = mpsc::channel(MAX_QUEUED_REPLAYS);
-            self.relay.set_stream(self.head.uri.path(), way);
+            // A second message shows that the request is a stream.
+            let (replay_sender, replays) = mpsc::channel(MAX_QUEUED_REPLAYS);
+            self.relay.set_stream(self.head.uri.path(), replay_sender);
             self.replays = Some(replays);
             self.only_message = None;
             if let Some((copy, active)) = self.copy.take() {
@@ -224,6 +226,7 @@ impl Requests {
         self.delayed = delayed.zip(0..).map(|(delayed, place)| ((now, place), delayed)).collect();
     }
 
+    /// Ends the request. A request with a single message is replayed or duplicated as a whole call.
     async fn finish(&mut self) -> Result<RequestEnd, CallFailure> {
         if let Some((message, active)) = self.only_message.take() {
             self.relay.add_call(Arc::clone(&self.head), message, &active);

@@ -86,8 +86,8 @@ impl MomentLog {
     /// Removes the strike of the last recorded round, whose moment did not come.
     pub(crate) fn forget_aim(&mut self) {
         self.strikes.pop_if(|round| {
-            round.entries.pop_if(|entry| entry.aim().is_some()).is_some()
-                && round.entries.is_empty()
+            let strike = round.entries.pop_if(|entry| entry.aim().is_some());
+            strike.is_some() && round.entries.is_empty()
         });
         self.sources.truncate(self.strikes.len());
     }
@@ -104,6 +104,7 @@ impl MomentLog {
         self.sources.push(source);
     }
 
+    /// Records the size of the catalog if it has changed. Each second keeps only its last size.
     pub(crate) fn note_growth(&mut self, now: history::Nanos) {
         let size = self.catalog.size(now.0 / 1_000_000_000);
         self.growth.pop_if(|last| last.seconds == size.seconds);

@@ -63,13 +63,17 @@ impl Moment {
 
     /// Returns whether the node has just created, resized, renamed or removed a file.
     pub(crate) fn follows_layout_change(&self) -> bool {
-        matches!(self, Self::Between(Some(after), _) if !matches!(first_word(after).0, "write" | "sync"))
+        let Self::Between(Some(after), _) = self else { return false };
+        let (verb, _) = first_word(after);
+        !matches!(verb, "write" | "sync")
     }
 
     /// Returns whether the node is about to sync, so that the most is unsynced.
     #[must_use]
     pub fn precedes_sync(&self) -> bool {
-        matches!(self, Self::Between(_, before) if first_word(before).0 == "sync")
+        let Self::Between(_, before) = self else { return false };
+        let (verb, _) = first_word(before);
+        verb == "sync"
     }
 
     /// Moves a moment after a disk operation to just before the next sync.
@@ -143,8 +147,9 @@ impl TryFrom<String> for Moment {
                     operation(before)?,
                 )
             }
-            ("during", rest) if first_word(rest).0 == "write" => {
-                Self::DuringWrite(path(first_word(rest).1)?)
+            ("during", rest) if matches!(first_word(rest), ("write", _)) => {
+                let (_, pattern) = first_word(rest);
+                Self::DuringWrite(path(pattern)?)
             }
             _ => {
                 return Err(format!(
@@ -161,6 +166,7 @@ fn first_word(text: &str) -> (&str, &str) {
     (word, rest.trim())
 }
 
+/// Parses the path of a moment into its kind. An empty path stands for any.
 fn path(text: &str) -> Result<String, String> {
     match text {
         "" => Ok("*".to_owned()),

@@ -52,6 +52,7 @@ pub(crate) fn path_kind(path: &str) -> String {
             || has_digit(stem)
             || (is_hex(word) && (has_digit(word) || word.len() >= 4))
         {
+            // Numbers that hyphens join become a single `N`.
             match kind.ends_with("N-") {
                 true => kind.truncate(kind.len() - 1),
                 false => kind.push('N'),

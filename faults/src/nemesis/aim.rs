@@ -74,6 +74,7 @@ impl Player<'_> {
                 last_looks.extend(free.contains(&node).then_some((node, now)));
                 let reached =
                     watch(environment, node, command, Stage::Running, &aim.any_of[..due]).await;
+                // The first look at a node only arms its disk, and may report what came earlier.
                 let Some(((place, moment), not_before)) = reached.zip(last_look) else { continue };
                 if entry.target.size(free.len()) > 1 && moment.is_on_disk() {
                     sleep(OTHERS_WAIT).await;
@@ -136,7 +137,8 @@ impl Player<'_> {
         let release_early = async {
             watch_all(self.environment, &others, Release, Stage::Running).await;
             let is_small = SmallForm::of(fault.name(), &context.entry.how).is_some();
-            if is_small || !fault.tests_crashes() && !fault.has_shapes() {
+            let works_on_held_disk = !is_small && (fault.tests_crashes() || fault.has_shapes());
+            if !works_on_held_disk {
                 sleep(BRIEF_HOLD).await;
                 self.release_disks().await;
             }
@@ -212,6 +214,7 @@ impl Player<'_> {
         let Reached { node, place, moment, not_before, waited } = reached;
         let Some(aim) = entry.aim() else { return };
         let delay = aim.delay(place);
+        // `exact` waits only for the moment that came, so that a replay strikes there again.
         let mut exact = entry.clone();
         let within = if aim.in_restart { aim.within } else { aim.within.max(LEAST_SECOND_WAIT) };
         let any_of = vec![aim.any_of[place].clone()];

@@ -22,10 +22,11 @@ pub(super) async fn heal(
         None => Some(0),
     };
     let mut attempt = 1;
-    let patience = Instant::now() + limit;
+    let node_wait_end = Instant::now() + limit;
     loop {
-        let before = timeouts();
-        let cause = |now| if Some(now) > before { Cause::MembersUnchanged } else { Cause::Other };
+        let timeouts_before = timeouts();
+        let cause =
+            |now| if Some(now) > timeouts_before { Cause::MembersUnchanged } else { Cause::Other };
         match with_time_limit(limit, "the heal", fault.heal(context, seen)).await {
             Ok(evidence) => return Ok(evidence),
             Err(_) if attempt < HEAL_ATTEMPTS => attempt += 1,
@@ -35,7 +36,7 @@ pub(super) async fn heal(
         // The command of an own fault may need a node that another fault has crashed meanwhile.
         let is_down = |node: &NodeId| context.environment.dead_nodes().contains(node);
         let needs_nodes = fault.is_own() && !fault.takes_down();
-        while needs_nodes && context.nodes.iter().any(is_down) && Instant::now() < patience {
+        while needs_nodes && context.nodes.iter().any(is_down) && Instant::now() < node_wait_end {
             sleep(HEAL_PAUSE).await;
         }
     }

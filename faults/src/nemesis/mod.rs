@@ -379,23 +379,24 @@ impl<'a> Player<'a> {
             .and_then(|earlier| resolve_again(entry.target, nodes, hit.get(&earlier)?, &down))
             .unwrap_or_else(|| resolve(entry.target, nodes, leader, &avoided, &mut random));
         resolved.include(struck.filter(|node| !down.contains(node)));
-        let mut limited =
+        let mut limit_note =
             cluster.as_ref().and_then(|cluster| cluster.admit(entry, fault, &mut resolved.nodes));
-        if limited.is_none() && resolved.nodes.is_empty() {
+        if limit_note.is_none() && resolved.nodes.is_empty() {
             if !spared.is_empty() {
-                limited = Some("skipped: the system survives damage to no further node".to_owned());
+                limit_note =
+                    Some("skipped: the system survives damage to no further node".to_owned());
             } else if !unchanged.is_empty() {
-                limited =
+                limit_note =
                     Some("skipped: the target has no running node that it would change".to_owned());
             }
         }
         let is_skipped = resolved.nodes.is_empty()
-            && (limited.is_some() || matches!(entry.target, Target::Node(_)));
+            && (limit_note.is_some() || matches!(entry.target, Target::Node(_)));
         let load = cluster
             .map_or(Load::Nodes(0), |cluster| fault.load(entry, cluster.size, &cluster.budget));
         let is_lost = counts_as_lost(fault);
         let is_outage = load == Load::Outage && !is_skipped;
-        let load = if limited.is_some() { resolved.nodes.len() } else { load.nodes() };
+        let load = if limit_note.is_some() { resolved.nodes.len() } else { load.nodes() };
         hit.insert(entry.id, resolved.nodes.clone());
         let mut receipt = Receipt::begin(entry, self.environment.now());
         if !resolved.nodes.is_empty() {
@@ -403,7 +404,7 @@ impl<'a> Player<'a> {
         }
         receipt.nodes = resolved.nodes;
         receipt.event_seen = event_seen;
-        receipt.note = limited.or(resolved.note);
+        receipt.note = limit_note.or(resolved.note);
         self.environment.record(&entry.fault, event(&receipt, "start"));
         let begun = ActiveFault {
             receipt: receipt.clone(),
@@ -451,6 +452,7 @@ impl<'a> Player<'a> {
         let mut lost: BTreeSet<NodeId> =
             scope.among(self.environment.dead_nodes().into_iter().chain(unrecovered));
         let now = Instant::now();
+        // A node is not lost while the schedule expects it to be down.
         for fault in active.values().filter(|fault| fault.down && now <= fault.expected_end) {
             lost.retain(|node| !fault.receipt.nodes.contains(node));
         }

@@ -45,11 +45,13 @@ pub(super) async fn watch(
     }
     let mut log = log.lock().ok()?;
     let now = connections(environment, node);
-    let before = log.connections.insert(node, now).unwrap_or(now);
-    for (moment, side) in [(Moment::Connect, 0), (Moment::Accept, 1)] {
-        if now[side] > before[side] {
-            add(moment, "");
-        }
+    let [opened, accepted] = now;
+    let [opened_before, accepted_before] = log.connections.insert(node, now).unwrap_or(now);
+    if opened > opened_before {
+        add(Moment::Connect, "");
+    }
+    if accepted > accepted_before {
+        add(Moment::Accept, "");
     }
     // Only a new process has a first operation. In a running one, the disk has just begun to watch.
     seen.retain(|moment, _| stage == Stage::Restart || !matches!(moment, Moment::Between(None, _)));

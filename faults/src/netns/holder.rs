@@ -41,6 +41,9 @@ const END_LIMIT: Duration = Duration::from_secs(1);
 /// The setup steps that the kernel may refuse, indexed by the number that the holder reports.
 const STEPS: [&str; 3] =
     ["leaving the inherited descriptors", "entering a network namespace", "naming a namespace"];
+const STEP_CLOSE: usize = 0;
+const STEP_ENTER: usize = 1;
+const STEP_NAME: usize = 2;
 
 /// What the holder can open in a namespace.
 #[derive(Clone, Copy, Debug)]
@@ -137,6 +140,8 @@ impl Holder {
         if error == 0 { Ok(rights) } else { Err(io::Error::from_raw_os_error(error)) }
     }
 
+    /// Sends the request, if any, and returns the reply: the failed step, the errno and the
+    /// descriptors.
     fn exchange(
         &self,
         request: Option<[u8; REQUEST_BYTES]>,
@@ -230,17 +235,18 @@ fn create_namespaces(
     let _ = (setsid(), set_name(c"hub-sockets"));
     let _ = sigprocmask(SigmaskHow::SIG_BLOCK, Some(&SigSet::all()), None);
     // SAFETY: this process uses no other descriptor that it has inherited.
-    unsafe { close_all_but(Some(pair.as_raw_fd())) }.map_err(|error| (0, error))?;
+    unsafe { close_all_but(Some(pair.as_raw_fd())) }.map_err(|error| (STEP_CLOSE, error))?;
     let mut user = None;
     for _ in 0..count {
-        let in_user = id_maps.unshare(CloneFlags::CLONE_NEWNET).map_err(|error| (1, error))?;
-        let net = adopt_namespace().map_err(|error| (2, error))?;
+        let in_user =
+            id_maps.unshare(CloneFlags::CLONE_NEWNET).map_err(|error| (STEP_ENTER, error))?;
+        let net = adopt_namespace().map_err(|error| (STEP_NAME, error))?;
         if in_user {
-            user = Some(open_file("/proc/self/ns/user").map_err(|error| (2, error))?);
+            user = Some(open_file("/proc/self/ns/user").map_err(|error| (STEP_NAME, error))?);
         }
         let rights = [net.as_raw_fd(), user.as_ref().map_or(-1, AsRawFd::as_raw_fd)];
         let count = 1 + usize::from(in_user);
-        send_reply(pair, 0, Ok(()), &rights[..count]).map_err(|error| (2, error))?;
+        send_reply(pair, 0, Ok(()), &rights[..count]).map_err(|error| (STEP_NAME, error))?;
         namespaces.push(net);
     }
     Ok(())

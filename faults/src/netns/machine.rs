@@ -154,10 +154,12 @@ impl OwnFolder {
         let lock = fs::File::from(open(&self.source, OFlag::O_CLOEXEC, Mode::empty())?);
         lock.lock().map_err(|_| Errno::last())?;
         let kind = Some("overlay");
-        let is_mounted = |options: &String| {
+        let try_mount = |options: &String| {
             mount(kind, place, kind, MsFlags::MS_NOSUID, Some(options.as_str())).is_ok()
         };
-        if mkdir(work, Mode::S_IRWXU).is_ok() && !options.iter().any(is_mounted) {
+        // Only the first process can create `work`. If no overlay is allowed, it binds the own
+        // folder.
+        if mkdir(work, Mode::S_IRWXU).is_ok() && !options.iter().any(try_mount) {
             mount(Some(&self.source), place, NONE, MsFlags::MS_BIND, NONE)?;
         }
         Ok(place)

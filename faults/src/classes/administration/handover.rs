@@ -170,6 +170,7 @@ async fn complete(context: &Context<'_>, seen: &Value) -> Result<Evidence, Envir
     }
 }
 
+/// Checks that the new group serves keys that another group served before.
 fn prove(StartedHandover { before, group }: &StartedHandover, after: &ShardMap) -> Evidence {
     let target = after.shards.iter().find(|shard| shard.group == *group);
     let source = target.and_then(|target| before.shard_at(&target.start));

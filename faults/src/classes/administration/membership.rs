@@ -169,6 +169,8 @@ fn may_leave(
     context.nodes.iter().try_for_each(|node| administration.may_leave(*node))
 }
 
+/// Checks that each node left the voters and ended, and that its successor votes. `without` are the
+/// members after the removal, and `with` those after the last admission.
 fn prove(seen: &Value, replaced: &[ObservedProcess], with: &Members) -> Evidence {
     let without: Members = parse(seen, "without").unwrap_or_default();
     let gone: Vec<ObservedProcess> = parse(seen, "gone").unwrap_or_default();

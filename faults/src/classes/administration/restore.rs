@@ -116,9 +116,9 @@ impl Fault for Restore {
                     _ = context.sleep(limit) => return Ok(()),
                 };
                 seen.as_array_mut().into_iter().for_each(|all| all.push(json!(outcome)));
-                if !context.sleep(pause.max(Duration::from_millis(1)).min(left())).await
-                    || left().is_zero()
-                {
+                let wait = pause.max(Duration::from_millis(1)).min(left());
+                let is_interrupted = !context.sleep(wait).await;
+                if is_interrupted || left().is_zero() {
                     return Ok(());
                 }
                 limit = left();

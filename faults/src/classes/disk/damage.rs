@@ -136,6 +136,7 @@ async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, Environm
         };
         let restarted = context.environment.restart(node).await;
         if place.is_null() {
+            // Nothing was damaged, so the node has no reason to refuse.
             restarted?;
         } else {
             let refused = restarted.err().map(|error| error.to_string());

@@ -138,15 +138,15 @@ impl Fault for PowerLoss {
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
-        let fits =
+        let weight_within_budget =
             |target: Target, weight| if target.size(nodes) <= budget.crash { weight } else { 0 };
-        let several = if budget.down > 1 && nodes > 2 { 15 } else { 0 };
+        let minority_weight = if budget.down > 1 && nodes > 2 { 15 } else { 0 };
         let choices = [
             (20, Target::One),
             (15, Target::Leader),
-            (several, Target::LeaderMinority),
-            (fits(Target::Majority, 25), Target::Majority),
-            (fits(Target::All, 25), Target::All),
+            (minority_weight, Target::LeaderMinority),
+            (weight_within_budget(Target::Majority, 25), Target::Majority),
+            (weight_within_budget(Target::All, 25), Target::All),
         ];
         let target = random.weighted(&choices).unwrap_or(Target::One);
         let duration = random.between(Duration::from_millis(200), Duration::from_millis(1500));
@@ -273,6 +273,7 @@ async fn await_crash_points(
     let mut reached = Vec::new();
     for (node, held) in held_before {
         loop {
+            // A disk that has reached its crash point holds back a request.
             if disks.tell(node, DiskCommand::Look).await?.figures.held > held {
                 reached.push(node);
                 break;

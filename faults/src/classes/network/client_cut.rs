@@ -147,7 +147,7 @@ impl Fault for ClientCut {
         true
     }
 
-    /// If any node will do, it is one to which a client is connected.
+    /// If any node will do, returns the nodes without a client, on which a cut has no effect.
     fn unchanged_nodes(&self, environment: &dyn Environment, entry: &Entry) -> Vec<NodeId> {
         let kind = NodeKind::of(entry, environment.kinds());
         let leader = kind.map_or_else(|| environment.leader(), |kind| environment.leader_of(kind));
@@ -213,7 +213,7 @@ fn load(how: ClientCutOptions, chosen: usize) -> Load {
 fn unused(nodes: Vec<NodeId>, open: &[ClientConnection]) -> Vec<NodeId> {
     let (used, unused): (Vec<_>, Vec<_>) =
         nodes.into_iter().partition(|node| open.iter().any(|connection| connection.node == *node));
-    if used.is_empty() { used } else { unused }
+    if used.is_empty() { Vec::new() } else { unused }
 }
 
 /// Picks one open connection of each node.
@@ -268,17 +268,17 @@ fn prove_one(
     after: &[ConnectionBytes],
 ) -> Evidence {
     let held = traffic::total(deltas, |counters| counters.held_bytes);
-    let directions = [how.holds_requests(), how.holds_answers()];
-    let same = |earlier: &ConnectionBytes| {
+    let held_directions = [how.holds_requests(), how.holds_answers()];
+    let passed_nothing = |earlier: &ConnectionBytes| {
         let now = after.iter().find(|other| other.id == earlier.id);
         now.is_some_and(|now| {
-            let both = earlier.passed.iter().zip(now.passed).zip(directions);
+            let both = earlier.passed.iter().zip(now.passed).zip(held_directions);
             both.into_iter().all(|((before, after), held)| !held || *before == after)
         })
     };
     let (effective, reason) = if before.is_empty() {
         (false, "it never took effect".to_owned())
-    } else if !before.iter().all(same) {
+    } else if !before.iter().all(passed_nothing) {
         (false, "a connection that was held passed something on, or is gone".to_owned())
     } else if held == 0 {
         (false, "nothing tried to pass".to_owned())

@@ -82,7 +82,7 @@ impl Fault for Message {
 /// Draws a rule. Most rules reorder messages, because reordering finds the most bugs. Delays long enough to prevent an
 /// election are rare.
 fn draw_rule(random: &mut Random) -> MessageRule {
-    let latest = random.weighted(&[(20, 0), (30, 40), (30, 100), (20, 200)]).unwrap_or(100);
+    let max_delay_ms = random.weighted(&[(20, 0), (30, 40), (30, 100), (20, 200)]).unwrap_or(100);
     let mut draw_share = |chance: u64, percents: [u32; 3]| {
         let happens = random.chance(chance);
         let choices = percents.map(|percent| (1, percent));
@@ -92,8 +92,8 @@ fn draw_rule(random: &mut Random) -> MessageRule {
     let drop_request = draw_share(60, [1, 5, 15]);
     let drop_reply = draw_share(40, [5, 10, 20]);
     let duplicate = draw_share(80, [5, 20, 50]);
-    let replay = random.chance(60) || (latest == 0 && duplicate == 0.0);
-    MessageRule { drop_request, drop_reply, duplicate, delay_ms: [0, latest], replay }
+    let replay = random.chance(60) || (max_delay_ms == 0 && duplicate == 0.0);
+    MessageRule { drop_request, drop_reply, duplicate, delay_ms: [0, max_delay_ms], replay }
 }
 
 fn rule(entry: &Entry) -> Result<MessageRule, String> {

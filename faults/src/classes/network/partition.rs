@@ -201,19 +201,20 @@ impl Fault for Partition {
                 "no majority is left; the system claims to survive without {most} nodes"
             ));
         }
-        let split = entry.shape == Some(PartitionShape::Split);
-        if split == side.is_empty() {
+        let is_split = entry.shape == Some(PartitionShape::Split);
+        let has_side = !side.is_empty();
+        if is_split != has_side {
             return Err("a split, and only a split, names one `side` in its `how`".to_owned());
         }
         if let Some(node) = side.iter().find(|node| !(1..=nodes).contains(&usize::from(node.0))) {
             return Err(format!("there is no {node} among {nodes} nodes"));
         }
         let named = side.iter().collect::<std::collections::BTreeSet<_>>().len();
-        let small = named.min(nodes - named);
+        let smaller_side = named.min(nodes - named);
         let most = budget.down;
-        if split && (small == 0 || small > most) {
+        if is_split && (smaller_side == 0 || smaller_side > most) {
             return Err(format!(
-                "the smaller side of a split has 1 to {most} nodes here, not {small}"
+                "the smaller side of a split has 1 to {most} nodes here, not {smaller_side}"
             ));
         }
         Ok(())

@@ -166,6 +166,7 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
     let refused = traffic::total(deltas, |counters| counters.refused);
     let taken = traffic::total(deltas, |counters| counters.taken);
     let reset = traffic::total(deltas, |counters| counters.reset);
+    // The proxy tests each port at the beginning and at the end of the fault.
     let closed = deltas.iter().all(|delta| delta.counters.closed >= 2);
     let is_portless = |delta: &TrafficDelta| delta.counters.closed == 0;
     let evidence = json!({ "wires": deltas });

@@ -53,6 +53,7 @@ impl Player<'_> {
             Box::pin(async move {
                 let Some(injected) = &outcome.injected else { return };
                 let given_up = async {
+                    // This sleep returns only when the fault must end.
                     self.context.sleep(Duration::MAX).await;
                     tokio::time::sleep(EVIDENCE_GRACE).await;
                 };

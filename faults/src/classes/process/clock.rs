@@ -73,10 +73,10 @@ impl ClockOptions {
     /// Reduces the fault so that the wall clock is never off by more than `bound`. A step and a rate get half each.
     fn within(self, bound: Duration, duration: Duration) -> Self {
         let share = if self.step_ms != 0 && self.rate_ppm != 0 { bound / 2 } else { bound };
-        let step = i64::try_from(share.as_millis()).unwrap_or(i64::MAX);
-        let rate = (share.div_duration_f64(duration + LATE_HEAL) * 1e6) as i32;
-        let step_ms = self.step_ms.clamp(-step, step);
-        let rate_ppm = self.rate_ppm.clamp(-rate, rate);
+        let max_step = i64::try_from(share.as_millis()).unwrap_or(i64::MAX);
+        let max_rate = (share.div_duration_f64(duration + LATE_HEAL) * 1e6) as i32;
+        let step_ms = self.step_ms.clamp(-max_step, max_step);
+        let rate_ppm = self.rate_ppm.clamp(-max_rate, max_rate);
         Self { step_ms, rate_ppm, ..self }
     }
 
@@ -86,22 +86,26 @@ impl ClockOptions {
 
     /// Draws a random clock fault within the budget.
     fn draw(random: &mut Random, budget: &Budget) -> Self {
-        let steps = u64::from(budget.wall_steps);
-        let rates = u64::from(budget.drift_ppm > 0);
+        let may_step = u64::from(budget.wall_steps);
+        let may_drift = u64::from(budget.drift_ppm > 0);
         // Most steps go back, because that prolongs leases that should have expired. A step forwards only ends leases
         // early.
         let back = random.chance(85);
         let step_ms = draw_step(random);
         let strobe_ms = 50 + random.below(450);
-        let full = random.chance(50);
-        let some = random.below(u64::from(budget.drift_ppm)) + 1;
-        let rate = if full { budget.drift_ppm } else { u32::try_from(some).unwrap_or(u32::MAX) };
+        let is_full_rate = random.chance(50);
+        let partial_rate = random.below(u64::from(budget.drift_ppm)) + 1;
+        let rate = if is_full_rate {
+            budget.drift_ppm
+        } else {
+            u32::try_from(partial_rate).unwrap_or(u32::MAX)
+        };
         let sign = if back { -1 } else { 1 };
         let stays = Self { step_ms: sign * step_ms, ..Self::default() };
         let strobes = Self { strobe_ms: Some(strobe_ms), ..stays };
         let rate_ppm = i32::try_from(i64::from(rate) * sign).unwrap_or(0);
         let drifts = Self { rate_ppm, ..Self::default() };
-        let choices = [(60 * steps, stays), (20 * steps, strobes), (20 * rates, drifts)];
+        let choices = [(60 * may_step, stays), (20 * may_step, strobes), (20 * may_drift, drifts)];
         random.weighted(&choices).unwrap_or_default()
     }
 
@@ -212,11 +216,11 @@ impl Fault for Clock {
             // Setting the clocks takes time, which must not prolong the fault.
             let began = tokio::time::Instant::now();
             let left = || context.entry.duration.saturating_sub(began.elapsed());
-            let mut off = true;
+            let mut is_stepped = true;
             while context.sleep(strobe.min(left())).await && !left().is_zero() {
-                off = !off;
-                let right = Skew { step_ms: 0, ..how.skew() };
-                set(context, if off { how.skew() } else { right })?;
+                is_stepped = !is_stepped;
+                let without_step = Skew { step_ms: 0, ..how.skew() };
+                set(context, if is_stepped { how.skew() } else { without_step })?;
             }
             Ok(())
         })

@@ -286,24 +286,24 @@ async fn restart_and_kill(
 
 fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> Evidence {
     let KillsAndRestarts { killed, in_recovery, restarted } = kills;
-    let lives = |node: NodeId| killed.iter().filter(move |dead| dead.node == node);
-    let again = |node: NodeId| {
+    let kills_of = |node: NodeId| killed.iter().filter(move |dead| dead.node == node);
+    let runs_again = |node: NodeId| {
         let back = restarted.iter().rev().find(|back| back.node == node);
-        let new = |back: &ObservedProcess| lives(node).all(|dead| dead.pid != back.pid);
-        back.is_some_and(|back| back.state == ProcessState::Running && new(back))
+        let is_new = |back: &ObservedProcess| kills_of(node).all(|dead| dead.pid != back.pid);
+        back.is_some_and(|back| back.state == ProcessState::Running && is_new(back))
     };
     let wanted = usize::try_from(how.times.unwrap_or(1)).unwrap_or(1);
     let (effective, reason) = if killed.is_empty() {
         (false, "no node was killed".to_owned())
     } else if let Some(alive) = killed.iter().find(|node| node.state != ProcessState::Gone) {
         (false, format!("process {} of {} was still there", alive.pid, alive.node))
-    } else if let Some(node) = nodes.iter().find(|node| lives(**node).count() < wanted) {
-        let kills = lives(*node).count();
+    } else if let Some(node) = nodes.iter().find(|node| kills_of(**node).count() < wanted) {
+        let kills = kills_of(*node).count();
         (
             false,
             format!("{node} should have been killed {wanted} times, but was killed {kills} times"),
         )
-    } else if let Some(node) = nodes.iter().find(|node| !again(**node)) {
+    } else if let Some(node) = nodes.iter().find(|node| !runs_again(**node)) {
         (false, format!("{node} was not seen running again as a new process"))
     } else if wanted > 1 && *in_recovery == 0 {
         (false, "no process was killed before it served again".to_owned())

@@ -134,7 +134,7 @@ fn options(context: &Context<'_>) -> KillOptions {
 
 fn prove(seen: &Value, restarted: &[ObservedProcess]) -> Evidence {
     let killed = Vec::<ObservedProcess>::deserialize(seen).unwrap_or_default();
-    let again = |before: &ObservedProcess| {
+    let runs_again = |before: &ObservedProcess| {
         restarted.iter().any(|after| {
             after.node == before.node
                 && after.state == ProcessState::Running
@@ -145,7 +145,7 @@ fn prove(seen: &Value, restarted: &[ObservedProcess]) -> Evidence {
         (false, "no node was killed".to_owned())
     } else if let Some(alive) = killed.iter().find(|node| node.state != ProcessState::Gone) {
         (false, format!("process {} of {} was still there", alive.pid, alive.node))
-    } else if let Some(same) = killed.iter().find(|node| !again(node)) {
+    } else if let Some(same) = killed.iter().find(|node| !runs_again(node)) {
         (false, format!("{} was not seen running again as a new process", same.node))
     } else {
         (true, "each process was gone, and a new one served afterwards".to_owned())

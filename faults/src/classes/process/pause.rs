@@ -42,6 +42,7 @@ struct PauseOptions {
 }
 
 impl PauseOptions {
+    /// Returns for how long the nodes run while they are cut off.
     fn alone(self, entry: &Entry) -> Duration {
         entry.duration * self.alone_percent / 100
     }
@@ -115,8 +116,11 @@ impl Fault for Pause {
             return Vec::new();
         }
         let mut links = traffic::links_touching(nodes, chosen);
-        links
-            .retain(|link| !together || !chosen.contains(&link.from) || !chosen.contains(&link.to));
+        if together {
+            let is_internal =
+                |link: &Link| chosen.contains(&link.from) && chosen.contains(&link.to);
+            links.retain(|link| !is_internal(link));
+        }
         links
     }
 
@@ -155,10 +159,10 @@ impl Fault for Pause {
     fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let alone = context.options_or_default::<PauseOptions>()?.alone(context.entry);
-            let on = context.sleep(context.entry.duration.saturating_sub(alone)).await;
+            let may_continue = context.sleep(context.entry.duration.saturating_sub(alone)).await;
             // The time is taken first, because a node may answer before it is seen running.
             seen["paused_until"] = json!(context.environment.now());
-            if on && !alone.is_zero() {
+            if may_continue && !alone.is_zero() {
                 resume_all(context).await?;
                 context.sleep(alone).await;
             }

@@ -135,15 +135,14 @@ fn upgrades<'a>(context: &Context<'a>) -> Result<&'a dyn Upgrades, EnvironmentEr
 
 /// Returns whether the upgrade counts, and why.
 fn prove(changes: &[Change], changes_version: impl Fn(NodeId) -> bool) -> (bool, String) {
-    let describe = |Change { stopped: ObservedProcess { node, .. }, before, after }: &Change| match (
-        &before.version,
-        &after.version,
-        &after.program,
-    ) {
-        (Some(old), Some(new), _) if old == new => format!("{node} still reports {new}"),
-        (_, Some(new), _) => format!("{node} reports {new}"),
-        (_, None, Some(program)) => format!("{node} runs {program}, and reports no version"),
-        (_, None, None) => format!("{node} runs again, and reports no version"),
+    let describe = |Change { stopped, before, after }: &Change| {
+        let node = stopped.node;
+        match (&before.version, &after.version, &after.program) {
+            (Some(old), Some(new), _) if old == new => format!("{node} still reports {new}"),
+            (_, Some(new), _) => format!("{node} reports {new}"),
+            (_, None, Some(program)) => format!("{node} runs {program}, and reports no version"),
+            (_, None, None) => format!("{node} runs again, and reports no version"),
+        }
     };
     let is_same = |change: &Change| {
         change.after.version.is_some() && change.after.version == change.before.version

@@ -164,12 +164,13 @@ impl Confined {
         let file = self.join(file);
         let about = file.open(LOOK)?.metadata()?;
         let is_same = |other: &Metadata| (other.dev(), other.ino()) == (about.dev(), about.ino());
-        let names = match about.nlink() {
+        let names_inside = match about.nlink() {
             1 => 1,
             _ => self.walk()?.iter().filter(|(_, found)| found.as_ref().is_ok_and(is_same)).count(),
         };
-        if about.is_file() && names as u64 >= about.nlink() {
+        if about.is_file() && names_inside as u64 >= about.nlink() {
             let opened = file.open(OFlag::O_RDWR | OFlag::O_NONBLOCK)?;
+            // The name may have been given to another file since the check.
             if is_same(&opened.metadata()?) {
                 return Ok(opened);
             }

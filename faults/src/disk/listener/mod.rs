@@ -220,8 +220,10 @@ impl SyncListener {
         self.filters.retain(|_, filter| !(has_news && filter.has(PollFlags::POLLHUP)));
         let mut keys = self.latch.take();
         let mut events = Vec::new();
-        let others = self.filters.iter().filter(|(_, filter)| has_news && !filter.is_latched);
-        keys.extend(others.filter(|(_, filter)| filter.has(PollFlags::POLLIN)).map(|(key, _)| key));
+        let unlatched = self.filters.iter().filter(|(_, filter)| has_news && !filter.is_latched);
+        keys.extend(
+            unlatched.filter(|(_, filter)| filter.has(PollFlags::POLLIN)).map(|(key, _)| key),
+        );
         for key in keys {
             let id = self.take_call(key, &mut events);
             self.calls.extend(id.map(|id| WaitingSync { filter: key, id, due }));
@@ -251,7 +253,8 @@ impl SyncListener {
             return None;
         }
         let device = device_of(&descriptor);
-        let is_own = device == self.devices[0];
+        let [disk_device, _] = self.devices;
+        let is_own = device == disk_device;
         let may_concern_disk = device.is_none() || self.devices.contains(&device);
         if number == sync || (number == syncfs && may_concern_disk) {
             if number == syncfs && !is_own {

@@ -118,6 +118,7 @@ impl Mount {
         Some(Ok(self.reply()))
     }
 
+    /// Ends all disk faults, and stops tracking the set-up.
     fn clear(&mut self) {
         self.sync_failure = None;
         self.sync_delay = Duration::ZERO;
@@ -144,6 +145,7 @@ impl Mount {
             return Some(Err(format!("{open} of its files are still open")));
         }
         self.power_loss = None;
+        // A tripwire that is not set may have missed a sync, so nothing may be lost.
         if self.tripwire.as_ref().is_some_and(|wire| !wire.is_set()) {
             self.sync_all();
         }
@@ -151,10 +153,10 @@ impl Mount {
         self.listener.iter_mut().for_each(|listener| _ = listener.release(|_| true));
         self.synced_all = None;
         let random = &mut Random::new(seed, TORN_STREAM);
-        let (lost, left) = self.watch.lose_power(&mut self.tree, torn, random);
+        let (lost, remaining_digest) = self.watch.lose_power(&mut self.tree, torn, random);
         self.clear();
         self.closed.clear();
-        Some(Ok(DiskReply { lost: Some(lost), digest: Some(left), ..self.reply() }))
+        Some(Ok(DiskReply { lost: Some(lost), digest: Some(remaining_digest), ..self.reply() }))
     }
 
     pub(super) fn reply(&self) -> DiskReply {

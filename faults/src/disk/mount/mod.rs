@@ -206,8 +206,11 @@ impl Mount {
         self.hangs || self.watch.is_holding()
     }
 
-    /// Returns whether the listener or the tripwire has news.
+    /// Waits for input, or until something is due. Returns whether the listener or the tripwire
+    /// has news.
     fn wait(&self, control: &UnixStream) -> Result<bool> {
+        /// The device and the controller come first among the watched descriptors.
+        const FIRST_SYNC_SOURCE: usize = 2;
         let listener = if self.is_stopped() { None } else { self.listener.as_ref() };
         let calls = listener.into_iter().flat_map(|listener| &listener.calls);
         let dues = self.pending.iter().filter_map(|pending| pending.due);
@@ -225,12 +228,13 @@ impl Mount {
         let mut watched: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         match poll(&mut watched, limit) {
             Ok(_) | Err(Errno::EINTR) => {
-                Ok(watched[2..].iter().any(|source| source.any() == Some(true)))
+                Ok(watched[FIRST_SYNC_SOURCE..].iter().any(|source| source.any() == Some(true)))
             }
             Err(errno) => Err(errno.into()),
         }
     }
 
+    /// Records when a limitation first showed. For an unknown range, records the latest time.
     fn note(&mut self, limitation: Limitation) {
         // Such a sync is harmless while a node is set up, and must not hide a later one.
         if limitation == Limitation::UnknownRange {
@@ -317,8 +321,7 @@ impl Mount {
             self.tree.finish_writeback();
         }
         for pending in std::mem::take(&mut self.pending) {
-            let is_due =
-                pending.due.map_or(!self.is_stopped(), |due| due <= now && !self.is_stopped());
+            let is_due = !self.is_stopped() && pending.due.is_none_or(|due| due <= now);
             // A power loss must not wait for a command that runs beside the node, such as a probe.
             if self.power_loss.is_some() || caller::is_dying(pending.header.thread) {
                 // A process that ends sets the times of its mapped files. The kernel would keep an error, and give it
@@ -360,14 +363,15 @@ impl Mount {
         let _ = self.device.write(&fuse::encode_reply(unique, result));
     }
 
+    /// Takes back the lookups that a `FORGET` or a `BATCH_FORGET` names.
     fn forget(&mut self, header: Header, mut arguments: Arguments<'_>) -> nix::Result<()> {
         if header.operation == op::FORGET {
             let count = arguments.u64()?;
             self.release(header.inode, count, 0);
         } else {
-            let several = arguments.u32()?;
-            arguments.u32()?;
-            for _ in 0..several {
+            let entries = arguments.u32()?;
+            let _padding = arguments.u32()?;
+            for _ in 0..entries {
                 let inode = arguments.u64()?;
                 let count = arguments.u64()?;
                 self.release(inode, count, 0);
@@ -387,6 +391,7 @@ impl Mount {
         self.tree.sweep(|inode| self.references.contains_key(&inode));
     }
 
+    /// Carries out a request that expects a reply.
     fn operate(&mut self, header: Header, mut arguments: Arguments<'_>) -> KernelReply {
         let inode = header.inode;
         let fields = &mut arguments;
@@ -450,6 +455,7 @@ impl Mount {
         }
     }
 
+    /// Returns the reply to a lookup of this inode, and counts the lookup.
     fn entry(&mut self, inode: u64) -> KernelReply {
         let stat = self.tree.stat(inode)?;
         self.references.entry(inode).or_default().lookups += 1;

@@ -68,6 +68,7 @@ impl Mount {
         self.synced_all = Some(Instant::now());
     }
 
+    /// Carries out a write, and notes what a later sync must know about it.
     pub(super) fn write(&mut self, header: Header, fields: Arguments<'_>) -> KernelReply {
         let (handle, offset, length) = requests::handle_and_range(&mut { fields })?;
         let (_, flags) = requests::write_flags(fields)?;
@@ -105,10 +106,12 @@ impl Mount {
         Ok(reply)
     }
 
+    /// Carries out the sync of a file, or fails it if a fault asks for that.
     pub(super) fn sync(&mut self, header: Header, fields: &mut Arguments<'_>) -> nix::Result<()> {
+        const FUSE_FSYNC_FDATASYNC: u32 = 1;
         let inode = header.inode;
         let handle = fields.u64()?;
-        let only_data = fields.u32()? & 1 != 0;
+        let only_data = fields.u32()? & FUSE_FSYNC_FDATASYNC != 0;
         self.figures.syncs += 1;
         let pages = self.covered_pages(header, handle, only_data).unwrap_or_else(|| {
             // The controller syncs only whole files, and a disk in a user namespace may not look at its threads.
@@ -120,6 +123,7 @@ impl Mount {
         let is_dirty = self.tree.file(inode)?.is_dirty_within(&pages);
         let fails = self.sync_failure.is_some_and(|command| {
             let wants_new_file = command == DiskCommand::FailNewFileSync;
+            // A dirty file is new if it has no durable name.
             is_dirty && self.tree.has_news(inode) != wants_new_file
         });
         if fails {

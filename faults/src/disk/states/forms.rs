@@ -86,6 +86,8 @@ impl Snapshot {
         (tree, lost)
     }
 
+    /// Returns the form in which nothing unsynced survives. If anything is unsynced, the form in
+    /// which everything survives follows, and then drawn ones.
     fn choose_forms(&self) -> Vec<Form> {
         let mut forms = vec![Some((Torn::Nothing, 0))];
         let (tree, unsynced) = self.lose(forms[0]);

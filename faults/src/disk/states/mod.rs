@@ -130,6 +130,7 @@ impl Snapshots {
         StateReply::Nothing
     }
 
+    /// Makes the waiting snapshot with the best rank the current one, and counts its turn.
     fn take_best(&mut self, may_repeat: bool) -> Option<StateReply> {
         // Every operation looks rare when it first comes.
         let ranks = Vec::from_iter(self.waiting.keys().map(|situation| self.rank(situation)));

@@ -195,7 +195,9 @@ impl<'a> Composer<'a> {
         }
         round.push(entry);
         let is_claimed = budget.survives_outage(nodes) || is_within_budget(round, &settings);
-        round.pop_if(|_| !is_claimed);
+        if !is_claimed {
+            round.pop();
+        }
         is_claimed
     }
 

@@ -34,6 +34,7 @@ impl Convalescence {
         self.idle_rounds = if outcome.writes == 0 { self.idle_rounds + 1 } else { 0 };
     }
 
+    /// Returns whether `round` may begin before the cluster has recovered.
     pub(super) fn allows(&self, round: &[Entry], composer: &Composer<'_>) -> bool {
         let Some(first) = round.first() else { return false };
         // The other nodes must be up to date before one loses its copy.
@@ -53,12 +54,16 @@ impl Convalescence {
         }
         let restarts = |entry: &Entry| registry::by_name(&entry.fault).is_some_and(restarts_nodes);
         let lost = if round.iter().any(restarts) { &self.hit } else { &self.restarted };
-        let is_counted = |entry: &Entry| {
+        let hits_only_lost_node = |entry: &Entry| {
             let is_lost = matches!(entry.target, Target::Node(node) if lost.contains(&node));
             is_lost && load(entry) == Some(Load::Nodes(1))
         };
-        let further: usize =
-            round.iter().filter(|entry| !is_counted(entry)).filter_map(load).map(Load::nodes).sum();
+        let further: usize = round
+            .iter()
+            .filter(|entry| !hits_only_lost_node(entry))
+            .filter_map(load)
+            .map(Load::nodes)
+            .sum();
         lost.is_empty() || lost.len() + further <= settings.budget.down
     }
 }

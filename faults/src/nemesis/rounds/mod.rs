@@ -146,6 +146,7 @@ impl Nemesis {
                 }
             };
             if schedule.entries.is_empty() {
+                // A round without entries is a stretch of contention without faults.
                 let length =
                     (settings.work / STRETCH_PART).min(LONGEST_STRETCH).min(interlude.left());
                 environment
@@ -242,6 +243,7 @@ impl Interlude<'_> {
         self.convalescence = Convalescence::default();
     }
 
+    /// Collects the moments that the nodes have reached, and passes the outcome to the scheduler.
     async fn learn(&mut self, outcome: RoundOutcome) {
         let environment = self.scheduler.run.composer.environment;
         watch_all(environment, &outcome.restarted(), WatchCommand::Report, Stage::Restart).await;

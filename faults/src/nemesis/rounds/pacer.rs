@@ -171,15 +171,15 @@ impl<'a> Pacer<'a> {
         let count = rounds.len();
         let skipped = turn as usize - 1;
         rounds.into_iter().cycle().skip(skipped).take(count).find_map(|round| {
-            let is_picked = round.schedule.entries.len() > 1
+            let is_played_alone = round.schedule.entries.len() > 1
                 && round.name != Round::WRITTEN
                 && self.untested.contains(class);
             let is_measuring = round.name == Round::FAILOVER
-                && !is_picked
+                && !is_played_alone
                 && self.can_measure
                 && self.known_failover().is_some();
             let mut schedule = self.fitted(round, false, is_measuring, left)?;
-            if is_picked {
+            if is_played_alone {
                 let entry = schedule.entries.into_iter().find(|entry| entry.fault == class)?;
                 let trigger = Trigger::At { time: Duration::ZERO };
                 schedule.entries = vec![Entry { id: 1, trigger, same_as: None, ..entry }];
@@ -197,12 +197,12 @@ impl<'a> Pacer<'a> {
     pub(super) fn next(&mut self, left: Duration) -> Option<(Schedule, bool)> {
         let Playback { is_scaled, fits_classes, .. } = self.playback;
         let is_late = left < self.attempts_time;
-        let is_due = match self.unplayed.is_empty() {
+        let is_attempt_due = match self.unplayed.is_empty() {
             true => is_late || fits_classes || self.playback.explores,
             // An attempt is not scaled, and would take the time of the classes that are still to come.
             false => is_late && !is_scaled && !fits_classes,
         };
-        if is_due && let Some(attempt) = self.untested.next_attempt(left) {
+        if is_attempt_due && let Some(attempt) = self.untested.next_attempt(left) {
             return Some((attempt, false));
         }
         for _ in self.rounds {
@@ -327,7 +327,8 @@ impl<'a> Pacer<'a> {
         })
     }
 
-    /// Takes note of how a measuring round ended. `takeover` is `None` if the others did not take over in time.
+    /// Takes note of how a measuring round ended. `takeover` is `None` if the others did not take over in time,
+    /// and `Some(None)` if they did not miss the node.
     #[expect(clippy::option_option, reason = "the result of a wait that may not have ended")]
     pub(super) fn learn(&mut self, class: &str, takeover: Option<Option<Duration>>) {
         let unmissed = std::mem::take(&mut self.unmissed) + 1;
@@ -342,6 +343,7 @@ impl<'a> Pacer<'a> {
             // A search with restarts would take too long. The next such round tries the next node.
             Some(None) if restarts => {}
             Some(None) if unmissed < self.settings.nodes => {
+                // The same round is played again.
                 self.unmissed = unmissed;
                 self.position = self.position.saturating_sub(1);
             }

@@ -50,14 +50,15 @@ impl<'a> Scheduler<'a> {
     ) -> Self {
         let mut composer = Composer::new(rounds, settings, playback, environment);
         let span = if playback.explores { settings.work } else { Duration::ZERO };
-        let mut early = |part: u32| composer.random.between(Duration::ZERO, span / part);
+        let mut draw_start = |part: u32| composer.random.between(Duration::ZERO, span / part);
         let outage = rounds.iter().find(|round| playback.explores && round.name == Round::OUTAGE);
-        let outage = outage.map(|round| (&round.schedule, early(2)));
+        let outage = outage.map(|round| (&round.schedule, draw_start(2)));
         let accounts = Vec::from_iter(SOURCES.iter().map(|row| {
             let usual = row.share(playback, environment.nodes().len(), settings);
             let percent = if usual > 0 { environment.share(row.name).unwrap_or(usual) } else { 0 };
             // A first round costs nothing, so a source with a small share begins later.
-            let earned_at = if percent > 0 { early(percent.div_ceil(4)) } else { Duration::ZERO };
+            let earned_at =
+                if percent > 0 { draw_start(percent.div_ceil(4)) } else { Duration::ZERO };
             Account { name: row.name, source: (row.create)(), percent, earned_at }
         }));
         let pacer = Pacer::new(rounds, settings, playback, environment.shards().is_some());
@@ -92,6 +93,8 @@ impl<'a> Scheduler<'a> {
         due.or_else(|| self.choose()).or_else(|| self.timed.upcoming(elapsed).map(Proposal::of))
     }
 
+    /// Asks the sources in the order of their priorities. A run that strikes no moments has only
+    /// the drawn rounds.
     fn choose(&mut self) -> Option<Proposal> {
         let Composer { playback, environment, .. } = self.run.composer;
         let mut order = Vec::new();
@@ -111,6 +114,7 @@ impl<'a> Scheduler<'a> {
         order.into_iter().find_map(|(_, place)| self.ask(place))
     }
 
+    /// Asks the source of one account for a round, and makes that account the current one.
     fn ask(&mut self, place: usize) -> Option<Proposal> {
         let mut log = self.run.composer.environment.moments()?.lock().ok()?;
         self.run.composer.failover = self.run.pacer.assumed_failover();

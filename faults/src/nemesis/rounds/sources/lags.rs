@@ -99,13 +99,15 @@ impl RoundSource for Lags {
 }
 
 impl Lags {
+    /// Returns a round with a short absence. The first has no crash, because it is the baseline.
     fn draw_short(&mut self, composer: &mut Composer<'_>, catalog: &Catalog) -> Option<Vec<Entry>> {
         let is_first = self.length.is_zero();
         let mut absence = match is_first {
             true => CLASSES.iter().find_map(|class| composer.entry(&[*class], None))?,
             false => composer.entry(&CLASSES, None)?,
         };
-        let usual = composer.failover.clamp(SHORT[0], SHORT[1]);
+        let [least, most] = SHORT;
+        let usual = composer.failover.clamp(least, most);
         absence.duration = composer.random.between(usual * 2 / 3, usual * 4 / 3);
         let mut round = leave_behind(composer, absence)?;
         if is_first {

@@ -26,6 +26,8 @@ const IN_CLUSTER: [(u64, &str); 4] =
 const WANTED_LIMIT: usize = 100;
 /// The most moments that a strike waits for in a restart, where they all count at once.
 const WANTED_IN_RESTART: usize = 3;
+/// How often a strike is drawn before the source gives up its turn.
+const DRAW_ATTEMPTS: usize = 8;
 /// The usual wait for a moment.
 const WAIT: Duration = Duration::from_millis(600);
 /// A single node waits so many times as long for a rare disk operation. Each strike restarts it, and it may need that
@@ -110,8 +112,9 @@ impl Strikes {
         let rare = wanted
             .iter()
             .take_while(|candidate| candidate.is_rare && candidate.tries == wanted[0].tries);
-        self.awaited = (rare.map(|candidate| candidate.moment.step()).collect(), patience.into());
-        let at_once = self.awaited.0.len();
+        let rare_steps: Vec<String> = rare.map(|candidate| candidate.moment.step()).collect();
+        let at_once = rare_steps.len();
+        self.awaited = (rare_steps, patience.into());
         let within = if at_once > 0 { WAIT * patience } else { WAIT };
         Aim {
             at_once,
@@ -134,7 +137,7 @@ impl RoundSource for Strikes {
             self.replayed += 1;
             return run.fit(earlier.entries.clone());
         }
-        let strike = (0..8)
+        let strike = (0..DRAW_ATTEMPTS)
             .find_map(|_| self.draw(&mut run.composer, &mut log.catalog, run.outage.is_none()))?;
         run.fit(strike)
     }
@@ -149,6 +152,7 @@ impl RoundSource for Strikes {
     }
 }
 
+/// Returns an aim at the most wanted moments of a restart, and counts a restart for each.
 fn aim_at_restart(wanted: Vec<WantedMoment>, catalog: &mut Catalog) -> Aim {
     let any_of = Vec::from_iter(
         wanted.into_iter().take(WANTED_IN_RESTART).map(|candidate| candidate.moment),

@@ -47,6 +47,7 @@ fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
     }
     composer.random.shuffle(&mut nodes);
     let leader = scope.leader();
+    // The leader comes last, so that it is among the absent nodes.
     nodes.sort_by_key(|node| Some(*node) == leader);
     let (outdated, current) = nodes.split_at(minority);
     let (witnesses, absent) = current.split_at(current.len() - minority);

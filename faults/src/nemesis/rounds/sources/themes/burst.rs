@@ -26,6 +26,12 @@ use std::time::Duration;
 
 /// How often an action is drawn before it counts as impossible in its place.
 const DRAFTS: usize = 12;
+/// The most actions that are drawn inside the first one. A crash may be added to them.
+const MOST_INNER_ACTIONS: u64 = 4;
+/// How many rare moments a strike waits for: of the action around it, or else of any kind on a
+/// disk.
+const MOMENTS_OF_ACTION: usize = 2;
+const MOMENTS_ON_DISK: usize = 30;
 /// How long a crash waits for its moment, beyond the end of the action around it.
 const WAIT: Duration = Duration::from_millis(300);
 
@@ -46,6 +52,7 @@ impl Experience {
         self.quickest.get(class.name()).copied().unwrap_or_default()
     }
 
+    /// Takes note of a burst, and adds the pairs that its faults have formed to `played`.
     pub(super) fn add(&mut self, outcome: &RoundOutcome, played: &mut BTreeSet<String>) {
         let mut receipts = outcome.receipts.clone();
         receipts.retain(|receipt| !receipt.nodes.is_empty());
@@ -96,22 +103,13 @@ impl<'a, 'run> Burst<'a, 'run> {
             entries: Vec::new(),
             nodes: Vec::new(),
         };
-        match experience.previous.last() {
-            Some(last) => burst.add_related(
-                &theme.actions,
-                registry::by_name(&last.fault)?,
-                last.nodes[0],
-                Timing::After,
-            ),
-            None => burst.add_related(
-                &theme.actions,
-                theme.actions.first().copied()?,
-                theme.focus,
-                Timing::After,
-            ),
-        }
+        let (earlier, node) = match experience.previous.last() {
+            Some(last) => (registry::by_name(&last.fault)?, last.nodes[0]),
+            None => (theme.actions.first().copied()?, theme.focus),
+        };
+        burst.add_related(&theme.actions, earlier, node, Timing::After);
         let outer = registry::by_name(&burst.entries.first()?.fault)?;
-        for _ in 0..burst.composer.random.below(5) {
+        for _ in 0..burst.composer.random.below(MOST_INNER_ACTIONS + 1) {
             burst.add_related(&theme.actions, outer, burst.nodes[0], Timing::Inside);
         }
         // A crash meets another state each time, so it is worth repeating when its pairs are no longer new.
@@ -147,9 +145,12 @@ impl<'a, 'run> Burst<'a, 'run> {
         }
     }
 
+    /// Draws the action once, on the `related` node or on another, and adds it if it fits the
+    /// burst.
     fn try_to_add(&mut self, action: &dyn Fault, related: NodeId, place: Place) -> Option<()> {
         let scope = Scope::of(&self.theme.pattern, self.composer.environment);
         let mut candidates = scope.nodes.clone();
+        // The leader and the focus are listed again, so that they are picked more often.
         candidates.extend(scope.leader().into_iter().chain([self.theme.focus]));
         candidates.retain(|node| (*node == related) == (place == Place::Same));
         let node = self.composer.pick(&candidates)?;
@@ -298,12 +299,15 @@ impl<'a, 'run> Burst<'a, 'run> {
             let is_aimed = match self.experience.steps.get(&outer.fault) {
                 Some(steps) if is_inside => {
                     let fits = |moment: &Moment| steps.contains(&moment.step());
-                    self.composer.aim_at_rare(&mut strike, catalog, fits, (2, wait))
+                    self.composer.aim_at_rare(&mut strike, catalog, fits, (MOMENTS_OF_ACTION, wait))
                 }
                 // Few of these come within one wait.
-                _ => {
-                    self.composer.aim_at_rare(&mut strike, catalog, Moment::is_on_disk, (30, wait))
-                }
+                _ => self.composer.aim_at_rare(
+                    &mut strike,
+                    catalog,
+                    Moment::is_on_disk,
+                    (MOMENTS_ON_DISK, wait),
+                ),
             };
             if is_aimed {
                 strike.trigger = at(outer.trigger.latest() + Duration::from_millis(1));

@@ -44,6 +44,7 @@ pub(super) fn is_crash(fault: &dyn Fault) -> bool {
     ["kill", "power-loss"].contains(&fault.name())
 }
 
+/// Draws the next theme, and adds its name to `played`.
 pub(super) fn choose(
     run: &mut RunState<'_>,
     experience: &Experience,
