@@ -9,7 +9,7 @@ use records::values::exit::Failure;
 use records::values::text::shell_path;
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// What programs say if a file is missing, in lower case.
 const SIGNS: [&str; 7] = [
