@@ -128,7 +128,6 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
         for name in ["cluster", "harness"] {
             let named = manifest.lines().any(|line| {
                 line.strip_prefix(name).is_some_and(|rest| rest.starts_with(['.', ' ']))
-                    && !line.starts_with("harness = false")
             });
             assert!(!named, "{folder} must not depend on {name}");
         }
@@ -208,7 +207,7 @@ fn every_module_opens_with_an_essay() {
 
 #[test]
 fn files_stay_readable() {
-    for folder in CRATES {
+    for folder in CRATES.into_iter().chain(["benchmarks"]) {
         for (path, text) in sources(folder) {
             let lines = text.lines().count();
             assert!(lines <= 600, "{path} has {lines} lines; split it (limit 600)");

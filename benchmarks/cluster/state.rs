@@ -1,12 +1,12 @@
 //! Measures the cost of a large state in a cluster of three node processes on a real disk.
 //!
-//! `cargo bench -p cluster --bench state -- snapshot` loads 1 GiB (or the number of MiB given as
+//! `cargo benchmark cluster --bench state -- snapshot` loads 1 GiB (or the number of MiB given as
 //! the next argument). It measures write latency with and without snapshots in progress. Both
 //! measurements use the same processes, state and writers. Snapshots are taken after four times the
 //! default number of bytes, because a snapshot of such a large state would otherwise always be in
 //! progress.
 //!
-//! `cargo bench -p cluster --bench state -- memory` loads a million keys with 256 bytes each (or
+//! `cargo benchmark cluster --bench state -- memory` loads a million keys with 256 bytes each (or
 //! the number given as the next argument). It prints the resident memory of each node, before and
 //! after one of them is restarted, and how long the restart takes.
 //!
@@ -17,7 +17,7 @@
 #![expect(clippy::print_stdout, reason = "a bench says what it measured")]
 #![expect(clippy::unwrap_used, reason = "a bench may fail where it stands")]
 
-#[path = "../tests/it/node/nodes/child.rs"]
+#[path = "../../cluster/tests/it/node/nodes/child.rs"]
 mod child;
 
 use std::collections::BTreeMap;

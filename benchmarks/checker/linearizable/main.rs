@@ -1,11 +1,11 @@
 //! Measures how long a check takes, compared with its targets and with other checkers.
 //!
 //! ```text
-//! cargo bench -p checker                            all rows, some minutes
-//! cargo bench -p checker -- 4 5                     these rows
-//! cargo bench -p checker -- --quick                 up to 100,000 operations, each once
-//! cargo bench -p checker -- 8 --plot cost.svg       row 8, and a picture of it
-//! cargo bench -p checker -- memory                  memory used, and counted against the limit
+//! cargo benchmark checker                            all rows, some minutes
+//! cargo benchmark checker -- 4 5                     these rows
+//! cargo benchmark checker -- --quick                 up to 100,000 operations, each once
+//! cargo benchmark checker -- 8 --plot cost.svg       row 8, and a picture of it
+//! cargo benchmark checker -- memory                  memory used, and counted against the limit
 //! ```
 //!
 //! Each row consists of a few long measurements of a whole check, not of many short ones. So this
@@ -18,8 +18,8 @@
 //! also 1 if a check of this crate crashed. A missed target or an undecided history is printed, but
 //! is not a failure. Measurements are valid only on an otherwise idle machine.
 //!
-//! The histories are in memory. Reading histories from files is measured in the crate `harness`
-//! (`cargo bench -p harness --bench from_file`). Memory use is only known on Linux.
+//! The histories are in memory. Reading histories from files has its own benchmark
+//! (`cargo benchmark harness --bench from_file`). Memory use is only known on Linux.
 
 mod child;
 mod clients;

@@ -1,10 +1,10 @@
 //! Compares this cluster with etcd, on the same disk and under the same load from the same client.
 //!
 //! ```text
-//! cargo bench -p cluster --bench compare                        all rows, some minutes
-//! cargo bench -p cluster --bench compare -- writes reads        these rows
-//! cargo bench -p cluster --bench compare -- --seconds 10 --rounds 5 --kills 20
-//! cargo bench -p cluster --bench compare -- --write docs/internals/results.md
+//! cargo benchmark cluster --bench compare                        all rows, some minutes
+//! cargo benchmark cluster --bench compare -- writes reads        these rows
+//! cargo benchmark cluster --bench compare -- --seconds 10 --rounds 5 --kills 20
+//! cargo benchmark cluster --bench compare -- --write docs/internals/results.md
 //! ```
 //!
 //! Each cluster consists of three processes on the loopback interface, with their data in the

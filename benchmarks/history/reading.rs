@@ -1,6 +1,6 @@
 //! Measures the read throughput of the native history format with different thread counts.
 //!
-//! Run with `cargo bench -p history`. The file is in memory and is generated from a fixed seed: ten
+//! Run with `cargo benchmark history`. The file is in memory and is generated from a fixed seed: ten
 //! clients, a hundred keys, and an answer to each call. Throughput is in bytes of the file.
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};

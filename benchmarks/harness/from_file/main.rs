@@ -1,6 +1,6 @@
 //! Times `harness check` on a history file, with a new process for each check.
 //!
-//! `cargo bench -p harness --bench from_file` writes two files of a million operations on a
+//! `cargo benchmark harness --bench from_file` writes two files of a million operations on a
 //! thousand keys, by fifty clients that are always busy, and checks each file eleven times. The
 //! file `unique` contains reads, and writes of unique values. The file `mix` contains the
 //! operations of the kv workload, and one outcome in a hundred is unknown. Figures are in
@@ -14,7 +14,7 @@ use faults::disk::Confined;
 use std::error::Error;
 use std::io::{BufWriter, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 /// How many times each file is checked. Odd, so that the median is one of the samples.
@@ -26,7 +26,16 @@ const ROWS: [(&str, Crowd, f64); 2] = [
     ("mix", Crowd { kinds: [40, 30, 22, 8], unknown_percent: 1 }, 2.0),
 ];
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result<ExitCode, Box<dyn Error>> {
+    // Cargo does not build the program of another package, so this one also acts as `harness check`.
+    if std::env::args().nth(1).as_deref() == Some("check") {
+        return Ok(harness::commands::main_with_code().1.into());
+    }
+    measure()?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn measure() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> =
         std::env::args().skip(1).filter(|word| word != "--bench").collect();
     let scratch = tempfile::tempdir()?;
@@ -58,7 +67,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 /// Times one check, from process start to exit. Any verdict other than valid is an error.
 fn check(path: &Path) -> Result<Duration, Box<dyn Error>> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+    let mut command = Command::new(std::env::current_exe()?);
     command.arg("check").arg(path).stdin(Stdio::null()).stdout(Stdio::null());
     let started = Instant::now();
     let status = command.status()?;

@@ -1,7 +1,7 @@
 //! Measures group commit on a real disk: one durable batch of 1, 16, 64 or 256 entries with 256
 //! bytes each.
 //!
-//! Run it with `cargo bench -p cluster --bench wal`. It writes to the system's temporary directory,
+//! Run it with `cargo benchmark cluster --bench wal`. It writes to the system's temporary directory,
 //! so `TMPDIR` chooses the disk. The results are meaningless on an in-memory file system, because a
 //! sync costs nothing there.
 
