@@ -11,6 +11,11 @@ concurrency:
   cancel-in-progress: true
 jobs:
   ci:
+    name: ${{ matrix.lanes }}
+    strategy:
+      fail-fast: false
+      matrix:
+        lanes: [lints scripts, runs, tests]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -25,19 +30,19 @@ jobs:
             ~/.cargo/registry
             target
           # A cache is never written again, so what a new compiler builds needs a new key.
-          key: ci-${{ runner.os }}-rust-${{ steps.rust.outputs.version }}-${{ hashFiles('Cargo.lock') }}
+          key: ci-${{ matrix.lanes }}-${{ runner.os }}-rust-${{ steps.rust.outputs.version }}-${{ hashFiles('Cargo.lock') }}
       # Ubuntu denies them to ordinary programs, and the tests of networks and disks need them.
       - name: Allow user namespaces
         run: sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # .ci/run installs actionlint, ESLint, TypeScript, Go and mdBook with it.
       - uses: mamba-org/setup-micromamba@v2
       # The runner is an ordinary user with sudo, so the checks that need root are listed as skipped. The night runs them.
-      - name: Whole of CI
+      - name: Run the steps of the lanes
         timeout-minutes: 50
-        run: .ci/run
+        run: .ci/run --lanes ${{ matrix.lanes }}
       - if: failure()
         uses: ./.github/upload-kept
-        with: { name: ci }
+        with: { name: "${{ matrix.lanes }}" }
   macos:
     runs-on: macos-15
     timeout-minutes: 30
