@@ -4,7 +4,7 @@
 //! cargo benchmark cluster --bench compare                        all rows, some minutes
 //! cargo benchmark cluster --bench compare -- writes reads        these rows
 //! cargo benchmark cluster --bench compare -- --seconds 10 --rounds 5 --kills 20
-//! cargo benchmark cluster --bench compare -- --write docs/internals/results.md
+//! cargo benchmark cluster --bench compare -- --write ../docs/internals/results.md
 //! ```
 //!
 //! Each cluster consists of three processes on the loopback interface, with their data in the
