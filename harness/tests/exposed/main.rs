@@ -1,0 +1,92 @@
+//! Checks that no item of `records`, `runner` or `reader` is released by accident.
+//!
+//! These crates make items public for each other, and `harness` re-exports some of their types and modules. So a new
+//! method, field, variant or function there is released unless it is hidden. `items.txt` lists those that are meant to be.
+//!
+//! The test reads the sources, because rustdoc's JSON needs an unstable option and a build: `tokens` splits them,
+//! `declarations` finds the names, and `paths` follows the imports. It does not see what macros declare, implementations of
+//! traits, the fields of tuples and variants, or the members behind a type alias.
+
+mod declarations;
+mod paths;
+mod tokens;
+
+use declarations::Declarations;
+use paths::visible_paths;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+const LIST: &str = "harness/tests/exposed/items.txt";
+
+#[test]
+fn harness_exposes_only_the_listed_items_of_its_parts() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
+    let mut declarations = Declarations::default();
+    for name in ["records", "runner", "reader", "harness"] {
+        let folder = root.join(name).join("src");
+        declarations.read_file(name, &folder.join("lib.rs"), &folder);
+    }
+    let exposed = visible_paths(declarations, "harness");
+    let list = std::fs::read_to_string(root.join(LIST)).expect("the list");
+    let listed: BTreeSet<&str> = list.lines().collect();
+
+    let mut added = Vec::new();
+    for (path, file) in &exposed {
+        let file = file.strip_prefix(root).expect("under the root");
+        if !file.starts_with("harness") && !listed.contains(path.as_str()) {
+            added.push(format!("{path} in {}", file.display()));
+        }
+    }
+    assert!(
+        added.is_empty(),
+        "The next release would have to keep these items for good:\n\n{}\n\n\
+         Make each `pub(crate)`, or `#[doc(hidden)]` if another crate needs it. \
+         If it is meant for users, add its path to {LIST}.",
+        added.join("\n")
+    );
+
+    let lost = Vec::from_iter(list.lines().filter(|path| !exposed.contains_key(*path)));
+    assert!(
+        lost.is_empty(),
+        "`harness` no longer shows these items:\n\n{}\n\n\
+         Keep each at its path with a re-export. If it was never released, or stays as a hidden alias, remove it from {LIST}.",
+        lost.join("\n")
+    );
+}
+
+#[test]
+fn items_are_found_through_imports_unless_they_are_hidden() {
+    let mut source = r##"
+        pub use inner::{Plan as Renamed, open::*};
+        mod inner {
+            pub struct Plan<T> { pub seed: Map<u8, T>, private: u8, #[doc(hidden)] pub hidden: u8 }
+            pub struct Unreachable;
+            pub mod open {
+                use super::Plan;
+                pub enum Mode { Fast { by: u8 }, #[doc(hidden)] Hidden }
+                pub trait Sink { fn send(&self); }
+                impl<'a, T: Fn() -> u8> Plan<T> {
+                    pub(crate) fn internal() { ('}', "\"}", r#""}"#); } // }
+                    pub const fn seed() {}
+                    #[cfg(test)] pub fn sample() {}
+                }
+                #[doc(hidden)] impl Mode { pub fn hidden() {} }
+            }
+        }
+    "##;
+    let mut declarations = Declarations::default();
+    let nowhere = Path::new("");
+    declarations.read_module("a", &tokens::take_group(&mut source), nowhere, nowhere);
+    assert_eq!(
+        Vec::from_iter(visible_paths(declarations, "a").into_keys()),
+        [
+            "a::Mode",
+            "a::Mode::Fast",
+            "a::Renamed",
+            "a::Renamed::seed",
+            "a::Renamed::seed()",
+            "a::Sink",
+            "a::Sink::send()"
+        ]
+    );
+}
