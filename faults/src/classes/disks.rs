@@ -12,11 +12,19 @@ use serde_json::{Value, json};
 
 /// A node and the reply of its disk.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct NodeReply {
+pub struct NodeReply {
     /// The node that the disk belongs to.
-    pub(crate) node: NodeId,
+    pub node: NodeId,
     /// The reply of the disk.
-    pub(crate) answer: DiskReply,
+    pub answer: DiskReply,
+}
+
+impl NodeReply {
+    /// Returns how many syncs the node has begun since the work began. A delayed sync may count twice.
+    #[must_use]
+    pub fn syncs(&self) -> u64 {
+        self.answer.figures.syncs + self.answer.figures.slow_syncs
+    }
 }
 
 /// Returns the disks of the environment.

@@ -13,6 +13,10 @@
 //! plays that of `kill`. `traffic` and `disks` hold what several classes share, and
 //! [`registry`] finds a class by its name. The mechanisms behind the faults are not here: a class reaches the proxies,
 //! disks and clocks only through [`crate::Environment`].
+//!
+//! The options of an entry and the evidence of a receipt are JSON, whose keys belong to the class. Other code uses typed
+//! functions of the class, such as [`Upgrade::is_downgrade`]. Each touches only its own key, so that it also works on the
+//! files of other releases.
 
 mod disks;
 mod forms;
@@ -22,8 +26,14 @@ mod shutdown;
 mod traffic;
 
 #[doc(hidden)]
+pub use disks::NodeReply;
+#[doc(hidden)]
 pub use forms::SmallForm;
+#[doc(hidden)]
+pub use handover::filled_group;
 pub use own::{OwnClass, OwnClasses};
+#[doc(hidden)]
+pub use partition::PeerScope;
 
 use crate::fault::Fault;
 

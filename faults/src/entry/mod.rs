@@ -10,17 +10,20 @@ use crate::moments::Aim;
 use crate::network::link::Heal;
 use crate::network::shape::PartitionShape;
 use crate::target::Target;
+use history::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::time::Duration;
 
 /// The option in `how` that names the [kind of node](crate::NodeKind). It is the same for all classes.
-const KIND: &str = "among";
+pub(crate) const KIND: &str = "among";
 /// The option in `how` that holds the [`Aim`]. It is the same for all classes.
 pub(crate) const AIM: &str = "moment";
 /// The option in `how` that holds the [`LoadChange`]. It is the same for all classes.
 const LOAD: &str = "load";
+/// The option in `how` that lists the nodes of one side of the shape [`PartitionShape::Split`].
+const SIDE: &str = "side";
 
 /// When a fault is injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -165,6 +168,15 @@ impl Entry {
         if self.how.is_null() || self.how.is_object() {
             self.how[KIND] = name.into();
         }
+    }
+
+    /// Returns the nodes of one side, if the shape is a split.
+    pub(crate) fn side(&self) -> Option<Vec<NodeId>> {
+        Vec::deserialize(self.how.get(SIDE)?).ok()
+    }
+
+    pub(crate) fn set_side(&mut self, side: &[NodeId]) {
+        self.how[SIDE] = serde_json::json!(side);
     }
 
     /// Returns `how` without the options that all classes have.

@@ -4,7 +4,7 @@
 //! A fault without an effect must not count as tested. A receipt therefore contains evidence, and
 //! not only the intention. Each receipt is one line of `faults.jsonl`.
 
-use crate::entry::{AIM, Entry, Trigger};
+use crate::entry::{AIM, Entry, KIND, Trigger};
 use crate::moments::{Aim, Moment};
 use crate::network::link::{Heal, Link};
 use crate::network::shape::PartitionShape;
@@ -18,6 +18,8 @@ use std::time::Duration;
 const STRIKE: &str = "strike";
 /// The field of the evidence that holds the [`Cause`].
 const CAUSE: &str = "cause";
+/// The field of the evidence that holds the failover time.
+const FAILOVER: &str = "failover_ms";
 
 /// Why a fault does not count as effective. Code decides by the cause, and never by [`Receipt::reason`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,6 +153,28 @@ impl Receipt {
     #[must_use]
     pub fn aim(&self) -> Option<Aim> {
         Aim::deserialize(self.how.get(AIM)?).ok()
+    }
+
+    /// Returns the [kind of node](crate::NodeKind) that the entry named.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn kind(&self) -> Option<&str> {
+        self.how.get(KIND)?.as_str()
+    }
+
+    /// Returns the failover time that was measured during the fault.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failover(&self) -> Option<Duration> {
+        self.evidence.get(FAILOVER)?.as_u64().map(Duration::from_millis)
+    }
+
+    /// Adds a failover time to the evidence, if the fault has left any.
+    #[doc(hidden)]
+    pub fn set_failover(&mut self, time: Duration) {
+        if self.evidence.is_object() {
+            self.evidence[FAILOVER] = serde_json::json!(time.as_millis());
+        }
     }
 
     pub(crate) fn set_strike(&mut self, strike: &Strike) {

@@ -9,7 +9,6 @@ use crate::entry::Entry;
 use crate::target::Target;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 /// The nodes of a system that run the same program, and the faults that they survive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,21 +63,16 @@ impl NodeKind {
     }
 }
 
-/// Returns the nodes of one side, if the entry is a split.
-fn side(entry: &Entry) -> Option<Vec<NodeId>> {
-    Vec::deserialize(entry.how.get("side")?).ok()
-}
-
 fn named_nodes(entry: &Entry) -> Vec<NodeId> {
     let target = if let Target::Node(node) = entry.target { Some(node) } else { None };
-    target.into_iter().chain(side(entry).unwrap_or_default()).collect()
+    target.into_iter().chain(entry.side().unwrap_or_default()).collect()
 }
 
 fn rename_nodes(entry: &mut Entry, rename: impl Fn(NodeId) -> NodeId) {
     if let Target::Node(node) = &mut entry.target {
         *node = rename(*node);
     }
-    if let Some(side) = side(entry) {
-        entry.how["side"] = json!(Vec::from_iter(side.into_iter().map(rename)));
+    if let Some(side) = entry.side() {
+        entry.set_side(&Vec::from_iter(side.into_iter().map(rename)));
     }
 }

@@ -5,7 +5,7 @@
 //! from the history.
 
 use crate::entry::Entry;
-use crate::environment::{BackupMode, Backups, RestoreOutcome};
+use crate::environment::{BackupMode, Backups, Receipt, RestoreOutcome};
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
@@ -33,6 +33,16 @@ struct RestoreOptions {
     mode: Option<BackupMode>,
     /// The pause between two backups.
     pause_ms: Option<u64>,
+}
+
+#[doc(hidden)]
+impl Restore {
+    /// Returns what became of each backup, with `None` for an outcome that cannot be read.
+    #[must_use]
+    pub fn outcomes(receipt: &Receipt) -> Vec<Option<RestoreOutcome>> {
+        let backups = receipt.evidence["backups"].as_array().into_iter().flatten();
+        backups.map(|outcome| RestoreOutcome::deserialize(outcome).ok()).collect()
+    }
 }
 
 impl Fault for Restore {

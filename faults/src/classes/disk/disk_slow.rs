@@ -28,6 +28,13 @@ struct DiskSlowOptions {
     ms: u64,
 }
 
+impl DiskSlow {
+    /// Returns the options of a disk that delays each sync.
+    pub(crate) fn with_delay(delay_ms: u64) -> Value {
+        json!(DiskSlowOptions { ms: delay_ms })
+    }
+}
+
 impl Fault for DiskSlow {
     fn name(&self) -> &'static str {
         "disk-slow"

@@ -14,7 +14,7 @@ use crate::classes::disks::{
 };
 use crate::disk::{DiskCommand, LostData, Torn, WatchCommand};
 use crate::entry::Entry;
-use crate::environment::{ObservedProcess, PowerEffect, PowerStep, ProcessState};
+use crate::environment::{ObservedProcess, PowerEffect, PowerStep, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::join::run_all;
@@ -110,6 +110,52 @@ impl SeenAtPowerLoss {
     }
 }
 
+#[doc(hidden)]
+impl PowerLoss {
+    /// Returns the options of a loss that follows slow syncs, and leaves nothing that is unsynced.
+    #[must_use]
+    pub fn after_slow_syncs(slow_ms: u64) -> Value {
+        json!(PowerLossOptions { slow_ms, ..PowerLossOptions::default() })
+    }
+
+    /// Returns whether syncs are slow before the power fails.
+    #[must_use]
+    pub fn has_slow_syncs(how: &Value) -> bool {
+        how["slow_ms"].as_u64().is_some_and(|delay| delay > 0)
+    }
+
+    pub(crate) fn set_sync_delay(how: &mut Value, delay: Duration) {
+        how["slow_ms"] = json!(delay.as_millis());
+    }
+
+    pub(crate) fn set_torn(how: &mut Value, torn: Torn) {
+        how["torn"] = json!(torn);
+    }
+
+    /// Returns whether the files of the servers' first start can be lost too.
+    #[must_use]
+    pub fn includes_first_start(how: &Value) -> bool {
+        how["first_start"] == true
+    }
+
+    /// Lets the files of the servers' first start be lost too.
+    pub fn include_first_start(how: &mut Value) {
+        how["first_start"] = json!(true);
+    }
+
+    /// Returns what each disk reported when it lost power. Empty for other faults.
+    #[must_use]
+    pub fn disk_replies(receipt: &Receipt) -> Vec<NodeReply> {
+        Vec::deserialize(&receipt.evidence["lost"]).unwrap_or_default()
+    }
+
+    /// Returns the files of each node that lost bytes or their name. Empty for other faults.
+    #[must_use]
+    pub fn lost_files(receipt: &Receipt) -> BTreeMap<NodeId, Vec<String>> {
+        BTreeMap::deserialize(&receipt.evidence["files"]).unwrap_or_default()
+    }
+}
+
 impl Fault for PowerLoss {
     fn name(&self) -> &'static str {
         "power-loss"
@@ -162,7 +208,7 @@ impl Fault for PowerLoss {
     fn draw_for_round(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
         let mut draft = self.draw(random, nodes, budget);
         if random.chance(CRASH_POINT_PERCENT) {
-            draft.how["slow_ms"] = json!(0);
+            Self::set_sync_delay(&mut draft.how, Duration::ZERO);
             draft.how["after_rename_ms"] = json!(CRASH_POINT_WAIT_MS);
         }
         draft

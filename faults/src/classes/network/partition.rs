@@ -18,7 +18,7 @@ use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::network::link::{Heal, Link, LinkCounters, LinkRule};
 use crate::network::pace::AcceptPolicy;
-use crate::network::shape::PartitionShape;
+use crate::network::shape::{PartitionShape, splits};
 use crate::random::Random;
 use crate::target::Target;
 use history::NodeId;
@@ -87,7 +87,7 @@ struct PartitionOptions {
 /// The nodes from which a partial partition separates its target, in a system with shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum PeerScope {
+pub enum PeerScope {
     /// The other replicas of the target's shard.
     Replicas,
     /// The nodes without a replica of the target's shard.
@@ -116,6 +116,37 @@ impl PeerScope {
             }
         }
         peers
+    }
+}
+
+#[doc(hidden)]
+impl Partition {
+    /// Returns whether the options limit the partition to some peers, even if they do so wrongly.
+    #[must_use]
+    pub fn names_peer_scope(how: &Value) -> bool {
+        how.get("from").is_some()
+    }
+
+    /// Returns the peers to which the partition is limited.
+    #[must_use]
+    pub fn peer_scope(how: &Value) -> Option<PeerScope> {
+        PeerScope::deserialize(&how["from"]).ok()
+    }
+
+    /// Lets new connections be accepted. Options without a policy already do that, and stay as they are.
+    pub fn reset_accept_policy(how: &mut Value) {
+        if let Some(accept) = how.get_mut("accept") {
+            *accept = json!(AcceptPolicy::Serve);
+        }
+    }
+
+    pub(crate) fn set_accept_policy(how: &mut Value, accept: AcceptPolicy) {
+        how["accept"] = json!(accept);
+    }
+
+    /// Draws the smaller side of a split.
+    pub(crate) fn draw_side(how: &mut Value, nodes: usize, random: &mut Random) {
+        how["side"] = json!(splits(nodes, 1, random).first());
     }
 }
 

@@ -123,6 +123,13 @@ impl SlowOptions {
     }
 }
 
+impl Slow {
+    /// Returns the options of links that only delay their bytes.
+    pub(crate) fn with_latency(latency_ms: u64, jitter_ms: u64) -> Value {
+        json!({ "latency_ms": latency_ms, "jitter_ms": jitter_ms })
+    }
+}
+
 impl Fault for Slow {
     fn name(&self) -> &'static str {
         "slow"

@@ -18,6 +18,7 @@
 
 use crate::clock::{ClockReading, Clocks, Skew};
 use crate::entry::Entry;
+use crate::environment::Receipt;
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
@@ -140,6 +141,15 @@ fn draw_step(random: &mut Random) -> i64 {
     let ranges = [(15, (5, 500)), (60, (500, 10_000)), (25, (10_000, 60_000))];
     let (low, high) = random.weighted(&ranges).unwrap_or((5, 500));
     i64::try_from(low + random.below(high - low + 1)).unwrap_or(0)
+}
+
+#[doc(hidden)]
+impl Clock {
+    /// Returns the nodes with timers that did not follow the drift. Empty for other faults.
+    #[must_use]
+    pub fn nodes_with_fixed_timers(receipt: &Receipt) -> Vec<NodeId> {
+        Vec::deserialize(&receipt.evidence["fixed_timers"]).unwrap_or_default()
+    }
 }
 
 impl Fault for Clock {

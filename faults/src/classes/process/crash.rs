@@ -92,6 +92,21 @@ struct KillsAndRestarts {
     restarted: Vec<ObservedProcess>,
 }
 
+#[doc(hidden)]
+impl Crash {
+    /// Returns the options of a crash that kills its nodes at once.
+    #[must_use]
+    pub fn together() -> Value {
+        json!(CrashOptions { kind: CrashPattern::Together, times: None })
+    }
+
+    /// Returns whether each node is back before the next is killed.
+    #[must_use]
+    pub fn is_rolling(how: &Value) -> bool {
+        matches!(CrashPattern::deserialize(&how["kind"]), Ok(CrashPattern::Rolling))
+    }
+}
+
 impl Fault for Crash {
     fn name(&self) -> &'static str {
         "crash"

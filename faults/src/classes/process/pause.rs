@@ -10,13 +10,13 @@
 use crate::classes::partition;
 use crate::classes::traffic;
 use crate::entry::Entry;
-use crate::environment::{ObservedProcess, ProcessState};
+use crate::environment::{ObservedProcess, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::random::Random;
 use crate::target::Target;
-use history::NodeId;
+use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -54,6 +54,15 @@ struct SeenAtInjection {
     paused: Vec<ObservedProcess>,
     /// The counters of the held links; null if no links are held.
     links: Value,
+}
+
+#[doc(hidden)]
+impl Pause {
+    /// Returns when the nodes were let run again, which may be before the heal. `None` for other faults.
+    #[must_use]
+    pub fn paused_until(receipt: &Receipt) -> Option<Nanos> {
+        Nanos::deserialize(&receipt.evidence["paused_until"]).ok()
+    }
 }
 
 impl Fault for Pause {

@@ -42,6 +42,12 @@ impl Upgrade {
     pub fn is_downgrade(how: &Value) -> bool {
         how["back"] == true
     }
+
+    /// Turns the options of an entry into those of a downgrade.
+    #[doc(hidden)]
+    pub fn set_downgrade(how: &mut Value) {
+        how["back"] = json!(true);
+    }
 }
 
 impl Fault for Upgrade {

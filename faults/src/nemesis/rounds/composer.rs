@@ -1,19 +1,20 @@
 //! Makes the entries of the rounds that are chosen while the run goes on, and keeps them within the system's claim.
 
 use super::Playback;
-use crate::classes::registry;
+use crate::classes::{Partition, PowerLoss, registry};
 use crate::disk::Torn;
 use crate::entry::{Entry, LoadChange, LoadLimits, LoadMix, Trigger, whole_milliseconds};
 use crate::environment::Environment;
 use crate::fault::Fault;
 use crate::moments::{Aim, Catalog, Moment};
 use crate::nemesis::scope::Scope;
+use crate::network::pace::AcceptPolicy;
 use crate::network::shape::PartitionShape;
 use crate::random::Random;
 use crate::schedule::rounds::{Round, is_within_budget};
 use crate::schedule::settings::Settings;
 use crate::target::Target;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::time::Duration;
 
 const STREAM: u64 = 107;
@@ -72,14 +73,17 @@ impl<'a> Composer<'a> {
         let mut entry = Entry {
             target: Target::One,
             shape: pattern.shape.and(Some(PartitionShape::Isolate)),
-            how: pattern.shape.map_or(Value::Null, |_| json!({ "accept": "serve" })),
+            how: Value::Null,
             ..self.copy(pattern)
         };
+        if entry.shape.is_some() {
+            Partition::set_accept_policy(&mut entry.how, AcceptPolicy::Serve);
+        }
         pattern.kind().into_iter().for_each(|kind| entry.set_kind(kind));
         if entry.fault == POWER_LOSS {
             let torn =
                 [(35, Torn::Nothing), (20, Torn::Sectors), (15, Torn::Pages), (30, Torn::Subset)];
-            entry.how["torn"] = json!(self.random.weighted(&torn));
+            PowerLoss::set_torn(&mut entry.how, self.random.weighted(&torn).unwrap_or_default());
         }
         Some(entry)
     }

@@ -2,11 +2,12 @@
 //! the actual election timeout at the end.
 
 use super::{Round, restarts_nodes};
-use crate::classes::registry;
+use crate::classes::{DiskSlow, Partition, Slow, registry};
 use crate::entry::{Entry, Trigger, whole_milliseconds};
 use crate::fault::{Capability, Draft, Fault};
 use crate::network::link::Heal;
-use crate::network::shape::{PartitionShape, splits};
+use crate::network::pace::AcceptPolicy;
+use crate::network::shape::PartitionShape;
 use crate::random::Random;
 use crate::schedule::Schedule;
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, divide, step};
@@ -245,8 +246,8 @@ impl<'a> RoundBuilder<'a> {
         };
         let mut draft = Draft { target: Target::All, duration, ..self.draft(fault) };
         match fault.name() {
-            "slow" => draft.how = json!({ "latency_ms": delay, "jitter_ms": delay / 2 }),
-            "disk-slow" => draft.how = json!({ "ms": delay * 2 }),
+            "slow" => draft.how = Slow::with_latency(delay, delay / 2),
+            "disk-slow" => draft.how = DiskSlow::with_delay(delay * 2),
             _ => {}
         }
         let uses_disks =
@@ -318,10 +319,10 @@ pub(crate) fn entry_of(
     if shape.is_some() {
         // Accept new connections. The kernel retries an unanswered connection attempt only after a second, which is
         // longer than most rounds.
-        how["accept"] = json!("serve");
+        Partition::set_accept_policy(&mut how, AcceptPolicy::Serve);
     }
     if shape == Some(PartitionShape::Split) {
-        how["side"] = json!(splits(nodes, 1, random).first());
+        Partition::draw_side(&mut how, nodes, random);
     }
     // JSON readers that use doubles keep only 53 bits of an integer.
     let seed = random.draw() >> 11;

@@ -7,12 +7,11 @@
 use super::composer::{Composer, POWER_LOSS};
 use super::outcome::RoundOutcome;
 use super::source::{Proposal, RoundSource, RunState};
-use crate::classes::registry;
+use crate::classes::{PowerLoss, registry};
 use crate::disk::Torn;
 use crate::entry::{Entry, LoadMix, whole_milliseconds};
 use crate::moments::{Aim, Catalog, Moment, MomentLog, WantedMoment};
 use crate::target::Target;
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -75,11 +74,11 @@ impl Strikes {
         };
         if loses_power && in_restart {
             // Slow syncs leave the restart something to recover.
-            strike.how["slow_ms"] = json!(20);
+            PowerLoss::set_sync_delay(&mut strike.how, Duration::from_millis(20));
         } else if loses_power && aim.at_once > 0 && random.chance(50) {
             // Most can go wrong just before the next sync: later writes may survive without the rare operation.
             aim.any_of[..aim.at_once].iter_mut().for_each(Moment::extend_to_sync);
-            strike.how["torn"] = json!(Torn::Subset);
+            PowerLoss::set_torn(&mut strike.how, Torn::Subset);
         }
         strike.set_aim(Some(&aim));
         let keeps_duration =

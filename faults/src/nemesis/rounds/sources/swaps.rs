@@ -6,11 +6,11 @@
 
 use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::source::{Proposal, RoundSource, RunState};
+use crate::classes::PowerLoss;
 use crate::entry::{Entry, whole_milliseconds};
 use crate::moments::MomentLog;
 use crate::nemesis::scope::Scope;
 use crate::target::Target;
-use serde_json::json;
 use std::time::Duration;
 
 /// How long a majority serves, once it has a leader.
@@ -58,7 +58,7 @@ fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
     let classes = [(30, "kill"), (if witnesses.len() == 1 { 70 } else { 0 }, POWER_LOSS)];
     let mut crash = composer.entry(&classes, Some(&kill))?;
     if crash.fault == POWER_LOSS {
-        crash.how["slow_ms"] = json!(SLOW_SYNC.as_millis());
+        PowerLoss::set_sync_delay(&mut crash.how, SLOW_SYNC);
     }
     let crashed = LEAD_IN + lag;
     let swapped = LEAD_IN + lag + SLOW_SYNC * 3;

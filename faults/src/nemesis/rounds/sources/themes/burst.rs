@@ -9,7 +9,7 @@ use super::composer::{BRIEF, Composer, LEAD_IN, POWER_LOSS, at};
 use super::convalescence::loses_files;
 use super::pairs::{Place, Timing, count_new, is_new, remember_pair};
 use super::source::RunState;
-use crate::classes::{SmallForm, registry};
+use crate::classes::{PowerLoss, SmallForm, registry};
 use crate::entry::{Entry, whole_milliseconds};
 use crate::environment::Receipt;
 use crate::fault::{Capability, Fault, Load};
@@ -286,10 +286,10 @@ impl<'a, 'run> Burst<'a, 'run> {
         }
         if strike.fault == POWER_LOSS {
             // Slow syncs and a moment both decide when the power goes, so a loss keeps one of the two.
-            if strike.how["slow_ms"].as_u64() > Some(0) && self.composer.random.chance(25) {
+            if PowerLoss::has_slow_syncs(&strike.how) && self.composer.random.chance(25) {
                 return;
             }
-            strike.how["slow_ms"] = 0.into();
+            PowerLoss::set_sync_delay(&mut strike.how, Duration::ZERO);
         }
         let outer = &self.entries[0];
         let catalog = &self.log.catalog;
