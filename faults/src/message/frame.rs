@@ -60,6 +60,11 @@ impl Framer {
         (self.buffer.len() >= whole).then(|| Piece::Message(self.buffer.split_to(whole).freeze()))
     }
 
+    /// Returns whether some parts of a message have been returned, and others are yet to come.
+    pub(super) fn is_within_oversized_message(&self) -> bool {
+        self.passing > 0
+    }
+
     /// Returns the remaining bytes. Empty unless the data ended in the middle of a message.
     pub(super) fn rest(&mut self) -> Bytes {
         self.buffer.split().freeze()

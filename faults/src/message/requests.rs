@@ -2,7 +2,8 @@
 //!
 //! Without a delay, messages are sent at once and in order. A delayed message is sent when it is due, and others
 //! may overtake it meanwhile. A request ends only after all delayed messages were sent, so no message is lost
-//! unless the rule says so.
+//! unless the rule says so. An oversized message is forwarded in parts, and delayed and replayed messages wait for its
+//! last part. If the caller ends the request before that part, they cannot be sent.
 //!
 //! The relay cannot tell whether a request is streaming until a second message or the end of the request arrives. A
 //! duplicate of the first message waits until then. In a stream the duplicate becomes one more message; otherwise it is
@@ -111,7 +112,8 @@ impl Requests {
 
     async fn pump(&mut self) -> Result<RequestEnd, CallFailure> {
         loop {
-            if self.ended && self.delayed.is_empty() {
+            let can_insert = !self.framer.is_within_oversized_message();
+            if self.ended && (self.delayed.is_empty() || !can_insert) {
                 return self.finish().await;
             }
             let due = self.delayed.first_key_value().map(|(&(due, _), _)| due);
@@ -119,29 +121,25 @@ impl Requests {
                 self.delayed.len() < MAX_DELAYED && self.delayed_bytes < MAX_DELAYED_BYTES;
             tokio::select! {
                 biased;
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if can_insert && due.is_some() => {
                     self.send_delayed().await?;
                 }
                 // This cannot fail, because `relay` keeps the sender alive.
                 _ = self.changes.changed() => self.make_delayed_due(),
-                Some(message) = replay(&mut self.replays) => self.send_old(message).await?,
-                data = http2::next(&mut self.body), if !self.ended && has_space => match data? {
-                    Some(data) => self.take(&data).await?,
-                    None => self.ended = true,
-                },
+                Some(message) = replay(&mut self.replays), if can_insert => {
+                    self.send_old(message).await?;
+                }
+                // One piece at a time: a message that waits gets its turn between two oversized ones, and the space
+                // cannot run out within one.
+                piece = next_piece(&mut self.framer, &mut self.body), if !self.ended && has_space => {
+                    match piece? {
+                        Some(Piece::Message(message)) => self.message(message).await?,
+                        Some(Piece::Part(bytes)) => http2::send(&mut self.to, bytes).await?,
+                        None => self.ended = true,
+                    }
+                }
             }
         }
-    }
-
-    async fn take(&mut self, data: &[u8]) -> Result<(), CallFailure> {
-        self.framer.push(data);
-        while let Some(piece) = self.framer.next() {
-            match piece {
-                Piece::Message(message) => self.message(message).await?,
-                Piece::Part(bytes) => http2::send(&mut self.to, bytes).await?,
-            }
-        }
-        Ok(())
     }
 
     /// Sends, drops, delays or duplicates one complete message, as the link's rule decides.
@@ -250,6 +248,20 @@ impl Requests {
             None => self.to.send_data(Bytes::new(), true)?,
         }
         Ok(RequestEnd::Sent)
+    }
+}
+
+/// Returns the next piece of a request, or `None` at its end. Cancelling it loses no data.
+async fn next_piece(
+    framer: &mut Framer,
+    body: &mut RecvStream,
+) -> Result<Option<Piece>, CallFailure> {
+    loop {
+        if let Some(piece) = framer.next() {
+            return Ok(Some(piece));
+        }
+        let Some(data) = http2::next(body).await? else { return Ok(None) };
+        framer.push(&data);
     }
 }
 

@@ -162,6 +162,40 @@ async fn the_end_of_a_rule_sends_what_is_late_at_once() {
 }
 
 #[tokio::test]
+async fn a_delayed_message_waits_for_the_end_of_an_oversized_one() {
+    let stand = RelayedEcho::new().await;
+    let address = stand.relays.address(LINK).unwrap();
+    // Tonic cannot stop in the middle of a message.
+    let socket = tokio::net::TcpStream::connect(address).await.unwrap();
+    let (caller, connection) = h2::client::handshake(socket).await.unwrap();
+    tokio::spawn(connection);
+    let mut caller = caller.ready().await.unwrap();
+    let request = http::Request::post(format!("http://{address}/echo/count"))
+        .header("content-type", "application/grpc")
+        .body(())
+        .unwrap();
+    let (_answer, mut body) = caller.send_request(request, false).unwrap();
+
+    let messages = [vec![1], vec![2; 2 << 20]];
+    let mut data = Vec::new();
+    for message in &messages {
+        data.push(0);
+        data.extend(u32::try_from(message.len()).unwrap().to_be_bytes());
+        data.extend(message);
+    }
+    let mut data = Bytes::from(data);
+    begin(&stand, MessageRule { delay_ms: [10, 10], ..NOTHING });
+    body.send_data(data.split_to(100), false).unwrap();
+    tokio::time::sleep(QUIET).await;
+    body.send_data(data, true).unwrap();
+
+    until("both messages", || stand.seen().len() == 2).await;
+    let mut seen = stand.seen();
+    seen.sort();
+    assert!(seen == messages, "the messages were mixed");
+}
+
+#[tokio::test]
 async fn old_messages_are_sent_again_into_streams_and_as_calls() {
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
