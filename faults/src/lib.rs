@@ -110,7 +110,7 @@ pub use schedule::Schedule;
 #[doc(hidden)]
 pub use schedule::budget::Counting;
 pub use schedule::budget::UNCOUNTED_END;
-pub use schedule::fixed::schedule;
+pub use schedule::legacy::fixed::schedule;
 pub use schedule::recipes::{After, RECIPES, Recipe, Start, Step};
 pub use schedule::rounds::{Round, RoundOptions};
 pub use schedule::settings::{Intensity, ScheduleError, Settings};

@@ -36,7 +36,7 @@ use crate::join::run_all;
 use crate::network::link::NetworkPlan;
 use crate::random::Random;
 use crate::schedule::Schedule;
-use crate::schedule::repeat::Repeats;
+use crate::schedule::legacy::repeat::Repeats;
 use crate::schedule::rounds::restarts_nodes;
 use crate::target::{Target, resolve, resolve_again};
 use admission::{Cluster, counts_as_lost, spared_from_damage};

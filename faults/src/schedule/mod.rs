@@ -5,17 +5,14 @@
 //! Times are measured from the start of the schedule. Targets are symbolic: [`crate::nemesis`] resolves
 //! them to nodes at each injection, and a replay resolves them again.
 //!
-//! Read `settings`, `budget` and `rounds` first. `rounds` draws the faults of a plan, many of them from `recipes`. The
-//! rest serves schedules with fixed times: `fixed` makes one of rounds, and `repeat` finds room in its `timeline` for new attempts
-//! at faults that had no effect.
+//! Read `settings`, `budget` and `rounds` first. `rounds` draws the faults of a plan, many of them from `recipes`.
+//! `legacy` serves only callers of the released library and old plans.
 
 pub(crate) mod budget;
-pub(crate) mod fixed;
+pub(crate) mod legacy;
 pub(crate) mod recipes;
-pub(crate) mod repeat;
 pub(crate) mod rounds;
 pub(crate) mod settings;
-pub(crate) mod timeline;
 
 use crate::entry::Entry;
 use serde::{Deserialize, Serialize};

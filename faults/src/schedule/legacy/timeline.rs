@@ -4,10 +4,10 @@
 //! duration of the longest fault so far, because faults that start earlier cannot overlap the span. Faults are short
 //! compared with a run, so a check takes logarithmic time plus the time for the few overlapping faults.
 
-use super::budget::Counting;
 use crate::classes::registry;
 use crate::entry::Entry;
 use crate::fault::{Budget, Fault, Load};
+use crate::schedule::budget::Counting;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

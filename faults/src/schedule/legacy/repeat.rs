@@ -5,12 +5,12 @@
 //! further attempts until one has an effect or the schedule ends. Where possible, an attempt lasts longer and hits
 //! another node. If the schedule is full, a few attempts replace later faults of classes that have had an effect.
 
+use super::timeline::{BudgetTimeline, Span, SpanId};
 use crate::entry::{Entry, Trigger};
 use crate::environment::Receipt;
 use crate::fault::Budget;
 use crate::random::Random;
 use crate::schedule::Schedule;
-use crate::schedule::timeline::{BudgetTimeline, Span, SpanId};
 use crate::target::Target;
 use history::NodeId;
 use parking_lot::Mutex;
