@@ -1,11 +1,10 @@
 //! The state shared by all connections of the proxy: the current plan, and the connection resets caused by earlier plans.
 //!
 //! [`ActivePlan`] lives on the proxy's thread. The plan changes only between a connection's steps, never during one.
-//! Connections detect a change by comparing epochs. [`ActivePlan`] also changes the plan itself when a flapping link is
-//! due to be held or released.
+//! Connections detect a change by comparing epochs. A flapping link that is held or released changes the plan too.
 
 use super::counters::{add, count};
-use super::port::{Caller, Port};
+use super::direction::{Caller, Direction};
 use super::shared::Shared;
 use crate::environment::AppliedPlan;
 use crate::network::link::{ClientRule, Heal, Link, LinkRule, NetworkPlan};
@@ -13,33 +12,11 @@ use crate::network::pace::AcceptPolicy;
 use history::NodeId;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::Waker;
 use tokio::time::Instant;
-
-/// One direction of one connection. It determines which rule applies and which counters are updated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Direction {
-    /// Between two nodes.
-    Peer(Link),
-    /// Between a client and a node.
-    Client { node: NodeId, connection: u64, inward: bool },
-}
-
-impl Direction {
-    /// Returns a number that identifies the link in random draws. All clients of a node share one number.
-    pub(super) fn link_number(self) -> u32 {
-        let pair = |from: u16, to: u16| u32::from(from) << 16 | u32::from(to);
-        match self {
-            Self::Peer(link) => pair(link.from.0, link.to.0),
-            Self::Client { node, inward: true, .. } => pair(u16::MAX, node.0),
-            Self::Client { node, inward: false, .. } => pair(node.0, u16::MAX),
-        }
-    }
-}
 
 /// How many heals have reset the connections of a link or client. `all` counts heals that reset every connection, and
 /// `some` counts heals that reset a random subset.
@@ -80,7 +57,6 @@ pub(super) struct ActivePlan(Rc<Inner>);
 #[derive(Debug)]
 struct Inner {
     shared: Arc<Shared>,
-    ports: Vec<Rc<Port>>,
     /// How many times the plan in effect has changed, including flaps.
     epoch: Cell<u64>,
     /// How many plans have been put into effect.
@@ -104,10 +80,9 @@ struct Inner {
 }
 
 impl ActivePlan {
-    pub(super) fn new(shared: Arc<Shared>, ports: Vec<Rc<Port>>) -> Self {
+    pub(super) fn new(shared: Arc<Shared>) -> Self {
         Self(Rc::new(Inner {
             shared,
-            ports,
             epoch: Cell::new(0),
             plans: Cell::new(0),
             base: RefCell::default(),
@@ -141,29 +116,28 @@ impl ActivePlan {
         self.0.wakers.borrow_mut().remove(&connection);
     }
 
-    pub(super) fn apply(&self, plan: NetworkPlan) -> io::Result<AppliedPlan> {
+    pub(super) fn apply(&self, plan: NetworkPlan) -> AppliedPlan {
         self.0.top.replace(plan);
         self.replace_plan()
     }
 
-    pub(super) fn set_base(&self, plan: NetworkPlan) -> io::Result<AppliedPlan> {
+    pub(super) fn set_base(&self, plan: NetworkPlan) -> AppliedPlan {
         self.0.base.replace(plan);
         self.replace_plan()
     }
 
     /// Switches the machine of a node off or on.
-    pub(super) fn set_power(&self, node: NodeId, is_on: bool) -> io::Result<AppliedPlan> {
+    pub(super) fn set_power(&self, node: NodeId, is_on: bool) -> AppliedPlan {
         if is_on {
             self.0.unpowered.borrow_mut().remove(&node);
         } else {
             self.0.unpowered.borrow_mut().insert(node);
         }
-        let applied = self.switch_plan();
-        self.set_ports().map(|()| applied)
+        self.switch_plan()
     }
 
     /// Switches all machines on, and removes all rules except the base plan.
-    pub(super) fn release(&self) -> io::Result<AppliedPlan> {
+    pub(super) fn release(&self) -> AppliedPlan {
         self.0.unpowered.take();
         self.apply(NetworkPlan::default())
     }
@@ -183,11 +157,9 @@ impl ActivePlan {
         }
     }
 
-    fn replace_plan(&self) -> io::Result<AppliedPlan> {
+    fn replace_plan(&self) -> AppliedPlan {
         self.0.plans.set(self.0.plans.get() + 1);
-        let applied = self.switch_plan();
-        let changed = self.set_ports();
-        changed.map(|()| applied)
+        self.switch_plan()
     }
 
     /// Returns the time of the next flap transition.
@@ -196,10 +168,8 @@ impl ActivePlan {
     }
 
     /// Holds or releases each flapping link that is due.
-    pub(super) fn flap(&self) {
-        self.switch_plan();
-        // If a port cannot be updated now, the next plan retries and reports the error.
-        let _ = self.set_ports();
+    pub(super) fn flap(&self) -> AppliedPlan {
+        self.switch_plan()
     }
 
     /// Puts the combination of `base` and `top` into effect, in a single step.
@@ -209,9 +179,6 @@ impl ActivePlan {
         let mut new = inner.top.borrow().clone().and(&inner.base.borrow()).and(&self.silence());
         self.track_seeds(&new, now);
         self.apply_flaps(&mut new, now);
-        for port in &inner.ports {
-            port.update_counters(&inner.shared);
-        }
         let applied = AppliedPlan {
             epoch: inner.plans.get(),
             counters: inner.shared.read_link_counters(),
@@ -299,18 +266,6 @@ impl ActivePlan {
                 }
             }
         }
-    }
-
-    /// Gives every port with a single caller its policy, even after an error. Returns the first error.
-    fn set_ports(&self) -> io::Result<()> {
-        let mut first = Ok(());
-        for port in &self.0.ports {
-            if let Some(caller) = port.only_caller() {
-                let set = port.set(self.accept(caller), self);
-                first = first.and(set);
-            }
-        }
-        first
     }
 
     /// Returns how a new connection from this caller is treated at the moment.

@@ -5,10 +5,10 @@
 //! unanswered. Then the task *dials* the target, and finally *carries* bytes until both directions have ended. If the
 //! target cannot be reached, the caller gets a reset, subject to the rule of the link from the target to the caller.
 
-use super::active_plan::{ActivePlan, Direction};
+use super::active_plan::ActivePlan;
 use super::counters::count;
+use super::direction::{Caller, Direction};
 use super::flow::{CHUNK_BYTES, Flow, FlowInterest, StreamEnd};
-use super::port::Caller;
 use super::proxy_socket::ProxySocket;
 use super::route::Route;
 use super::shared::Registration;

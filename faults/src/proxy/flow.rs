@@ -12,8 +12,9 @@
 //! | ended (FIN or RST read, or reset by a heal) | no | bytes that are due, then the end |
 //! | done | no | no |
 
-use super::active_plan::{ActivePlan, CurrentRule, Direction};
+use super::active_plan::{ActivePlan, CurrentRule};
 use super::counters::{AtomicCounters, add, count, subtract};
+use super::direction::Direction;
 use super::pacer::Pacer;
 use super::proxy_socket::ProxySocket;
 use super::shared::ForwardedBytes;

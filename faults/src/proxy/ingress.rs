@@ -16,7 +16,8 @@
 
 use super::block::AddressBlock;
 use super::callers::Callers;
-use super::port::{self, Caller, OpenPort, PortCallers, PortWithCallers};
+use super::direction::Caller;
+use super::port::{self, OpenPort, PortCallers, PortWithCallers};
 use super::route::{Route, SocketNetwork, TargetAddress};
 use crate::netns::{self, Namespaces};
 use crate::network::link::Link;

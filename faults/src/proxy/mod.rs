@@ -35,12 +35,16 @@
 //!
 //! **Limits.** The proxy carries at most [`MAX_CONNECTIONS`] connections, each with a bounded queue. Further connections
 //! are reset and counted as refused. When the proxy is dropped, it resets all connections.
+//!
+//! **Reading order.** `thread` owns each `port`, which accepts a `connection`, which has a `flow` each way.
+//! They all read the `active_plan`, which knows none of them.
 
 mod active_plan;
 mod block;
 mod callers;
 mod connection;
 mod counters;
+mod direction;
 mod flow;
 mod ingress;
 mod pacer;
@@ -48,6 +52,7 @@ mod port;
 mod proxy_socket;
 mod route;
 mod shared;
+mod thread;
 
 use crate::environment::{AppliedPlan, Network, PowerEffect, PowerStep};
 use crate::error::{EnvironmentError, TryFuture};
@@ -56,38 +61,26 @@ use crate::netns::Namespaces;
 pub use crate::network::link::{ClientConnection, ClientCounters};
 use crate::network::link::{Link, LinkCounters, NetworkPlan};
 pub use crate::released::proxy::*;
-use active_plan::ActivePlan;
 pub use block::{AddressBlock, node_at};
 pub use callers::{AcceptedConnection, Callers};
 use history::NodeId;
 use ingress::Ingress;
-use port::{Port, PortWithCallers};
 use shared::Shared;
+pub use shared::{MAX_CONNECTIONS, Upstream};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use thread::{Command, Reply, serve};
 use tokio::sync::{mpsc, oneshot};
 
-/// The maximum number of connections that the proxy carries at the same time.
-pub const MAX_CONNECTIONS: usize = 4096;
 /// How many commands may wait for the proxy's thread.
 const QUEUED_COMMANDS: usize = 64;
 /// How long a release waits for room among the queued commands.
 const RELEASE_LIMIT: Duration = Duration::from_millis(500);
 /// Time limit for applying a plan. It normally takes less than a millisecond.
 const APPLY_LIMIT: Duration = Duration::from_secs(5);
-
-/// The addresses that a node itself listens on, behind the proxy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Upstream {
-    /// The address for peers.
-    pub peer: SocketAddr,
-    /// The address for clients.
-    pub client: SocketAddr,
-}
 
 /// An error in starting the proxy, applying a plan, or reaching the proxy's thread.
 #[derive(Debug, thiserror::Error)]
@@ -101,15 +94,6 @@ pub enum ProxyError {
     /// The proxy's thread has ended or does not reply.
     #[error("the proxies do not answer")]
     Gone,
-}
-
-type Reply = std::io::Result<AppliedPlan>;
-
-enum Command {
-    Apply(NetworkPlan, oneshot::Sender<Reply>),
-    Power { node: NodeId, is_on: bool, reply: oneshot::Sender<Reply> },
-    Release,
-    Base(NetworkPlan, oneshot::Sender<Reply>),
 }
 
 /// The proxies of one run. See the [module](self).
@@ -318,51 +302,5 @@ impl Drop for Proxies {
     fn drop(&mut self) {
         self.commands = None;
         self.thread.take().into_iter().for_each(join_thread);
-    }
-}
-
-/// Runs on the proxy's thread until the proxy is dropped.
-async fn serve(
-    shared: Arc<Shared>,
-    open: Vec<PortWithCallers>,
-    mut inbox: mpsc::Receiver<Command>,
-) {
-    // Registering a port only fails when out of file descriptors. The proxy needs all of its ports, so the thread exits,
-    // and every later command fails with `ProxyError::Gone`.
-    let ports = open.into_iter().map(|port| Port::new(port).map(Rc::new));
-    let Ok(ports) = ports.collect::<Result<Vec<_>, _>>() else { return };
-    let active_plan = ActivePlan::new(shared, ports.clone());
-    for port in ports {
-        tokio::task::spawn_local(port::listen(port, active_plan.clone()));
-    }
-    loop {
-        let command = tokio::select! {
-            command = inbox.recv() => command,
-            () = until(active_plan.next_flap()) => {
-                active_plan.flap();
-                continue;
-            }
-        };
-        match command {
-            None => return,
-            Some(Command::Apply(plan, reply)) => {
-                // The caller may have given up waiting, but the plan is in effect anyway.
-                let _ = reply.send(active_plan.apply(plan));
-            }
-            Some(Command::Power { node, is_on, reply }) => {
-                let _ = reply.send(active_plan.set_power(node, is_on));
-            }
-            Some(Command::Release) => drop(active_plan.release()),
-            Some(Command::Base(plan, reply)) => {
-                let _ = reply.send(active_plan.set_base(plan));
-            }
-        }
-    }
-}
-
-async fn until(time: Option<tokio::time::Instant>) {
-    match time {
-        Some(time) => tokio::time::sleep_until(time).await,
-        None => std::future::pending().await,
     }
 }

@@ -4,7 +4,8 @@
 //! Due times never decrease within a direction, so bytes are never reordered. The rate limit applies to the whole link:
 //! its connections queue behind each other, as on a real wire.
 
-use super::active_plan::{ActivePlan, CurrentRule, Direction};
+use super::active_plan::{ActivePlan, CurrentRule};
+use super::direction::Direction;
 use crate::network::pace::{Pace, SLOT};
 use std::cell::Cell;
 use std::rc::Rc;

@@ -15,18 +15,18 @@
 //! Before a port starts to refuse connections or to leave them unanswered, it accepts all
 //! connections that are already established, so that none is lost.
 //!
-//! A port with several callers ([`callers`]) always listens, because the caller can only be identified after the
+//! A port with several callers ([`Callers`]) always listens, because the caller can only be identified after the
 //! connection is accepted. A connection that should get no answer then waits, and one that should be refused is reset.
 
-use super::MAX_CONNECTIONS;
-use super::active_plan::{ActivePlan, Direction};
-use super::callers::{self, Callers};
+use super::active_plan::ActivePlan;
+use super::callers::{AcceptedConnection, Callers};
 use super::connection::Connection;
 use super::counters::{add, count};
+use super::direction::{Caller, Direction};
 use super::proxy_socket::ProxySocket;
 use super::route::{Route, SocketNetwork};
-use super::shared::Shared;
-use crate::network::link::{ClientConnection, Link};
+use super::shared::{MAX_CONNECTIONS, Shared};
+use crate::network::link::ClientConnection;
 use crate::network::pace::AcceptPolicy;
 use history::NodeId;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -49,35 +49,6 @@ use tokio::net::{TcpListener, TcpStream};
 /// Time limit for a connection that the proxy makes to its own port. On loopback, `connect` completes at once, unless
 /// the machine is so busy that the kernel defers the packets.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
-
-/// The dialler and the target of a port's connections. A client port has no dialler.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Caller {
-    pub(super) target: NodeId,
-    pub(super) dialler: Option<NodeId>,
-}
-
-impl Caller {
-    /// Returns both directions of the caller's connection with this id.
-    pub(super) fn directions(self, connection: u64) -> [Direction; 2] {
-        match self.dialler {
-            Some(dialler) => {
-                let link = Link::new(dialler, self.target);
-                [Direction::Peer(link), Direction::Peer(link.reversed())]
-            }
-            None => [true, false].map(|inward| Direction::Client {
-                node: self.target,
-                connection,
-                inward,
-            }),
-        }
-    }
-
-    /// Returns the direction that the caller's connection attempts are counted under.
-    pub(super) fn direction(self) -> Direction {
-        self.directions(0)[0]
-    }
-}
 
 /// An open port, which can be sent to the proxy's thread.
 #[derive(Debug)]
@@ -123,16 +94,16 @@ pub(super) struct PortWithCallers {
 }
 
 /// Returns an id for a new connection, unique among all proxies of the process.
-pub(super) fn next_connection() -> u64 {
+fn next_connection() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Relaxed)
 }
 
 /// One caller of a port, on the proxy's thread.
 #[derive(Debug)]
-pub(super) struct CallerState {
-    pub(super) caller: Caller,
-    pub(super) route: Rc<Route>,
+struct CallerState {
+    caller: Caller,
+    route: Rc<Route>,
     /// How many connections from the caller were accepted. The count identifies each connection in random draws.
     accepted: Cell<u64>,
 }
@@ -143,7 +114,7 @@ impl CallerState {
     }
 
     /// Returns a value that identifies the caller's next connection in random draws.
-    pub(super) fn next_connection_seed(&self, direction: Direction) -> u64 {
+    fn next_connection_seed(&self, direction: Direction) -> u64 {
         u64::from(direction.link_number()) << 32 | self.accepted.replace(self.accepted.get() + 1)
     }
 }
@@ -214,7 +185,7 @@ impl Port {
     }
 
     /// Returns the caller state for `node`, or `None` if the node may not use the port.
-    pub(super) fn caller_state(&self, node: NodeId) -> Option<&CallerState> {
+    fn caller_state(&self, node: NodeId) -> Option<&CallerState> {
         self.caller_states.iter().find(|caller_state| caller_state.caller.dialler == Some(node))
     }
 
@@ -413,7 +384,7 @@ pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
                 Some(callers) => {
                     let port = Rc::clone(&port);
                     let callers = Arc::clone(callers);
-                    tokio::task::spawn_local(callers::admit(
+                    tokio::task::spawn_local(identify_and_admit(
                         port,
                         callers,
                         stream,
@@ -424,6 +395,56 @@ pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
             // Out of file descriptors, or the caller is already gone. Both are transient.
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
+    }
+}
+
+/// Identifies the caller of an accepted connection, and then handles it like any other connection of that link.
+async fn identify_and_admit(
+    port: Rc<Port>,
+    callers: Arc<dyn Callers>,
+    stream: TcpStream,
+    active_plan: ActivePlan,
+) {
+    let shared = active_plan.shared();
+    let ends = addresses(&stream);
+    let accepted = if shared.connections() < MAX_CONNECTIONS { ends } else { None };
+    let mut dialler = ProxySocket::new(stream);
+    let registration = shared.register(next_connection(), None);
+    let who = match accepted {
+        Some(accepted) => callers.who(accepted).await,
+        None => None,
+    };
+    let Some(caller_state) = who.and_then(|node| port.caller_state(node)) else {
+        shared.count_unknown();
+        return dialler.reset();
+    };
+    let CallerState { caller, route, .. } = caller_state;
+    let directions = caller.directions(registration.id);
+    let [forth, _] = directions;
+    let counters = shared.counters(forth);
+    match active_plan.accept(*caller) {
+        AcceptPolicy::Serve | AcceptPolicy::Hang => {
+            let connection_seed = caller_state.next_connection_seed(forth);
+            let connection =
+                Connection::new(dialler, directions, connection_seed, &active_plan, registration)
+                    .with_identified_caller(*caller);
+            connection.run(caller.target, Rc::clone(route)).await;
+        }
+        accept @ (AcceptPolicy::Reset | AcceptPolicy::Refuse) => {
+            count(&counters.dialled);
+            count(&counters.refused);
+            if accept == AcceptPolicy::Refuse {
+                count(&counters.accepted_to_identify);
+            }
+            dialler.reset();
+        }
+    }
+}
+
+fn addresses(stream: &TcpStream) -> Option<AcceptedConnection> {
+    match (stream.peer_addr().ok()?, stream.local_addr().ok()?) {
+        (SocketAddr::V4(from), SocketAddr::V4(to)) => Some(AcceptedConnection { from, to }),
+        _ => None,
     }
 }
 

@@ -1,15 +1,27 @@
 //! The part of the proxy that any thread may read: the addresses of the nodes, the counters and the
 //! open connections.
 
-use super::Upstream;
-use super::active_plan::Direction;
 use super::counters::AtomicCounters;
+use super::direction::Direction;
 use crate::network::link::{ClientConnection, ClientCounters, Link, LinkCounters};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+
+/// The maximum number of connections that the proxy carries at the same time.
+pub const MAX_CONNECTIONS: usize = 4096;
+
+/// The addresses that a node itself listens on, behind the proxy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Upstream {
+    /// The address for peers.
+    pub peer: SocketAddr,
+    /// The address for clients.
+    pub client: SocketAddr,
+}
 
 /// The bytes forwarded over one client connection, to the node and to the client.
 pub(super) type ForwardedBytes = Arc<[AtomicU64; 2]>;
