@@ -2,22 +2,13 @@
 //!
 //! | module | what it is |
 //! |---|---|
-//! | `content` | the bytes of one version of a file |
-//! | `crash_point` | a moment in the sequence of renames and syncs, at which a disk stops |
-//! | `file` | a file with its live and its durable version |
-//! | [`model`] | the file system as a value: what is live, and what is durable |
-//! | `journal` | what each sync makes durable, and what else a power loss leaves |
-//! | `links` | how many names an inode has, and when it is deleted |
-//! | `metadata`, `xattrs` | the types, owners and times of files; their extended attributes |
-//! | `image` | the files of a model or of a real folder, to compare and to copy |
-//! | `limitation` | where a disk can differ from a real one |
-//! | `fuse` | the FUSE messages as bytes |
-//! | `requests` | what the kernel's requests do to the model |
+//! | [`model`] | the file system as a value: what is live, what is durable, and what a power loss leaves |
+//! | `fuse` | the kernel's requests: their bytes, and what they do to the model |
 //! | [`mount`] | a mounted model, which answers the kernel and obeys the fault that controls it |
-//! | `watch` | the moments of a disk, and how it stops at one |
 //! | `states` | what a power loss at a moment would have left |
+//! | `limitation` | where a disk can differ from a real one |
 //! | `confined` | the only way to remove, replace or damage a real file |
-//! | [`listener`], `tripwire` | two ways to learn of `sync` and `syncfs` |
+//! | [`listener`] | how a disk learns of `sync` and `syncfs` |
 //! | [`namespace`] | private mounts that end with their processes |
 //!
 //! Each mount has one thread, which serves both the kernel and the harness and needs no locks. To delay a reply, the
@@ -33,24 +24,10 @@
 
 mod confined;
 #[cfg(feature = "mechanisms")]
-mod content;
-#[cfg(feature = "mechanisms")]
-mod crash_point;
-#[cfg(feature = "mechanisms")]
-mod file;
-#[cfg(feature = "mechanisms")]
 mod fuse;
-#[cfg(feature = "mechanisms")]
-mod image;
-#[cfg(feature = "mechanisms")]
-mod journal;
 mod limitation;
 #[cfg(feature = "mechanisms")]
-mod links;
-#[cfg(feature = "mechanisms")]
 pub mod listener;
-#[cfg(feature = "mechanisms")]
-mod metadata;
 #[cfg(feature = "mechanisms")]
 pub mod model;
 #[cfg(feature = "mechanisms")]
@@ -58,24 +35,16 @@ pub mod mount;
 #[cfg(feature = "mechanisms")]
 pub mod namespace;
 #[cfg(feature = "mechanisms")]
-mod requests;
-#[cfg(feature = "mechanisms")]
 mod states;
-#[cfg(feature = "mechanisms")]
-mod tripwire;
-#[cfg(feature = "mechanisms")]
-mod watch;
-#[cfg(feature = "mechanisms")]
-mod xattrs;
 
 use crate::error::TryFuture;
 use crate::moments::Moment;
 pub use crate::released::disk::*;
 pub use confined::Confined;
 use history::NodeId;
-#[cfg(feature = "mechanisms")]
-pub use image::{Image, data_ranges};
 pub use limitation::Limitation;
+#[cfg(feature = "mechanisms")]
+pub use model::image::{Image, data_ranges};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;

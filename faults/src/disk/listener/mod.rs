@@ -9,7 +9,7 @@
 //!
 //! The filter is installed with `CAP_SYS_ADMIN` instead of `no_new_privs`, so setuid programs keep working. Without the
 //! listener, both calls fail with `ENOSYS`; the listener ends only with the disk. Where there is no listener, the disk has a
-//! tripwire instead (`tripwire.rs`).
+//! tripwire instead (`mount/tripwire.rs`).
 
 mod latch;
 

@@ -1,7 +1,7 @@
 //! Carries out the commands that a mounted disk gets from its controller.
 
 use super::Mount;
-use crate::disk::crash_point::CrashPoint;
+use super::crash_point::CrashPoint;
 use crate::disk::{DiskCommand, DiskCounters, DiskReply, Sightings, Torn, WatchCommand};
 use crate::random::Random;
 use serde::Serialize;

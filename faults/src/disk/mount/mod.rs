@@ -11,24 +11,24 @@
 //! ends.
 //!
 //! `control` carries out the commands. `syncs` decides what each sync covers, with what `caller` reads about its thread.
-//! `set_up` decides which files of the first start are durable.
+//! `set_up` decides which files of the first start are durable. `watch` and `crash_point` stop the disk at a chosen
+//! moment. `tripwire` notices `sync` and `syncfs` where no listener can.
 
 mod caller;
 mod control;
+mod crash_point;
 mod set_up;
 mod syncs;
+mod tripwire;
+mod watch;
 
-use super::crash_point::CrashPoint;
-use super::fuse::{self, Arguments, DirectoryEntry, Header, op};
+use super::fuse::{self, Arguments, DirectoryEntry, Header, op, requests, xattrs};
 use super::listener::{SyncListener, device_of};
-use super::metadata::Stat;
+use super::model::metadata::Stat;
 use super::model::{ROOT, Tree};
-use super::tripwire::Tripwire;
-use super::watch::Watch;
-use super::{
-    DiskCommand, DiskCounters, Limitation, OperationKind, Promises, namespace, requests, xattrs,
-};
+use super::{DiskCommand, DiskCounters, Limitation, OperationKind, Promises, namespace};
 use control::{PendingPowerLoss, send_reply};
+use crash_point::CrashPoint;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -44,6 +44,8 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use syncs::HandleSyncs;
+use tripwire::Tripwire;
+use watch::Watch;
 
 /// How often to check whether the threads behind pending requests were killed.
 const KILLED_CHECK_INTERVAL: Duration = Duration::from_millis(10);

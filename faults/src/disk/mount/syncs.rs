@@ -6,10 +6,10 @@
 
 use super::caller::{self, SyncCall};
 use super::{KernelReply, Mount};
-use crate::disk::content::{ALL_PAGES, PAGE};
-use crate::disk::fuse::{Arguments, Header};
+use crate::disk::fuse::{Arguments, Header, requests};
 use crate::disk::listener::Event;
-use crate::disk::{DiskCommand, Limitation, requests};
+use crate::disk::model::content::{ALL_PAGES, PAGE};
+use crate::disk::{DiskCommand, Limitation};
 use nix::errno::Errno;
 use nix::libc::{O_DIRECT, O_DSYNC};
 use nix::unistd::{SysconfVar, sysconf};

@@ -2,8 +2,8 @@
 
 use super::forms::listing;
 use crate::disk::Confined;
-use crate::disk::content::PAGE;
-use crate::disk::metadata::Special;
+use crate::disk::model::content::PAGE;
+use crate::disk::model::metadata::Special;
 use crate::disk::model::{ROOT, Tree};
 use nix::errno::Errno;
 use nix::libc;

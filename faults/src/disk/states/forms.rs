@@ -3,7 +3,7 @@
 //! Every state comes from [`Tree::lose`], so the file system of the run can leave it. Drawing a state costs far less than
 //! starting a server, so many are drawn, and those that differ most are kept.
 
-use crate::disk::content::PAGE;
+use crate::disk::model::content::PAGE;
 use crate::disk::model::{ROOT, Tree};
 use crate::disk::{LostData, Torn};
 use crate::random::Random;

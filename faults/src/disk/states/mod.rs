@@ -9,8 +9,8 @@ mod forms;
 #[cfg(test)]
 mod tests;
 
-use super::content::PAGE;
 use super::model::Tree;
+use super::model::content::PAGE;
 use super::{StateCommand, StateReply};
 use crate::moments::Moment;
 use crate::random::Random;

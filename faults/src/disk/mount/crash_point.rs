@@ -3,7 +3,7 @@
 //! Stores replace a snapshot or begin a log segment in several steps, of which one is a rename. The states between these
 //! steps last for less than a millisecond, so a crash at a random time seldom leaves one behind.
 
-use super::fuse::op;
+use crate::disk::fuse::op;
 
 /// Follows the requests to a disk until the crash point is reached.
 #[derive(Clone, Copy, Debug)]

@@ -1,12 +1,12 @@
 //! What the kernel's requests do to a [`Tree`]. Each function decodes the arguments of one kind of request.
 //!
-//! Faults and open files are the business of [`super::mount`].
+//! Faults and open files are the business of [`crate::disk::mount`].
 
-use super::OperationKind;
-use super::file::Reshape;
-use super::fuse::{self, Arguments, DirectoryEntry, Header, op};
-use super::metadata::{Special, Times};
-use super::model::Tree;
+use crate::disk::OperationKind;
+use crate::disk::fuse::{self, Arguments, DirectoryEntry, Header, op};
+use crate::disk::model::Tree;
+use crate::disk::model::file::Reshape;
+use crate::disk::model::metadata::{Special, Times};
 use nix::errno::Errno;
 use nix::libc;
 use std::time::{Duration, SystemTime};
@@ -19,7 +19,7 @@ fn now() -> Duration {
 }
 
 /// Sets the time of an inode's last change to now.
-pub(super) fn touch_inode(tree: &mut Tree, inode: u64) -> nix::Result<()> {
+pub(crate) fn touch_inode(tree: &mut Tree, inode: u64) -> nix::Result<()> {
     tree.metadata_mut(inode).map(|metadata| metadata.times.changed = now())
 }
 
@@ -37,7 +37,7 @@ fn touch(tree: &mut Tree, inode: u64) -> nix::Result<()> {
 }
 
 /// Gives a new inode its user, its group and its time.
-pub(super) fn adopt(tree: &mut Tree, inode: u64, owner: (u32, u32)) -> nix::Result<()> {
+pub(crate) fn adopt(tree: &mut Tree, inode: u64, owner: (u32, u32)) -> nix::Result<()> {
     let metadata = tree.metadata_mut(inode)?;
     (metadata.user, metadata.group) = owner;
     let now = now();
@@ -53,7 +53,7 @@ fn drop_privileges(tree: &mut Tree, inode: u64) -> nix::Result<()> {
 }
 
 /// Carries out `CREATE`, `TMPFILE`, `MKDIR`, `MKNOD`, `SYMLINK` or `LINK`. Returns the new or the linked inode.
-pub(super) fn add_name(
+pub(crate) fn add_name(
     tree: &mut Tree,
     header: Header,
     fields: &mut Arguments<'_>,
@@ -112,7 +112,7 @@ pub(super) fn add_name(
 }
 
 /// Carries out `UNLINK`, `RMDIR`, `RENAME` or `RENAME2`.
-pub(super) fn remove_name(
+pub(crate) fn remove_name(
     tree: &mut Tree,
     header: Header,
     fields: &mut Arguments<'_>,
@@ -147,14 +147,14 @@ pub(super) fn remove_name(
     touch(tree, directory)
 }
 
-pub(super) fn read_link(tree: &Tree, inode: u64) -> nix::Result<Vec<u8>> {
+pub(crate) fn read_link(tree: &Tree, inode: u64) -> nix::Result<Vec<u8>> {
     match &tree.metadata(inode)?.special {
         Some(Special::Symlink(target)) => Ok(target.as_bytes().to_vec()),
         _ => Err(Errno::EINVAL),
     }
 }
 
-pub(super) fn set_attributes(
+pub(crate) fn set_attributes(
     tree: &mut Tree,
     inode: u64,
     fields: &mut Arguments<'_>,
@@ -204,14 +204,14 @@ pub(super) fn set_attributes(
     tree.stat(inode).map(fuse::attributes_reply)
 }
 
-pub(super) fn list(tree: &Tree, directory: u64) -> nix::Result<Vec<DirectoryEntry>> {
+pub(crate) fn list(tree: &Tree, directory: u64) -> nix::Result<Vec<DirectoryEntry>> {
     let entry = |(name, inode)| Ok((name, inode, tree.stat(inode)?.mode));
     let parent = tree.inodes.get(&directory).and_then(|inode| inode.links.parent);
     let dots = [(".".to_owned(), directory), ("..".to_owned(), parent.unwrap_or(directory))];
     dots.into_iter().chain(tree.entries(directory)?).map(entry).collect()
 }
 
-pub(super) fn write(
+pub(crate) fn write(
     tree: &mut Tree,
     inode: u64,
     fields: &mut Arguments<'_>,
@@ -227,7 +227,7 @@ pub(super) fn write(
 }
 
 /// Parses the flags of a write: those of FUSE, and those of `open`. The latter include the effect of `RWF_DSYNC`.
-pub(super) fn write_flags(mut fields: Arguments<'_>) -> nix::Result<(u32, i32)> {
+pub(crate) fn write_flags(mut fields: Arguments<'_>) -> nix::Result<(u32, i32)> {
     handle_and_range(&mut fields)?;
     let flags = fields.u32()?;
     let _lock_owner = fields.u64()?;
@@ -235,7 +235,7 @@ pub(super) fn write_flags(mut fields: Arguments<'_>) -> nix::Result<(u32, i32)> 
 }
 
 /// Parses the offset and the bytes of a write.
-pub(super) fn written<'a>(fields: &mut Arguments<'a>) -> nix::Result<(u64, &'a [u8])> {
+pub(crate) fn written<'a>(fields: &mut Arguments<'a>) -> nix::Result<(u64, &'a [u8])> {
     let (_, offset, size) = handle_and_range(fields)?;
     let _flags_and_lock_owner = fields.bytes(20)?;
     Ok((offset, fields.bytes(size)?))
@@ -243,7 +243,7 @@ pub(super) fn written<'a>(fields: &mut Arguments<'a>) -> nix::Result<(u64, &'a [
 
 /// Returns how a process's request changes the disk, as the verb of a moment and the name in the request's directory. The
 /// name is empty if the request changes its own inode.
-pub(super) fn change(header: Header, mut fields: Arguments<'_>) -> Option<(&'static str, &str)> {
+pub(crate) fn change(header: Header, mut fields: Arguments<'_>) -> Option<(&'static str, &str)> {
     let (verb, bytes_before_name) = match header.operation {
         op::WRITE if !is_writeback(header, fields) => return Some(("write", "")),
         op::FSYNC | op::FSYNCDIR => return Some(("sync", "")),
@@ -262,7 +262,7 @@ pub(super) fn change(header: Header, mut fields: Arguments<'_>) -> Option<(&'sta
 }
 
 /// Returns the kind of a request that is a [`change`].
-pub(super) fn kind(header: Header, fields: Arguments<'_>) -> Option<OperationKind> {
+pub(crate) fn kind(header: Header, fields: Arguments<'_>) -> Option<OperationKind> {
     let (verb, _) = change(header, fields)?;
     Some(match verb {
         "sync" => OperationKind::Sync,
@@ -271,7 +271,7 @@ pub(super) fn kind(header: Header, fields: Arguments<'_>) -> Option<OperationKin
     })
 }
 
-pub(super) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) -> nix::Result<()> {
+pub(crate) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) -> nix::Result<()> {
     let _handle = fields.u64()?;
     let offset = fields.u64()?;
     let length = fields.u64()?;
@@ -294,7 +294,7 @@ pub(super) fn allocate(tree: &mut Tree, inode: u64, fields: &mut Arguments<'_>) 
 
 /// Answers the requests for the flags and the generation of an inode, all of which are zero. Fails with `EOPNOTSUPP` for
 /// the other requests that ext4 knows.
-pub(super) fn control(fields: &mut Arguments<'_>) -> nix::Result<Vec<u8>> {
+pub(crate) fn control(fields: &mut Arguments<'_>) -> nix::Result<Vec<u8>> {
     const HEADER_BYTES: usize = 16;
     let _handle = fields.u64()?;
     let _flags = fields.u32()?;
@@ -313,13 +313,13 @@ pub(super) fn control(fields: &mut Arguments<'_>) -> nix::Result<Vec<u8>> {
 }
 
 /// Returns whether a request is the kernel's own write of a mapped page.
-pub(super) fn is_writeback(header: Header, fields: Arguments<'_>) -> bool {
+pub(crate) fn is_writeback(header: Header, fields: Arguments<'_>) -> bool {
     const FROM_CACHE: u32 = 1;
     header.operation == op::WRITE
         && write_flags(fields).is_ok_and(|(flags, _)| flags & FROM_CACHE != 0)
 }
 
 /// Parses the file handle, the offset and the length of a read or write.
-pub(super) fn handle_and_range(fields: &mut Arguments<'_>) -> nix::Result<(u64, u64, usize)> {
+pub(crate) fn handle_and_range(fields: &mut Arguments<'_>) -> nix::Result<(u64, u64, usize)> {
     Ok((fields.u64()?, fields.u64()?, fields.u32()? as usize))
 }

@@ -9,9 +9,9 @@
 //!
 //! The helper is a process and not a thread, because a killed process waits until its mapped pages are written.
 
-use super::fuse::{self, Arguments, Header, op};
-use super::metadata::Stat;
-use super::model::ROOT;
+use crate::disk::fuse::{self, Arguments, Header, op};
+use crate::disk::model::ROOT;
+use crate::disk::model::metadata::Stat;
 use crate::netns::descriptors::close_all_but;
 use nix::errno::Errno;
 use nix::libc;

@@ -10,13 +10,24 @@
 //! - a rename between directories is durable in both or in neither;
 //! - inode numbers are never reused.
 //!
-//! The model does no I/O, reads no clock and is independent of mounts. `links.rs` counts names and deletes inodes.
+//! The model does no I/O, reads no clock and is independent of mounts.
+//!
+//! Read [`Tree`] first, then `file`, whose two versions each have a `content`, then `journal`. `links` counts names and
+//! deletes inodes, `metadata` holds types, owners and times, and `image` lists the files of a model or of a real folder.
 
-use super::content::{ALL_PAGES, Content, PAGE};
-use super::file::{File, Reshape};
-use super::journal::Record;
-use super::metadata::Metadata;
-use super::{Image, Promises};
+pub(super) mod content;
+pub(super) mod file;
+pub(super) mod image;
+mod journal;
+mod links;
+pub(super) mod metadata;
+
+use super::Promises;
+use content::{ALL_PAGES, Content, PAGE};
+use file::{File, Reshape};
+use image::Image;
+use journal::Record;
+use metadata::Metadata;
 use nix::errno::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,30 +42,30 @@ type Names = BTreeMap<String, u64>;
 
 /// A file or directory with its permissions.
 #[derive(Clone, Debug)]
-pub(super) struct Inode {
+pub(crate) struct Inode {
     mode: u32,
-    pub(super) kind: Kind,
-    pub(super) metadata: Metadata,
+    pub(crate) kind: Kind,
+    pub(crate) metadata: Metadata,
     /// The value of [`Tree`]'s write counter at the last write to this file.
     written: u64,
     /// The times up to which `fsync` and `fdatasync` commit the journal of ext4.
-    pub(super) changed: u64,
-    pub(super) data_changed: u64,
-    pub(super) links: Links,
+    pub(crate) changed: u64,
+    pub(crate) data_changed: u64,
+    pub(crate) links: Links,
 }
 
 /// What refers to an inode.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Links {
+pub(crate) struct Links {
     /// The live names.
-    pub(super) names: u32,
+    pub(crate) names: u32,
     /// The durable names, and those in the journal.
-    pub(super) recorded: u32,
-    pub(super) subdirectories: u32,
+    pub(crate) recorded: u32,
+    pub(crate) subdirectories: u32,
     /// The directory of the latest name.
-    pub(super) parent: Option<u64>,
+    pub(crate) parent: Option<u64>,
     /// Whether only a power loss can bring the inode back, so that it takes no space.
-    pub(super) is_removed: bool,
+    pub(crate) is_removed: bool,
 }
 
 impl Inode {
@@ -66,7 +77,7 @@ impl Inode {
     }
 
     /// Returns the allocated space in bytes.
-    pub(super) fn taken(&self) -> u64 {
+    pub(crate) fn taken(&self) -> u64 {
         match &self.kind {
             Kind::File(file) => file.live().allocated() * PAGE as u64,
             Kind::Directory { .. } => 0,
@@ -75,7 +86,7 @@ impl Inode {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     File(File),
     Directory { live: Names, durable: Names },
 }
@@ -98,24 +109,24 @@ pub struct Attributes {
 /// A file system.
 #[derive(Clone, Debug)]
 pub struct Tree {
-    pub(super) inodes: BTreeMap<u64, Inode>,
+    pub(crate) inodes: BTreeMap<u64, Inode>,
     next: u64,
     writes: u64,
     /// The time of the latest change.
-    pub(super) clock: u64,
+    pub(crate) clock: u64,
     /// The changes of names and shapes that are not durable, oldest first.
-    pub(super) journal: Vec<Record>,
+    pub(crate) journal: Vec<Record>,
     /// The time up to which the whole journal is committed.
-    pub(super) committed: u64,
-    pub(super) promises: Promises,
+    pub(crate) committed: u64,
+    pub(crate) promises: Promises,
     /// The inodes that have lost a reference, and that the next sweep looks at.
-    pub(super) orphans: BTreeSet<u64>,
+    pub(crate) orphans: BTreeSet<u64>,
     /// The space of all inodes, and that of the removed ones among them.
-    pub(super) allocated_bytes: u64,
-    pub(super) removed_bytes: u64,
-    pub(super) capacity: u64,
+    pub(crate) allocated_bytes: u64,
+    pub(crate) removed_bytes: u64,
+    pub(crate) capacity: u64,
     /// The capacity in bytes while a fault keeps the disk full; `None` otherwise.
-    pub(super) filled: Option<u64>,
+    pub(crate) filled: Option<u64>,
 }
 
 impl Tree {
@@ -164,7 +175,7 @@ impl Tree {
     }
 
     /// Changes the live version of a file, and accounts for its space.
-    pub(super) fn change_file<T>(
+    pub(crate) fn change_file<T>(
         &mut self,
         inode: u64,
         change: impl FnOnce(&mut File) -> T,
@@ -220,7 +231,7 @@ impl Tree {
     }
 
     /// Creates an empty file without a name, like `O_TMPFILE`.
-    pub(super) fn create_unnamed(&mut self, mode: u32) -> u64 {
+    pub(crate) fn create_unnamed(&mut self, mode: u32) -> u64 {
         let number = self.next;
         self.next += 1;
         self.inodes.insert(number, Inode::new(mode, Kind::File(File::default())));
@@ -248,7 +259,7 @@ impl Tree {
         Ok(number)
     }
 
-    pub(super) fn add_name(&mut self, directory: u64, name: &str, inode: u64) -> Result<(), Errno> {
+    pub(crate) fn add_name(&mut self, directory: u64, name: &str, inode: u64) -> Result<(), Errno> {
         if name.len() > NAME_LIMIT_BYTES {
             return Err(Errno::ENAMETOOLONG);
         }
@@ -413,7 +424,7 @@ impl Tree {
     }
 
     /// Returns whether a sync of the file would write something.
-    pub(super) fn is_dirty(&self, inode: u64) -> bool {
+    pub(crate) fn is_dirty(&self, inode: u64) -> bool {
         self.file(inode).is_ok_and(File::is_dirty)
     }
 
@@ -481,21 +492,21 @@ impl Tree {
         }
     }
 
-    pub(super) fn names_mut(&mut self, directory: u64) -> Result<&mut Names, Errno> {
+    pub(crate) fn names_mut(&mut self, directory: u64) -> Result<&mut Names, Errno> {
         match &mut self.inodes.get_mut(&directory).ok_or(Errno::ENOENT)?.kind {
             Kind::Directory { live, .. } => Ok(live),
             Kind::File(_) => Err(Errno::ENOTDIR),
         }
     }
 
-    pub(super) fn file(&self, inode: u64) -> Result<&File, Errno> {
+    pub(crate) fn file(&self, inode: u64) -> Result<&File, Errno> {
         match &self.inodes.get(&inode).ok_or(Errno::ENOENT)?.kind {
             Kind::File(file) => Ok(file),
             Kind::Directory { .. } => Err(Errno::EISDIR),
         }
     }
 
-    pub(super) fn file_mut(&mut self, inode: u64) -> Result<&mut File, Errno> {
+    pub(crate) fn file_mut(&mut self, inode: u64) -> Result<&mut File, Errno> {
         match &mut self.inodes.get_mut(&inode).ok_or(Errno::ENOENT)?.kind {
             Kind::File(file) => Ok(file),
             Kind::Directory { .. } => Err(Errno::EISDIR),

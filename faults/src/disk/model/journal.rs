@@ -11,8 +11,8 @@
 use super::content::{ALL_PAGES, pages_of};
 use super::file::{Cut, Reshape};
 use super::metadata::Xattrs;
-use super::model::{Kind, ROOT, Tree};
-use super::{LostData, Promises, Torn};
+use super::{Kind, ROOT, Tree};
+use crate::disk::{LostData, Promises, Torn};
 use crate::random::Random;
 use nix::errno::Errno;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ type Naming = (u64, String, Option<u64>);
 
 /// A change that is not yet durable. It survives a power loss as a whole or not at all.
 #[derive(Clone, Debug)]
-pub(super) struct Record {
+pub(crate) struct Record {
     time: u64,
     change: Change,
 }
@@ -68,7 +68,7 @@ impl Record {
 
 impl Tree {
     /// Changes names in one step. The directories must exist.
-    pub(super) fn set_names(&mut self, namings: &[(u64, &str, Option<u64>)]) -> Result<(), Errno> {
+    pub(crate) fn set_names(&mut self, namings: &[(u64, &str, Option<u64>)]) -> Result<(), Errno> {
         self.clock += 1;
         let mut has_directory = false;
         for &(directory, name, inode) in namings {
@@ -92,7 +92,7 @@ impl Tree {
     }
 
     /// Changes the length of a file, or punches a hole into it.
-    pub(super) fn reshape(&mut self, inode: u64, reshape: Reshape) -> Result<(), Errno> {
+    pub(crate) fn reshape(&mut self, inode: u64, reshape: Reshape) -> Result<(), Errno> {
         self.clock += 1;
         let now = self.clock;
         self.change_file(inode, |file| file.reshape(reshape, now))?;
@@ -102,7 +102,7 @@ impl Tree {
     }
 
     /// Replaces the extended attributes of an inode.
-    pub(super) fn set_xattrs(&mut self, inode: u64, xattrs: Xattrs) -> Result<(), Errno> {
+    pub(crate) fn set_xattrs(&mut self, inode: u64, xattrs: Xattrs) -> Result<(), Errno> {
         self.metadata_mut(inode)?.xattrs.clone_from(&xattrs);
         self.clock += 1;
         self.note_change(inode, false);
@@ -112,7 +112,7 @@ impl Tree {
 
     /// Starts to write a file that replaces other content, as ext4 does with `auto_da_alloc`. The length enters the journal
     /// at once, but a commit does not wait for the data.
-    pub(super) fn start_writeback(&mut self, inode: u64) {
+    pub(crate) fn start_writeback(&mut self, inode: u64) {
         if self.promises == Promises::Ext4
             && let Ok(file) = self.file_mut(inode)
             && file.is_dirty()
@@ -126,7 +126,7 @@ impl Tree {
     }
 
     /// Completes the writebacks that started before the previous call. A file that has changed since is left out.
-    pub(super) fn finish_writeback(&mut self) {
+    pub(crate) fn finish_writeback(&mut self) {
         let files = self.inodes.iter_mut().filter_map(|(number, inode)| {
             let Kind::File(file) = &mut inode.kind else { return None };
             let age = file.writeback_age.as_mut()?;
@@ -139,7 +139,7 @@ impl Tree {
     }
 
     /// Notes that a sync of this inode must commit the journal up to now. `fdatasync` must only if the change is `of_data`.
-    pub(super) fn note_change(&mut self, inode: u64, of_data: bool) {
+    pub(crate) fn note_change(&mut self, inode: u64, of_data: bool) {
         if let Some(inode) = self.inodes.get_mut(&inode) {
             inode.changed = self.clock;
             if of_data {
@@ -155,7 +155,7 @@ impl Tree {
         }
     }
 
-    pub(super) fn commit_until(&mut self, time: u64) {
+    pub(crate) fn commit_until(&mut self, time: u64) {
         self.committed = self.committed.max(time);
         self.commit(|record| record.time <= time);
     }
@@ -242,7 +242,7 @@ impl Tree {
 
     /// Makes these pages of a file durable, with the records that they need. `only_data` is set for
     /// `fdatasync`.
-    pub(super) fn sync_pages(
+    pub(crate) fn sync_pages(
         &mut self,
         inode: u64,
         pages: &Range<u64>,
@@ -331,7 +331,7 @@ impl Tree {
 
     /// Like [`lose`](Self::lose), and also returns the paths of the files that lost bytes or their name. `torn_file` has
     /// lost a part of a write.
-    pub(super) fn lose_files(
+    pub(crate) fn lose_files(
         &mut self,
         torn: Torn,
         torn_file: Option<u64>,

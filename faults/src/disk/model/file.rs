@@ -9,7 +9,7 @@
 //! the two, and the file remembers how to undo its latest changes. The length reaches the disk apart from the data.
 
 use super::content::{ALL_PAGES, Content, PAGE, SECTOR, pages_of};
-use super::{LostData, Torn};
+use crate::disk::{LostData, Torn};
 use crate::random::Random;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -32,7 +32,7 @@ type Sector = (u64, usize);
 
 /// The content of a file, live and durable.
 #[derive(Clone, Debug, Default)]
-pub(super) struct File {
+pub(crate) struct File {
     live: Content,
     durable: Content,
     /// Pages that may differ between the live and the durable version. The next sync writes them.
@@ -44,15 +44,15 @@ pub(super) struct File {
     /// The time of the oldest version that `changes` can restore.
     oldest: u64,
     /// Whether the file was truncated to zero length since it was last closed.
-    pub(super) emptied: bool,
+    pub(crate) emptied: bool,
     /// Whether the kernel has written a mapped page.
-    pub(super) is_mapped: bool,
+    pub(crate) is_mapped: bool,
     /// Whether a write with `O_DIRECT` waits in the cache of the drive, which any sync of the file may flush.
-    pub(super) has_direct_writes: bool,
+    pub(crate) has_direct_writes: bool,
     /// Whether a sync has begun and not ended.
-    pub(super) is_syncing: bool,
+    pub(crate) is_syncing: bool,
     /// How long the live version has been on its way to the disk; see `Tree::finish_writeback`.
-    pub(super) writeback_age: Option<u8>,
+    pub(crate) writeback_age: Option<u8>,
 }
 
 /// The pages that a change replaced, and the length before it.
@@ -65,7 +65,7 @@ struct Undo {
 
 /// A change of a file that goes through the journal.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Reshape {
+pub(crate) enum Reshape {
     Resize(u64),
     /// A hole, with its offset and its length.
     Punch(u64, u64),
@@ -98,34 +98,34 @@ impl Reshape {
 
 /// Where a power loss ends the journal, for one file.
 #[derive(Clone, Copy)]
-pub(super) struct Cut<'a> {
+pub(crate) struct Cut<'a> {
     /// The file gets no length and no new page from after this time.
-    pub(super) time: u64,
+    pub(crate) time: u64,
     /// The later changes of the file's shape, with their times.
-    pub(super) lost: &'a [(u64, Reshape)],
+    pub(crate) lost: &'a [(u64, Reshape)],
     /// Whether the file grows only as far as all its data has arrived.
-    pub(super) has_data_first: bool,
+    pub(crate) has_data_first: bool,
 }
 
 impl File {
-    pub(super) fn live(&self) -> &Content {
+    pub(crate) fn live(&self) -> &Content {
         &self.live
     }
 
-    pub(super) fn durable(&self) -> &Content {
+    pub(crate) fn durable(&self) -> &Content {
         &self.durable
     }
 
     /// Returns whether a sync would write something.
-    pub(super) fn is_dirty(&self) -> bool {
+    pub(crate) fn is_dirty(&self) -> bool {
         !self.dirty.is_empty()
     }
 
-    pub(super) fn is_dirty_within(&self, pages: &Range<u64>) -> bool {
+    pub(crate) fn is_dirty_within(&self, pages: &Range<u64>) -> bool {
         self.dirty.range(pages.clone()).next().is_some()
     }
 
-    pub(super) fn is_clean_outside(&self, pages: &Range<u64>) -> bool {
+    pub(crate) fn is_clean_outside(&self, pages: &Range<u64>) -> bool {
         self.dirty.first().into_iter().chain(self.dirty.last()).all(|page| pages.contains(page))
     }
 
@@ -137,14 +137,14 @@ impl File {
     }
 
     /// Returns whether a sync of these pages only overwrites durable data.
-    pub(super) fn is_in_place(&self, pages: &Range<u64>) -> bool {
+    pub(crate) fn is_in_place(&self, pages: &Range<u64>) -> bool {
         self.is_dirty_within(pages)
             && self.size_after(pages) == self.durable.size()
             && self.dirty.range(pages.clone()).all(|page| self.durable.written(*page).is_some())
     }
 
     /// Returns whether the write needs the journal, because it extends the file or fills a page for the first time.
-    pub(super) fn write(&mut self, offset: u64, bytes: &[u8], now: u64) -> bool {
+    pub(crate) fn write(&mut self, offset: u64, bytes: &[u8], now: u64) -> bool {
         let pages = pages_of(offset, bytes.len() as u64);
         let size = self.live.size();
         let fills = pages.clone().any(|page| self.live.written(page).is_none());
@@ -155,12 +155,12 @@ impl File {
     }
 
     /// Allocates the pages of a range.
-    pub(super) fn allocate(&mut self, offset: u64, length: u64) {
+    pub(crate) fn allocate(&mut self, offset: u64, length: u64) {
         self.live.allocate(offset, length);
         self.mark_dirty(pages_of(offset, length));
     }
 
-    pub(super) fn reshape(&mut self, reshape: Reshape, now: u64) {
+    pub(crate) fn reshape(&mut self, reshape: Reshape, now: u64) {
         let bytes = reshape.range();
         let pages = pages_of(bytes.start, bytes.end - bytes.start);
         let changed: Vec<u64> = self.live.part(pages.clone()).page_numbers().collect();
@@ -171,7 +171,7 @@ impl File {
     }
 
     /// Makes a change of shape durable. What it removed cannot come back from an older version.
-    pub(super) fn commit(&mut self, reshape: Reshape, time: u64) {
+    pub(crate) fn commit(&mut self, reshape: Reshape, time: u64) {
         reshape.apply(&mut self.durable);
         for change in self.changes.iter_mut().filter(|change| change.time <= time) {
             reshape.apply(&mut change.before);
@@ -198,7 +198,7 @@ impl File {
     }
 
     /// Makes the dirty pages and the length durable.
-    pub(super) fn sync(&mut self) {
+    pub(crate) fn sync(&mut self) {
         // Resize first, so that the durable version loses the truncated part too.
         self.durable.resize(self.live.size());
         for page in std::mem::take(&mut self.dirty) {
@@ -211,7 +211,7 @@ impl File {
 
     /// Makes these pages durable, with the length that they need. Holes and preallocated space are no data, so they become
     /// durable everywhere.
-    pub(super) fn sync_pages(&mut self, pages: &Range<u64>) {
+    pub(crate) fn sync_pages(&mut self, pages: &Range<u64>) {
         let size = self.size_after(pages);
         let is_covered = |page: &u64| pages.contains(page) || self.live.written(*page).is_none();
         let covered: Vec<u64> = self.dirty.iter().copied().filter(is_covered).collect();
@@ -230,7 +230,7 @@ impl File {
     }
 
     /// Simulates a failed sync: marks these pages as clean without writing them.
-    pub(super) fn fail_sync(&mut self, pages: &Range<u64>) {
+    pub(crate) fn fail_sync(&mut self, pages: &Range<u64>) {
         self.unwritten.extend(self.dirty.range(pages.clone()));
         self.dirty.retain(|page| !pages.contains(page));
         self.forget_all_but(0);
@@ -238,7 +238,7 @@ impl File {
     }
 
     /// Drops the clean pages from memory, so that processes read them from the disk again.
-    pub(super) fn evict(&mut self) {
+    pub(crate) fn evict(&mut self) {
         let end = self.live.size();
         for page in std::mem::take(&mut self.unwritten) {
             if page * (PAGE as u64) < end {
@@ -344,7 +344,7 @@ impl File {
     }
 
     /// Simulates a power loss. `torn` chooses which dirty sectors survive.
-    pub(super) fn lose(
+    pub(crate) fn lose(
         &mut self,
         torn: Torn,
         cut: Cut<'_>,

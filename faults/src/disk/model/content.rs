@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 /// The unit of allocation, in bytes.
-pub(super) const PAGE: usize = 4096;
+pub(crate) const PAGE: usize = 4096;
 /// The unit that a disk writes atomically, in bytes.
-pub(super) const SECTOR: usize = 512;
+pub(crate) const SECTOR: usize = 512;
 /// The numbers of all pages of any file.
-pub(super) const ALL_PAGES: std::ops::Range<u64> = 0..u64::MAX;
+pub(crate) const ALL_PAGES: std::ops::Range<u64> = 0..u64::MAX;
 
-pub(super) type Page = [u8; PAGE];
+pub(crate) type Page = [u8; PAGE];
 
 /// The page that all allocated but unwritten pages share. Servers preallocate hundreds of megabytes.
 static UNWRITTEN_PAGE: LazyLock<Arc<Page>> = LazyLock::new(|| Arc::new([0; PAGE]));
@@ -24,29 +24,29 @@ static ZERO_PAGE: LazyLock<Arc<Page>> = LazyLock::new(|| Arc::new([0; PAGE]));
 
 /// The content of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Content {
+pub(crate) struct Content {
     size: u64,
     pages: BTreeMap<u64, Arc<Page>>,
 }
 
 impl Content {
-    pub(super) fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.size
     }
 
     /// Returns the number of allocated pages.
-    pub(super) fn allocated(&self) -> u64 {
+    pub(crate) fn allocated(&self) -> u64 {
         self.pages.len() as u64
     }
 
     /// Returns how many more pages a write to this range would allocate.
-    pub(super) fn missing_pages(&self, offset: u64, length: u64) -> u64 {
+    pub(crate) fn missing_pages(&self, offset: u64, length: u64) -> u64 {
         let wanted = pages_of(offset, length);
         let held = self.pages.range(wanted.clone()).count() as u64;
         wanted.end.saturating_sub(wanted.start) - held
     }
 
-    pub(super) fn read(&self, offset: u64, length: usize) -> Vec<u8> {
+    pub(crate) fn read(&self, offset: u64, length: usize) -> Vec<u8> {
         let end = self.size.min(offset.saturating_add(length as u64));
         let mut bytes = vec![0; usize::try_from(end.saturating_sub(offset)).unwrap_or(0)];
         each_piece(offset, bytes.len(), |page, within, piece| {
@@ -59,7 +59,7 @@ impl Content {
     }
 
     /// Returns the same bytes with a hole for each page of zeros. Such versions are equal if their bytes are.
-    pub(super) fn without_zeros(&self) -> Self {
+    pub(crate) fn without_zeros(&self) -> Self {
         let pages = self.pages.iter().filter(|(_, page)| **page != *UNWRITTEN_PAGE);
         Self {
             size: self.size,
@@ -68,7 +68,7 @@ impl Content {
     }
 
     /// Returns where the next data or the next hole begins, like `lseek`. A page that is only allocated is a hole.
-    pub(super) fn seek(&self, offset: u64, wants_data: bool) -> Option<u64> {
+    pub(crate) fn seek(&self, offset: u64, wants_data: bool) -> Option<u64> {
         if offset >= self.size {
             return None;
         }
@@ -85,7 +85,7 @@ impl Content {
         (found < self.size || !wants_data).then_some(found)
     }
 
-    pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, offset: u64, bytes: &[u8]) {
         each_piece(offset, bytes.len(), |page, within, piece| {
             let page = self.pages.entry(page).or_insert_with(|| Arc::clone(&ZERO_PAGE));
             if Arc::ptr_eq(page, &UNWRITTEN_PAGE) {
@@ -102,14 +102,14 @@ impl Content {
     }
 
     /// Allocates the pages of this range without changing their bytes.
-    pub(super) fn allocate(&mut self, offset: u64, length: u64) {
+    pub(crate) fn allocate(&mut self, offset: u64, length: u64) {
         for page in pages_of(offset, length) {
             self.pages.entry(page).or_insert_with(|| Arc::clone(&UNWRITTEN_PAGE));
         }
     }
 
     /// Zeroes a range and frees the pages that it covers completely.
-    pub(super) fn punch_hole(&mut self, offset: u64, length: u64) {
+    pub(crate) fn punch_hole(&mut self, offset: u64, length: u64) {
         let end = offset.saturating_add(length);
         let hit: Vec<u64> = self.pages.range(pages_of(offset, length)).map(|(n, _)| *n).collect();
         for number in &hit {
@@ -124,7 +124,7 @@ impl Content {
         }
     }
 
-    pub(super) fn resize(&mut self, size: u64) {
+    pub(crate) fn resize(&mut self, size: u64) {
         if size < self.size {
             self.pages.split_off(&size.div_ceil(PAGE as u64));
             let within = (size % PAGE as u64) as usize;
@@ -137,24 +137,24 @@ impl Content {
         self.size = size;
     }
 
-    pub(super) fn page(&self, number: u64) -> Option<&Arc<Page>> {
+    pub(crate) fn page(&self, number: u64) -> Option<&Arc<Page>> {
         self.pages.get(&number)
     }
 
     /// Returns a page, unless it is a hole or only allocated.
-    pub(super) fn written(&self, number: u64) -> Option<&Arc<Page>> {
+    pub(crate) fn written(&self, number: u64) -> Option<&Arc<Page>> {
         self.page(number).filter(|page| !Arc::ptr_eq(page, &UNWRITTEN_PAGE))
     }
 
     /// Returns a version of the same length that has only these pages.
-    pub(super) fn part(&self, pages: std::ops::Range<u64>) -> Self {
+    pub(crate) fn part(&self, pages: std::ops::Range<u64>) -> Self {
         let pages = self.pages.range(pages).map(|(number, page)| (*number, Arc::clone(page)));
         Self { size: self.size, pages: pages.collect() }
     }
 
     /// Replaces a page with a page from another version of the file, or with a hole. Bytes past the end of this version
     /// are zeroed.
-    pub(super) fn set_page(&mut self, number: u64, page: Option<Arc<Page>>) {
+    pub(crate) fn set_page(&mut self, number: u64, page: Option<Arc<Page>>) {
         let Some(mut page) = page else {
             self.pages.remove(&number);
             return;
@@ -167,12 +167,12 @@ impl Content {
     }
 
     /// Returns the numbers of the allocated pages.
-    pub(super) fn page_numbers(&self) -> impl Iterator<Item = u64> + '_ {
+    pub(crate) fn page_numbers(&self) -> impl Iterator<Item = u64> + '_ {
         self.pages.keys().copied()
     }
 
     /// Returns the bytes of one sector. They are zeros if the sector is in a hole.
-    pub(super) fn sector(&self, page: u64, sector: usize) -> &[u8] {
+    pub(crate) fn sector(&self, page: u64, sector: usize) -> &[u8] {
         const ZEROS: [u8; SECTOR] = [0; SECTOR];
         let within = sector * SECTOR;
         self.pages.get(&page).map_or(&ZEROS[..], |page| &page[within..within + SECTOR])
@@ -180,7 +180,7 @@ impl Content {
 }
 
 /// Returns the pages that overlap this range.
-pub(super) fn pages_of(offset: u64, length: u64) -> std::ops::Range<u64> {
+pub(crate) fn pages_of(offset: u64, length: u64) -> std::ops::Range<u64> {
     if length == 0 {
         return 0..0;
     }

@@ -3,12 +3,11 @@
 //! Holding an operation delays the node, so the disk holds nothing until a wanted moment comes. From then on it answers
 //! no request, so the files stay as they were at that moment.
 
-use super::content::{PAGE, SECTOR};
-use super::fuse::{Arguments, Header, op};
-use super::model::{Kind, ROOT, Tree};
-use super::requests;
-use super::states::Snapshots;
-use super::{LostData, Promises, Sightings, Torn, WatchCommand};
+use crate::disk::fuse::{Arguments, Header, op, requests};
+use crate::disk::model::content::{PAGE, SECTOR};
+use crate::disk::model::{Kind, ROOT, Tree};
+use crate::disk::states::Snapshots;
+use crate::disk::{LostData, Promises, Sightings, Torn, WatchCommand};
 use crate::moments::Moment;
 use crate::moments::names::{matches, path_kind};
 use crate::random::Random;

@@ -5,20 +5,20 @@
 
 use super::content::PAGE;
 use super::metadata::{Metadata, Special, Stat};
-use super::model::{Kind, Links, ROOT, Tree};
+use super::{Kind, Links, ROOT, Tree};
 use nix::errno::Errno;
 use nix::libc::{S_IFDIR, S_IFLNK, S_IFREG};
 
 impl Tree {
-    pub(super) fn metadata(&self, inode: u64) -> Result<&Metadata, Errno> {
+    pub(crate) fn metadata(&self, inode: u64) -> Result<&Metadata, Errno> {
         Ok(&self.inodes.get(&inode).ok_or(Errno::ENOENT)?.metadata)
     }
 
-    pub(super) fn metadata_mut(&mut self, inode: u64) -> Result<&mut Metadata, Errno> {
+    pub(crate) fn metadata_mut(&mut self, inode: u64) -> Result<&mut Metadata, Errno> {
         Ok(&mut self.inodes.get_mut(&inode).ok_or(Errno::ENOENT)?.metadata)
     }
 
-    pub(super) fn stat(&self, inode: u64) -> Result<Stat, Errno> {
+    pub(crate) fn stat(&self, inode: u64) -> Result<Stat, Errno> {
         let attributes = self.attributes(inode)?;
         let metadata = self.metadata(inode)?;
         let (file_type, size, device) = match &metadata.special {
@@ -38,7 +38,7 @@ impl Tree {
     }
 
     /// Gives a file another name, which becomes durable like that of a new file.
-    pub(super) fn link(&mut self, inode: u64, (directory, name): (u64, &str)) -> Result<(), Errno> {
+    pub(crate) fn link(&mut self, inode: u64, (directory, name): (u64, &str)) -> Result<(), Errno> {
         if self.attributes(inode)?.directory {
             return Err(Errno::EPERM);
         }
@@ -46,7 +46,7 @@ impl Tree {
     }
 
     /// Swaps two names atomically.
-    pub(super) fn exchange(&mut self, a: (u64, &str), b: (u64, &str)) -> Result<(), Errno> {
+    pub(crate) fn exchange(&mut self, a: (u64, &str), b: (u64, &str)) -> Result<(), Errno> {
         let (parent_a, name_a) = a;
         let (parent_b, name_b) = b;
         let inode_a = self.lookup(parent_a, name_a)?;
@@ -55,7 +55,7 @@ impl Tree {
     }
 
     /// Counts a live name that an inode has gained or lost. A new name is in the journal too.
-    pub(super) fn count_name(&mut self, directory: u64, number: u64, is_gained: bool) {
+    pub(crate) fn count_name(&mut self, directory: u64, number: u64, is_gained: bool) {
         let Some(inode) = self.inodes.get_mut(&number) else { return };
         let step = if is_gained { 1 } else { -1 };
         inode.links.names = inode.links.names.saturating_add_signed(step);
@@ -73,7 +73,7 @@ impl Tree {
     }
 
     /// Notes that a name of an inode is neither durable nor in the journal any more.
-    pub(super) fn forget_name(&mut self, number: u64) {
+    pub(crate) fn forget_name(&mut self, number: u64) {
         if let Some(inode) = self.inodes.get_mut(&number) {
             inode.links.recorded -= 1;
             self.orphans.insert(number);
@@ -111,7 +111,7 @@ impl Tree {
     }
 
     /// Counts everything anew after a power loss, and deletes what the root does not lead to.
-    pub(super) fn recount(&mut self) {
+    pub(crate) fn recount(&mut self) {
         self.inodes.values_mut().for_each(|inode| inode.links = Links::default());
         let mut next = vec![ROOT];
         while let Some(directory) = next.pop() {

@@ -1,8 +1,8 @@
 //! The kernel's requests for extended attributes. The kernel has already checked the caller's rights.
 
-use super::fuse::{self, Arguments, Header, op};
-use super::model::Tree;
 use super::requests;
+use crate::disk::fuse::{self, Arguments, Header, op};
+use crate::disk::model::Tree;
 use nix::errno::Errno;
 use nix::libc::{XATTR_CREATE, XATTR_REPLACE};
 
@@ -14,7 +14,7 @@ const SINGLE_LIMIT_BYTES: usize = 4096 - 52;
 const PLAIN_LIST_BYTES: u32 = 28;
 
 /// Carries out `GETXATTR` or `LISTXATTR`.
-pub(super) fn read(
+pub(crate) fn read(
     tree: &Tree,
     header: Header,
     fields: &mut Arguments<'_>,
@@ -37,7 +37,7 @@ pub(super) fn read(
 }
 
 /// Carries out `SETXATTR` or `REMOVEXATTR`.
-pub(super) fn change(
+pub(crate) fn change(
     tree: &mut Tree,
     header: Header,
     fields: &mut Arguments<'_>,
@@ -71,7 +71,7 @@ pub(super) fn change(
 }
 
 /// Returns whether a `SETXATTR` sets an access control list that `chmod` cannot replace.
-pub(super) fn sets_access_list(mut fields: Arguments<'_>) -> bool {
+pub(crate) fn sets_access_list(mut fields: Arguments<'_>) -> bool {
     let size = fields.u32();
     let _flags = fields.u32();
     let name = fields.name();

@@ -69,7 +69,7 @@ impl Image {
         self.add_content(path, &content);
     }
 
-    pub(super) fn add_content(&mut self, path: String, content: &Content) {
+    pub(crate) fn add_content(&mut self, path: String, content: &Content) {
         self.0.insert(path, Some(content.without_zeros()));
     }
 

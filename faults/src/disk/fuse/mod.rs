@@ -2,8 +2,13 @@
 //!
 //! A request consists of a header, the operation's arguments, and NUL-terminated names. A reply consists of a header
 //! and the operation's result. This module knows nothing about files.
+//!
+//! `requests` and `xattrs` say what each request does to the model.
 
-use super::metadata::{Stat, Times};
+pub(super) mod requests;
+pub(super) mod xattrs;
+
+use super::model::metadata::{Stat, Times};
 use nix::errno::Errno;
 use nix::libc::{S_IFDIR, S_IFMT};
 
@@ -11,9 +16,9 @@ use nix::libc::{S_IFDIR, S_IFMT};
 const MAJOR: u32 = 7;
 const MINOR: u32 = 31;
 /// The size limit of one read or write, in bytes.
-pub(super) const WRITE_LIMIT_BYTES: usize = 1 << 20;
+pub(crate) const WRITE_LIMIT_BYTES: usize = 1 << 20;
 /// The size of a buffer that can hold any request.
-pub(super) const REQUEST_LIMIT_BYTES: usize = WRITE_LIMIT_BYTES + 4096;
+pub(crate) const REQUEST_LIMIT_BYTES: usize = WRITE_LIMIT_BYTES + 4096;
 const HEADER_BYTES: usize = 40;
 /// The kernel features to enable: writes of more than one page, requests of more than 32 pages, and that the disk clears
 /// setuid bits. Without the last one, the kernel asks for an extended attribute before every write.
@@ -22,7 +27,7 @@ const WANTED_FEATURES: u32 = 1 << 5 | 1 << 22 | 1 << 28;
 const DIRECTORY_CACHE_NS: u32 = 20_000_000;
 
 /// The FUSE opcodes.
-pub(super) mod op {
+pub(crate) mod op {
     pub(crate) const LOOKUP: u32 = 1;
     pub(crate) const FORGET: u32 = 2;
     pub(crate) const GETATTR: u32 = 3;
@@ -64,20 +69,20 @@ pub(super) mod op {
 
 /// The header of a request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Header {
-    pub(super) operation: u32,
-    pub(super) unique: u64,
-    pub(super) inode: u64,
+pub(crate) struct Header {
+    pub(crate) operation: u32,
+    pub(crate) unique: u64,
+    pub(crate) inode: u64,
     /// The user and the group of the caller.
-    pub(super) user: u32,
-    pub(super) group: u32,
+    pub(crate) user: u32,
+    pub(crate) group: u32,
     /// The thread that waits for the reply; 0 for the kernel itself.
-    pub(super) thread: i32,
+    pub(crate) thread: i32,
 }
 
 impl Header {
     /// Splits a request into its header and its arguments.
-    pub(super) fn parse(request: &[u8]) -> nix::Result<(Self, Arguments<'_>)> {
+    pub(crate) fn parse(request: &[u8]) -> nix::Result<(Self, Arguments<'_>)> {
         let mut arguments = Arguments(request);
         let mut fields = Arguments(arguments.bytes(HEADER_BYTES)?);
         let _length = fields.u32()?;
@@ -93,14 +98,14 @@ impl Header {
 
 /// The arguments that have not been read yet. Reading a missing or malformed argument fails with `EINVAL`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Arguments<'a>(&'a [u8]);
+pub(crate) struct Arguments<'a>(&'a [u8]);
 
 impl<'a> Arguments<'a> {
-    pub(super) fn u32(&mut self) -> nix::Result<u32> {
+    pub(crate) fn u32(&mut self) -> nix::Result<u32> {
         self.array().map(u32::from_ne_bytes)
     }
 
-    pub(super) fn u64(&mut self) -> nix::Result<u64> {
+    pub(crate) fn u64(&mut self) -> nix::Result<u64> {
         self.array().map(u64::from_ne_bytes)
     }
 
@@ -108,19 +113,19 @@ impl<'a> Arguments<'a> {
         self.bytes(N)?.try_into().map_err(|_| Errno::EINVAL)
     }
 
-    pub(super) fn bytes(&mut self, length: usize) -> nix::Result<&'a [u8]> {
+    pub(crate) fn bytes(&mut self, length: usize) -> nix::Result<&'a [u8]> {
         self.0.split_off(..length).ok_or(Errno::EINVAL)
     }
 
     /// Reads a name. Fails with `EILSEQ` unless it is valid UTF-8.
-    pub(super) fn name(&mut self) -> nix::Result<&'a str> {
+    pub(crate) fn name(&mut self) -> nix::Result<&'a str> {
         let end = self.0.iter().position(|byte| *byte == 0).ok_or(Errno::EINVAL)?;
         std::str::from_utf8(&self.bytes(end + 1)?[..end]).map_err(|_| Errno::EILSEQ)
     }
 }
 
 /// Encodes a reply: the result of an operation, or its error.
-pub(super) fn encode_reply(unique: u64, result: Result<Vec<u8>, Errno>) -> Vec<u8> {
+pub(crate) fn encode_reply(unique: u64, result: Result<Vec<u8>, Errno>) -> Vec<u8> {
     const REPLY_HEADER_BYTES: u32 = 16;
     let (error, body) = match result {
         Ok(body) => (0, body),
@@ -160,7 +165,7 @@ impl Body {
 }
 
 /// Returns the reply to `INIT`, the first request. Fails if the kernel speaks an unsupported version.
-pub(super) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
+pub(crate) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
     const TIME_GRANULARITY_NS: u32 = 1;
     const UNUSED_FIELDS: usize = 8;
     let major = arguments.u32()?;
@@ -187,7 +192,7 @@ fn cache_ns(stat: Stat) -> u32 {
 }
 
 /// Returns the reply to a lookup. The kernel may not cache the name, so a power loss is visible at once.
-pub(super) fn lookup_reply(stat: Stat) -> Vec<u8> {
+pub(crate) fn lookup_reply(stat: Stat) -> Vec<u8> {
     let mut body = Body::default();
     // The zeros are the generation, the seconds of both cache times, and the name's nanoseconds.
     body.u64(stat.inode).u64(0).u64(0).u64(0).u32(0).u32(cache_ns(stat)).attributes(stat);
@@ -195,31 +200,31 @@ pub(super) fn lookup_reply(stat: Stat) -> Vec<u8> {
 }
 
 /// Returns the reply to a request for attributes.
-pub(super) fn attributes_reply(stat: Stat) -> Vec<u8> {
+pub(crate) fn attributes_reply(stat: Stat) -> Vec<u8> {
     let mut body = Body::default();
     body.u64(0).u32(cache_ns(stat)).u32(0).attributes(stat);
     body.0
 }
 
 /// Returns the reply to an open. It makes the kernel drop its cached content of the file.
-pub(super) fn open_reply(handle: u64) -> Vec<u8> {
+pub(crate) fn open_reply(handle: u64) -> Vec<u8> {
     let mut body = Body::default();
     body.u64(handle).u32(0).u32(0);
     body.0
 }
 
 /// Returns the reply to a write, or to a question for the size of extended attributes.
-pub(super) fn size_reply(bytes: u32) -> Vec<u8> {
+pub(crate) fn size_reply(bytes: u32) -> Vec<u8> {
     let mut body = Body::default();
     body.u32(bytes).u32(0);
     body.0
 }
 
 /// A name in a directory, with its inode and its mode.
-pub(super) type DirectoryEntry = (String, u64, u32);
+pub(crate) type DirectoryEntry = (String, u64, u32);
 
 /// Returns the reply to a directory listing: as many entries as fit in `limit` bytes, starting at index `from`.
-pub(super) fn directory_reply(all: &[DirectoryEntry], from: u64, limit: usize) -> Vec<u8> {
+pub(crate) fn directory_reply(all: &[DirectoryEntry], from: u64, limit: usize) -> Vec<u8> {
     const ENTRY_HEADER_BYTES: usize = 24;
     let mut body = Body::default();
     let from = usize::try_from(from).unwrap_or(usize::MAX);
@@ -239,7 +244,7 @@ pub(super) fn directory_reply(all: &[DirectoryEntry], from: u64, limit: usize) -
 }
 
 /// Returns the reply to a request for file system statistics. Both parameters are in bytes.
-pub(super) fn statfs_reply(capacity: u64, taken: u64) -> Vec<u8> {
+pub(crate) fn statfs_reply(capacity: u64, taken: u64) -> Vec<u8> {
     const BLOCK_BYTES: u32 = 4096;
     const INODES: u64 = 1 << 20;
     const LONGEST_NAME: u32 = 255;
