@@ -188,7 +188,7 @@ impl Decimal {
             point => {
                 let (first, others) = digits.split_at(1);
                 let dot = if others.is_empty() { "" } else { "." };
-                format!("{sign}{first}{dot}{others}e{}", point - 1)
+                format!("{sign}{first}{dot}{others}e{}", i128::from(point) - 1)
             }
         }
     }
@@ -320,6 +320,7 @@ mod tests {
             ("1e400", "1e400"),
             ("-12e-400", "-1.2e-399"),
             ("1e-400", "1e-400"),
+            ("0.1e-9223372036854775808", "1e-9223372036854775809"),
             ("1e99999999999999999999", "1e99999999999999999999"),
             ("[1, {\"a\": 18446744073709551616}]", "[1,{\"a\":18446744073709551616}]"),
         ] {
