@@ -93,7 +93,7 @@ pub enum Action {
     },
     /// The leader and one follower are cut off from the other nodes.
     Fork {
-        /// The follower, as an offset from the leader in the list of nodes.
+        /// The follower, counted among the other nodes: 0 is the node after the leader.
         follower: u64,
         /// How long the two nodes are cut off.
         time: Time,
@@ -346,6 +346,7 @@ impl ActionNumbers {
     /// may be asked to lead again.
     fn fork(&self) -> Vec<Timed> {
         let [_, kind, follower, _, again, winner, ..] = self.numbers;
+        let follower = follower % (self.nodes - 1).max(1);
         let time = self.duration(500, 1500);
         let mut actions = vec![(0, Action::Fork { follower, time, hold: kind.is_multiple_of(2) })];
         if kind % 3 == 0 {
@@ -451,11 +452,12 @@ impl fmt::Display for Action {
             }
             Action::Fork { follower, time, hold } => {
                 let held = if hold { ", whose answers come late" } else { "" };
-                let after = follower % 8;
+                let after = follower.saturating_add(1);
+                let places = if after == 1 { "place" } else { "places" };
                 let ms = time / MS;
                 write!(
                     formatter,
-                    "cut off the leader with a follower ({after} places after it){held}, {ms} ms"
+                    "cut off the leader with a follower ({after} {places} after it){held}, {ms} ms"
                 )
             }
             Action::Change(request) => write!(formatter, "ask for {request}"),
@@ -484,6 +486,20 @@ impl fmt::Display for Action {
             Action::SetWall { victim, by } => {
                 write!(formatter, "set the wall clock of {victim} by {} ms", by / MS.cast_signed())
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ActionNumbers;
+
+    #[test]
+    fn a_fork_names_the_follower_that_it_cuts_off() {
+        for (nodes, expected) in [(3, "(1 place after it)"), (5, "(3 places after it)")] {
+            let actions = ActionNumbers { nodes, numbers: [14; 8] }.fork();
+            let (_, fork) = &actions[0];
+            assert!(fork.to_string().contains(expected), "{fork}");
         }
     }
 }
