@@ -258,6 +258,16 @@ fn a_salvage_changes_nothing_in_the_directory() {
 }
 
 #[test]
+fn a_salvage_takes_the_cluster_id_from_the_directory() {
+    let folder = tempdir().unwrap();
+    let data = folder.path().join("data");
+    let configuration = Arc::new(Configuration::of([1]));
+    let snapshot = Snapshot { last: Position { term: 1, index: LAST }, configuration };
+    found(Arc::new(Directory::open(&data).unwrap()), 1, 7, &snapshot, &state_at(LAST)).unwrap();
+    assert_eq!(salvage(&data, 1, &folder.path().join("salvaged")).unwrap().cluster, 7);
+}
+
+#[test]
 fn only_a_member_with_its_known_directory_can_confirm_the_end_of_an_archive() {
     let configuration = Some(proto::Configuration { voters: vec![1, 2], ..Default::default() });
     let identities = [(1, 10)].into_iter().collect();

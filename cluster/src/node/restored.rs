@@ -50,7 +50,7 @@ pub(crate) struct Remains {
 impl Remains {
     /// Reads the data directory of node `id`. Changes nothing in it.
     pub(crate) fn read(disk: Arc<dyn Disk>, id: NodeId) -> Result<Remains, NodeError> {
-        let cluster = founders::cluster(&*disk, founders::DEFAULT_CLUSTER)?;
+        let cluster = founders::stored_cluster(&*disk)?.unwrap_or(founders::DEFAULT_CLUSTER);
         let voters = match founders::read(&*disk, cluster)? {
             Stored::Founders(ids) => ids,
             _ => founders::NodeIds::new(),

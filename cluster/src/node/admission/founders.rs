@@ -96,13 +96,20 @@ impl Founders {
 /// # Errors
 /// Returns an error if the disk fails or the file is damaged.
 pub(crate) fn cluster(disk: &dyn Disk, configured: u64) -> Result<u64, NodeError> {
-    let stored = FILE.read(disk)?.map(|(cluster, _)| cluster);
-    match stored {
+    match stored_cluster(disk)? {
         Some(cluster) if configured == DEFAULT_CLUSTER && RESTORED_CLUSTERS.contains(&cluster) => {
             Ok(cluster)
         }
         _ => Ok(configured),
     }
+}
+
+/// Returns the ID of the cluster that the directory belongs to, if it stores its founders.
+///
+/// # Errors
+/// Returns an error if the disk fails or the file is damaged.
+pub(crate) fn stored_cluster(disk: &dyn Disk) -> Result<Option<u64>, NodeError> {
+    Ok(FILE.read(disk)?.map(|(cluster, _)| cluster))
 }
 
 /// Reads the founders. Must be called before the identity and the log are opened, because opening
