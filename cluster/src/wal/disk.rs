@@ -183,6 +183,12 @@ impl Disk for Directory {
 
     fn reader(&self, name: &str, from: u64) -> io::Result<Box<dyn Read + Send>> {
         let mut file = File::open(self.path.join(name))?;
+        // The lock keeps the reaper from truncating the file. Where locks fail, so does the reaper's.
+        drop(file.try_lock_shared());
+        if file.metadata()?.nlink() == 0 {
+            // The file was removed before it was locked.
+            return Err(Errno::ENOENT.into());
+        }
         file.seek(SeekFrom::Start(from))?;
         Ok(Box::new(file))
     }

@@ -3,12 +3,14 @@
 //! Removing a large file can take the file system several hundred milliseconds, and syncs of all
 //! other files wait in the meantime. A large file is therefore unlinked immediately, but its last
 //! open descriptor goes to a separate thread. That thread truncates the file in steps before it
-//! closes it.
+//! closes it. A file keeps its content if it has another hard link, or if a reader holds a shared
+//! lock on it, as the readers of a `Directory` do.
 //!
 //! This is only an optimization. After a crash, or if the queue is full, the kernel frees the
 //! remaining space at once.
 
 use std::fs::File;
+use std::os::unix::fs::MetadataExt;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 
@@ -54,7 +56,12 @@ impl Drop for Reaper {
 }
 
 fn shrink(file: &File) {
-    let mut left = file.metadata().map_or(0, |metadata| metadata.len());
+    let Ok(metadata) = file.metadata() else { return };
+    let is_in_use = metadata.nlink() > 0 || file.try_lock().is_err();
+    if is_in_use {
+        return;
+    }
+    let mut left = metadata.len();
     while left > PIECE {
         left -= PIECE;
         if file.set_len(left).is_err() {
@@ -89,6 +96,23 @@ mod tests {
         assert!(!named);
         // Another open descriptor still shows the size to which the reaper truncated the file.
         assert!((1..=PIECE).contains(&left), "{left}");
+    }
+
+    #[test]
+    fn a_reader_and_a_hard_link_keep_the_whole_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let directory = Directory::open(folder.path()).unwrap();
+        for name in ["read", "linked"] {
+            File::create(path(name)).unwrap().set_len(PIECE + 7).unwrap();
+        }
+        let mut reader = directory.reader("read", PIECE).unwrap();
+        std::fs::hard_link(path("linked"), path("link")).unwrap();
+        directory.remove("read").unwrap();
+        directory.remove("linked").unwrap();
+        drop(directory);
+        assert_eq!(reader.read_to_end(&mut Vec::new()).unwrap(), 7);
+        assert_eq!(path("link").metadata().unwrap().len(), PIECE + 7);
     }
 
     #[test]
