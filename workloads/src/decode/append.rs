@@ -1,5 +1,5 @@
-//! Transactions on lists. A `txn` consists of the micro-operations `["append", key, value]` and `["r", key, null]`. In
-//! the `ok` of the transaction, the reads contain the values that they returned.
+//! Transactions on lists. A `txn` consists of the micro-operations `["append", key, value]` and `["r", key, null]`, or
+//! just `["r", key]`. In the `ok` of the transaction, the reads contain the values that they returned.
 //!
 //! If every transaction uses a single list, each list is judged separately. Otherwise all lists are judged together,
 //! which checks strict serializability. If the operations also have keys, each key is judged in this way.
@@ -90,7 +90,8 @@ fn reads(answer: &Value, op: &[Micro<Datum>]) -> Result<Reads<Datum>, String> {
     }
     let mut reads = Vec::new();
     for (number, (answered, asked)) in (1..).zip(answers.iter().zip(op)) {
-        if micro(answered).ok().as_ref() != Some(asked) {
+        let lacks_result = answered.get(2).is_none();
+        if lacks_result || micro(answered).ok().as_ref() != Some(asked) {
             return Err(format!(
                 "answers {}, which is not its micro-operation {number}",
                 shortened(answered)
@@ -117,7 +118,9 @@ fn micros(value: &Value) -> Result<&Vec<Value>, String> {
 fn micro(value: &Value) -> Result<Micro<Datum>, String> {
     let parts = value.as_array().map(Vec::as_slice);
     match parts {
-        Some([Value::String(f), name, _]) if f == "r" => Ok(Micro::Read(key_text(name).into())),
+        Some([Value::String(f), name] | [Value::String(f), name, _]) if f == "r" => {
+            Ok(Micro::Read(key_text(name).into()))
+        }
         Some([Value::String(f), name, item]) if f == "append" => {
             Ok(Micro::Append(key_text(name).into(), datum(item, "an element of a list")?))
         }
@@ -142,6 +145,19 @@ mod tests {
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
         let append = by_name("append").expect("it is listed");
         append.judge(&history, &options).expect("it makes sense").ruling
+    }
+
+    #[test]
+    fn a_short_read_is_accepted_where_repeated_appends_need_the_search() {
+        let lines = [
+            r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"txn","value":[["append","x",1]]}"#,
+            r#"{"index":1,"time":1,"process":0,"type":"ok","f":"txn","value":[["append","x",1]]}"#,
+            r#"{"index":2,"time":2,"process":0,"type":"invoke","f":"txn","value":[["append","x",1]]}"#,
+            r#"{"index":3,"time":3,"process":0,"type":"ok","f":"txn","value":[["append","x",1]]}"#,
+            r#"{"index":4,"time":4,"process":0,"type":"invoke","f":"txn","value":[["r","x"]]}"#,
+            r#"{"index":5,"time":5,"process":0,"type":"ok","f":"txn","value":[["r","x",[1,1]]]}"#,
+        ];
+        assert_eq!(verdict(&lines), Verdict::Valid);
     }
 
     #[test]
