@@ -4,7 +4,6 @@
 //! interface says what became of it. A thread of its own writes the file, and the switch never waits for it.
 
 use super::table::Table;
-use super::traffic::Fate;
 use super::{frame, host_name};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -27,6 +26,18 @@ const NAME_OPTION: u32 = 2;
 const IPV4_RECORD: u32 = 1;
 /// The link type of packets that begin with their IP header.
 const RAW_IP: u32 = 101;
+
+/// How a packet has left the switch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    Delivered,
+    /// The packet was delivered after its link had held it since this time.
+    Released(Instant),
+    /// The packet was dropped for this reason.
+    Dropped(&'static str),
+    /// The switch itself has made the packet, in the name of its sender.
+    Forged,
+}
 
 /// What a capture has and lacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,8 +2,7 @@
 //!
 //! Buckets double in length whenever there are too many, so the counts do not grow with the length of a run.
 
-use super::capture::Capture;
-use super::parts::PastTraffic;
+use super::capture::{Capture, Fate};
 use crate::network::link::Link;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -36,16 +35,13 @@ pub struct LinkTraffic {
     pub links: BTreeMap<Link, Vec<Bucket>>,
 }
 
-/// How a packet has left the switch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
-    Delivered,
-    /// The packet was delivered after its link had held it since this time.
-    Released(Instant),
-    /// The packet was dropped for this reason.
-    Dropped(&'static str),
-    /// The switch itself has made the packet, in the name of its sender.
-    Forged,
+/// The traffic of a part, in a form that does not depend on its clock.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct PastTraffic {
+    /// How long ago the first bucket began.
+    pub(super) age: Duration,
+    pub(super) bucket: Duration,
+    pub(super) links: Vec<(Link, Vec<Bucket>)>,
 }
 
 /// Everything that watches the switch.

@@ -1,7 +1,7 @@
 //! Encodes and decodes FUSE messages, version 7.31, in the machine's byte order (`linux/fuse.h`).
 //!
 //! A request consists of a header, the operation's arguments, and NUL-terminated names. A reply consists of a header
-//! and the operation's result. This module knows nothing about files.
+//! and the operation's result. The encoding knows nothing about files.
 //!
 //! `requests` and `xattrs` say what each request does to the model.
 

@@ -15,9 +15,8 @@ pub(super) mod trunk;
 
 use super::devices::{self, SWITCH};
 use super::table::{Interface, NUMBERED, Port, Spread, Table};
-use super::{
-    Bucket, CLIENTS, Disturbance, PROBES, PacketCounts, PacketNetwork, PacketTotals, host_name,
-};
+use super::traffic::PastTraffic;
+use super::{CLIENTS, Disturbance, PROBES, PacketCounts, PacketNetwork, PacketTotals, host_name};
 use crate::environment::{PowerEffect, PowerStep};
 use crate::error::EnvironmentError;
 use crate::netns::{NamespaceError, Namespaces, address};
@@ -129,15 +128,6 @@ pub struct PartReply {
     pub(super) totals: PacketTotals,
     pub(super) traffic: PastTraffic,
     reception: Option<Reception>,
-}
-
-/// The traffic of a part, in a form that does not depend on its clock.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct PastTraffic {
-    /// How long ago the first bucket began.
-    pub(super) age: Duration,
-    pub(super) bucket: Duration,
-    pub(super) links: Vec<(Link, Vec<Bucket>)>,
 }
 
 /// What one part has received over the trunk.

@@ -3,13 +3,14 @@
 //! A packet passes four steps: its address chooses the receivers, a disturbance may lose, repeat or delay it, a call
 //! may be turned away, and a lane may hold it or slow it down.
 
+use super::capture::Fate;
 use super::connections::Connections;
 use super::disturbance::{Disturbances, Interception};
 use super::frame::{self, FIN, Packet, RST};
 use super::lane::{Lane, Parcel};
 use super::parts::trunk::Label;
 use super::table::{Port, Table};
-use super::traffic::{Fate, Monitor};
+use super::traffic::Monitor;
 use super::{CLIENTS, PacketTotals};
 use crate::environment::AppliedPlan;
 use crate::network::link::{
