@@ -112,7 +112,10 @@ fn explanations_are_true_and_name_the_planted_cause() {
     for seed in first.parse::<usize>().unwrap()..end.parse().unwrap() {
         let bug = Bug::ALL[seed % Bug::ALL.len()];
         let armed = Duration::from_secs(3 + seed as u64 % 7);
-        let system = Simulation::default().at(armed, move |cluster| cluster.plant(bug));
+        let mut system = Simulation::default().at(armed, move |cluster| cluster.plant(bug));
+        if bug == Bug::DivergesInRestart {
+            system = system.digesting_at_indexes();
+        }
         // Only the plan of a whole minute has themes.
         let system = system.editing(|plan| plan.time = Duration::from_secs(14)).fail_fast();
         let run = system.run(&format!("{FLAGS} --seed {seed}"));
@@ -124,10 +127,7 @@ fn explanations_are_true_and_name_the_planted_cause() {
         verify_report(&run);
         let is_named = verify_sentences(&run, &line);
         eprintln!("{bug:?}, named: {is_named}, seed {seed}: {line} {:?}", run.trace.cause);
-        // No record says which of a node's restarts made it diverge.
-        if bug != Bug::DivergesInRestart {
-            named.push(is_named);
-        }
+        named.push(is_named);
     }
     let count = named.iter().filter(|is_named| **is_named).count();
     assert!(count > 0 && count * 10 >= named.len() * 9, "named in {count} of {}", named.len());

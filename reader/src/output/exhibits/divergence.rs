@@ -3,10 +3,10 @@
 use super::quotes::{self, LogDigest};
 use super::{Exhibit, Sources};
 use crate::output::report::logs::seconds;
-use crate::verdicts::explanation::Scene;
+use crate::verdicts::explanation::{Scene, may_store};
 use crate::verdicts::replicas::{Replica, listed};
 use crate::verdicts::{Check, Reason};
-use history::{Nanos, NodeId, Outcome};
+use history::{Nanos, NodeId};
 use records::values::text::label;
 use records::{Observation, Observed};
 
@@ -104,15 +104,11 @@ fn states(
 
 /// Returns a value, with the time at which a client last sent it for this key.
 fn value_cell(sources: &Sources<'_>, key: &str, value: &str, compared: Nanos) -> String {
-    let write = sources.history.operations.iter().rfind(|operation| {
-        // The input of a compare-and-set ends with the new value.
-        let input =
-            operation.input.as_array().and_then(|pair| pair.last()).unwrap_or(&operation.input);
-        operation.invoked <= compared
-            && operation.key.as_ref().is_some_and(|own| own.as_str() == key)
-            && !matches!(operation.outcome, Outcome::Fail { .. })
-            && history::value_text(input) == value
-    });
+    let write = sources
+        .history
+        .operations
+        .iter()
+        .rfind(|operation| operation.invoked <= compared && may_store(operation, key, value));
     let sent = write.map(|write| format!(" (sent at {} s)", seconds(write.invoked)));
     label(value, CELL_LIMIT) + &sent.unwrap_or_default()
 }

@@ -4,12 +4,14 @@
 //! `other_key` recognise common violations by their operations, `loss` tells a lost write from a stale read, and
 //! `transactions` asks the workload. Any other violation is explained by the checker's own sentences.
 //! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
-//! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, `origin` puts that
-//! into words, and `checks` says which checks are worth a row. Nothing here changes a verdict or guesses a cause.
+//! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, and `divergence`
+//! since when replicas may have differed. `origin` puts that into words, and `checks` says which checks are worth a row.
+//! Nothing here changes a verdict or guesses a cause.
 
 mod checks;
 mod circumstances;
 mod collections;
+mod divergence;
 mod effects;
 mod levels;
 mod loss;
@@ -28,6 +30,7 @@ mod tests;
 pub(crate) use checks::ShownChecks;
 pub(crate) use circumstances::fault_bars;
 pub(super) use circumstances::{add_fault_bars, fault_sentence, role_sentence};
+pub(crate) use divergence::may_store;
 pub(crate) use effects::effects;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::Origin;
@@ -40,7 +43,6 @@ use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
 use super::facts::Injection;
-use circumstances::leaders_between;
 use history::Operation;
 use proof::{Diagnosis, Proof};
 use records::Observation;

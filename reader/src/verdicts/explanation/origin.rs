@@ -4,11 +4,12 @@
 //! together with its leader, and neither is said to have served the request.
 
 use super::circumstances::{followed, leaders_between};
+use super::divergence;
 use super::effects::{effects, listed};
 use super::proof::answer;
 use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{
-    Check, CheckName, Explanation, OperationRow, OutcomeKind, Verdict, Violation,
+    Check, CheckName, Explanation, OperationRow, OutcomeKind, Reason, Verdict, Violation,
 };
 use faults::{NodeKind, Receipt};
 use history::{Nanos, NodeId};
@@ -217,6 +218,11 @@ impl Origin {
         if check.is(CheckName::Recovery) {
             named = since_last_answer(&own, &suspects, facts).unwrap_or(named);
         }
+        if check.reason() == Some(Reason::DifferentStates)
+            && let Some(start) = divergence::earliest_start(facts)
+        {
+            named = while_diverging(&own, &named, start, to);
+        }
         let describe = |fault: &&Injection| self.describe(fault, receipts, to, facts);
         let mut text = Vec::from_iter(named.iter().map(describe)).join(". Also: ");
         let aftermath = Nanos(from.0.saturating_sub(AFTERMATH_NANOS));
@@ -395,6 +401,29 @@ fn since_last_answer<'a>(
     })?;
     let first = faults.iter().position(|fault| fault.start >= served.invoked)?;
     Some(faults[first..].iter().copied().take(NAMED_LIMIT).collect())
+}
+
+/// Returns the faults to name for replicas that began to differ between `from` and `to`: the first restarts of the
+/// suspects in that time, because later ones may have found the damage done, and then the `latest` faults.
+///
+/// A fault that had ended by `from` comes last. It stays, because it may have damaged what no digest covers.
+fn while_diverging<'a>(
+    of_suspects: &[&'a Injection],
+    latest: &[&'a Injection],
+    from: Nanos,
+    to: Nanos,
+) -> Vec<&'a Injection> {
+    let restarts = of_suspects.iter().copied().filter(|fault| fault.ends_processes());
+    let mut named = Vec::from_iter(restarts.filter(|fault| fault.overlaps(from, to)));
+    named.truncate(NAMED_LIMIT);
+    for fault in latest {
+        if !named.contains(fault) {
+            named.push(fault);
+        }
+    }
+    named.sort_by_key(|fault| !fault.overlaps(from, to));
+    named.truncate(NAMED_LIMIT + 1);
+    named
 }
 
 fn hits(fault: &Injection, nodes: &[NodeId]) -> bool {

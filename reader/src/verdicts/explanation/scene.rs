@@ -1,11 +1,12 @@
 //! Finds when and where a run failed, so that logs and messages can be narrowed to that.
 
-use super::leaders_between;
+use super::circumstances::leaders_between;
+use super::divergence::last_agreement;
 use crate::verdicts::facts::Injection;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
 use records::{ExitCause, Observation, Observed};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The length of a scene that neither a fault nor an operation begins.
 const DEFAULT_NANOS: u64 = 2_000_000_000;
@@ -70,30 +71,6 @@ pub fn scene(
     let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;
     let until = Nanos(to.0.saturating_add(limit_nanos));
     Some(Scene { from, to, until, agreement, nodes, key })
-}
-
-/// Finds the last comparison of all nodes before the first difference. One of fewer nodes may lack the node that
-/// differs. The time is that of the first comparison at this index, because some nodes reach an index late.
-fn last_agreement(observations: &[Observation]) -> Option<(Nanos, u64)> {
-    let mut all = BTreeSet::new();
-    let mut times = BTreeMap::new();
-    let mut agreement = None;
-    for observation in observations {
-        match observation.what {
-            Observed::Ready { node } => {
-                all.insert(node);
-            }
-            Observed::EqualReplicas { index, nodes } => {
-                let time = *times.entry(index).or_insert(observation.time);
-                if nodes >= all.len() {
-                    agreement = Some((time, index));
-                }
-            }
-            Observed::Replica { .. } => break,
-            _ => {}
-        }
-    }
-    agreement
 }
 
 /// Returns the scene of the first counterexample. It ends with the wrong answer, or else with the last one.

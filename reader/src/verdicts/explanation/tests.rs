@@ -6,7 +6,7 @@ use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};
 use history::{Header, History, Nanos, NodeId, Order};
-use records::Observation;
+use records::{Observation, Observed};
 use serde_json::{Value, json};
 
 /// Judges a sequential history. Each operation is written as `function[@key] argument answer`, and operation `i` is
@@ -534,4 +534,37 @@ fn a_partition_during_a_write_comes_before_a_much_later_kill() {
     let mut origin = Origin::of(check);
     origin.name_faults(check, Nanos(140_000_000_000), &facts, &[]);
     assert_eq!(json!(origin)["starts"], json!([5_000_000, 130_000_000_000_u64]));
+}
+
+#[test]
+fn a_divergence_names_the_first_restarts_since_it_can_have_begun() {
+    let mut input = input("kv", "write 1; write 2", &[]);
+    for (write, millis) in input.history.operations.iter_mut().zip([250, 450]) {
+        write.invoked = Nanos(millis * 1_000_000);
+    }
+    let key = input.history.operations[0].key.as_ref().unwrap().as_str();
+    let holds = |node, value: &str| Observed::Replica {
+        node: NodeId(node),
+        index: 9,
+        digests: [].into(),
+        differing: [(key.to_owned(), Some(value.to_owned()))].into(),
+    };
+    let agreement = Observed::EqualReplicas { index: 1, nodes: 3 };
+    let mut check = Check::new("replicas", Verdict::Invalid, "").at_nodes(&[2, 1, 3].map(NodeId));
+    check.set_reason(Some(crate::verdicts::Reason::DifferentStates));
+    let injections = &[100, 200, 300, 400, 500].map(|start| kill(2, start, start + 10));
+    for (case, seen, expected) in [
+        ("no bound", vec![], vec![500]),
+        ("an agreement", vec![agreement.clone()], vec![200, 300, 500]),
+        ("later writes", vec![agreement, holds(2, "1"), holds(1, "2")], vec![300, 400, 500]),
+        ("an unwritten value", vec![holds(2, "7"), holds(1, "2")], vec![500]),
+    ] {
+        let time = Nanos(150_000_000);
+        let observations = &Vec::from_iter(seen.into_iter().map(|what| Observation { time, what }));
+        let facts = Facts { injections, observations, ..Facts::of(&input.history) };
+        let mut origin = Origin::default();
+        origin.name_faults(&check, Nanos(600_000_000), &facts, &[]);
+        let starts = Vec::from_iter(expected.into_iter().map(|millis| millis * 1_000_000));
+        assert_eq!(json!(origin)["starts"], json!(starts), "{case}");
+    }
 }

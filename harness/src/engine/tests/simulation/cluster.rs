@@ -52,6 +52,7 @@ pub(super) struct Behaviour {
     pub(super) restart_time: Duration,
     pub(super) loses_writes: bool,
     pub(super) prints_digests: bool,
+    pub(super) has_digests_at_indexes: bool,
 }
 
 /// The data after so many writes.

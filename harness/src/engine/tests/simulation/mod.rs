@@ -100,6 +100,13 @@ impl Simulation {
         self
     }
 
+    /// Lets nodes give a digest for a future index, as those of the reference cluster do. The run then compares them
+    /// while clients work.
+    pub(super) fn digesting_at_indexes(mut self) -> Self {
+        self.behaviour.has_digests_at_indexes = true;
+        self
+    }
+
     pub(super) fn fail_fast(mut self) -> Self {
         self.options.fail_fast = true;
         self

@@ -18,6 +18,8 @@ use workloads::{BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClie
 
 /// The classes of faults that the model reacts to.
 const CLASSES: [&str; 5] = ["partition", "slow", "kill", "crash", "pause"];
+/// How often a probe looks whether its node has reached an index.
+const INDEX_POLL: Duration = Duration::from_millis(5);
 
 pub(super) struct FakeSystem {
     profile: Profile,
@@ -182,6 +184,23 @@ struct FakeProbe {
 }
 
 impl FakeProbe {
+    /// Waits until the node has applied `index`. Nodes that have not diverged hold the same data there.
+    async fn await_index(&self, index: u64) -> Result<ReplicaState, String> {
+        let pid = self.cluster.lock().node(self.node).pid;
+        loop {
+            sleep(INDEX_POLL).await;
+            let mut state = self.cluster.lock();
+            let node = state.node(self.node);
+            if node.pid != pid || !node.is_running() {
+                return Err("no answer".to_owned());
+            }
+            if node.copy.index >= index {
+                let digests = [("data".to_owned(), node.has_diverged.to_string())].into();
+                return Ok(ReplicaState { index, digests, content: None });
+            }
+        }
+    }
+
     fn answer<T: Send + 'static>(&self, answer: T) -> BoxFuture<'static, Result<T, String>> {
         let is_running = self.cluster.lock().node(self.node).is_running();
         Box::pin(ready(if is_running { Ok(answer) } else { Err("no answer".to_owned()) }))
@@ -210,5 +229,19 @@ impl Probe for FakeProbe {
         let replica = ReplicaState { index: copy.index, digests, content: None };
         drop(state);
         self.answer(has_digests.then_some(replica))
+    }
+
+    fn state_at(
+        &mut self,
+        index: u64,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Option<ReplicaState>, String>> {
+        if !self.cluster.lock().behaviour.has_digests_at_indexes {
+            return Box::pin(ready(Ok(None)));
+        }
+        Box::pin(async move {
+            let reached = timeout(limit, self.await_index(index)).await;
+            reached.map_err(|late| late.to_string())?.map(Some)
+        })
     }
 }
