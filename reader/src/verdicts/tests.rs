@@ -171,6 +171,8 @@ fn a_node_that_stays_behind_has_not_recovered() {
         [seen(14, Observed::Phase { phase: Phase::FinalReads }), behind, starved(45)];
     let judge = |count| recovery(&facts(&served, &faults, &observations[..count], &[])).verdict;
     assert_eq!([1, 2, 3].map(judge), [Verdict::Valid, Verdict::Invalid, Verdict::Unknown]);
+    let message = recovery(&facts(&served, &faults, &observations[..2], &[])).message;
+    assert!(message.contains("others had reached at least 9 by 45.0 s"), "{message}");
 }
 
 #[test]

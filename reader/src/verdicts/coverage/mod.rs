@@ -57,7 +57,10 @@ pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
         missing.push("no operation succeeded after the last heal".to_owned());
     }
     missing.extend(missing_part(facts).map(str::to_owned));
-    let work = format!("{} ok operations during faults", coverage.ok_during_faults);
+    let work = match coverage.ok_during_faults {
+        1 => "1 ok operation during faults".to_owned(),
+        count => format!("{count} ok operations during faults"),
+    };
     let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
     if check.verdict == Verdict::Valid {
         conditions.untested_classes().into_iter().for_each(|lack| check.warn_of_time(lack.text));

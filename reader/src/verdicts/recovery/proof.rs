@@ -56,7 +56,7 @@ pub(super) fn judge(
         "the system claims to recover within {limit}, and nothing disturbed it {}",
         when(facts, period)
     );
-    let machine = "no load on the machine explains the delay".to_owned();
+    let machine = "the machine was not busy enough to explain the delay".to_owned();
     let sentences = [claim].into_iter().chain(evidence).chain([machine]);
     let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
     let violation = Violation { exact: true, sentences, ..Violation::default() };

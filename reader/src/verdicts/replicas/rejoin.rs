@@ -53,8 +53,10 @@ pub(in crate::verdicts) fn describe(
 
 /// Returns the node, what it failed to do, and what it did. Returns `None` for other duties.
 fn words(facts: &Facts<'_>, delay: &Delay) -> Option<(NodeId, &'static str, String)> {
+    // The target is what the node owed. The others may have gone further, and the wait may outlast the limit.
+    let end = delay.wait.to.as_seconds();
     let behind = |verb, position, index, target| {
-        format!("{verb} {position} {index}, and others had reached {target}")
+        format!("{verb} {position} {index}, and others had reached at least {target} by {end:.1} s")
     };
     let (node, deficit) = match delay.duty {
         Duty::Rejoin(node, deficit) => (node, deficit),
