@@ -114,7 +114,6 @@ impl<W: RunObserver> RealEnvironment<W> {
     #[must_use]
     pub fn new(deployment: Deployment, observer: W) -> Self {
         let administrator = (deployment.tested_system().profile().administrator)().map(Arc::from);
-        let (latest_members, timed_out, restores) = Default::default();
         let kinds = deployment.tested_system().profile().nodes.kinds.iter();
         let kinds = kinds.map(|profile| profile.kind.clone()).collect();
         Self {
@@ -125,9 +124,9 @@ impl<W: RunObserver> RealEnvironment<W> {
             observer,
             kinds,
             administrator,
-            latest_members,
-            timed_out,
-            restores,
+            latest_members: tokio::sync::Mutex::default(),
+            timed_out: parking_lot::Mutex::default(),
+            restores: parking_lot::Mutex::default(),
             quiet: None,
             timed_faults: Vec::new(),
             shares: BTreeMap::new(),

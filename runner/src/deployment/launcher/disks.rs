@@ -90,10 +90,15 @@ impl DiskSet {
     /// Creates a set without mounts.
     pub(in crate::deployment) fn without_mounts(nodes: &BTreeMap<NodeId, NodePaths>) -> Self {
         let folders = nodes.iter().map(|(node, paths)| (*node, confine(&paths.data))).collect();
-        let (connections, mount_points, damage, other_syncs) = Default::default();
-        let created = SystemTime::now();
-        let reach = Reach::AtRest;
-        Self { connections, folders, created, mount_points, reach, damage, other_syncs }
+        Self {
+            connections: BTreeMap::default(),
+            folders,
+            created: SystemTime::now(),
+            mount_points: BTreeMap::default(),
+            reach: Reach::AtRest,
+            damage: Mutex::default(),
+            other_syncs: Mutex::default(),
+        }
     }
 
     /// Returns the path by which this process reaches a node's data, even on a simulated disk.

@@ -276,10 +276,15 @@ impl Supervisor {
             .name("guardian".to_owned())
             .spawn(move || heard.listen(reading))
             .map_err(SupervisorError::Start)?;
-        let process = Mutex::new(Some(process));
-        let (writing, disks_pid, has_last_command) = Default::default();
-        let supervisor =
-            Self { socket, writing, process, disks, disks_pid, has_last_command, shared };
+        let supervisor = Self {
+            socket,
+            writing: Mutex::new(0),
+            process: Mutex::new(Some(process)),
+            disks,
+            disks_pid: OnceLock::new(),
+            has_last_command: AtomicBool::new(false),
+            shared,
+        };
         let started = |state: &mut SupervisorState| state.started.then_some(Ok(()));
         supervisor.shared.wait("no message from the supervisor", START_LIMIT, started)?;
         if mounts != Some(Mounts::Deferred) {

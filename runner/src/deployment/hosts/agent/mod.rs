@@ -94,8 +94,16 @@ fn serve(folder: &Path) -> io::Result<()> {
             std::thread::sleep(HEARTBEAT_INTERVAL);
         }
     })?;
-    let (calls, system, socket, nodes, is_closed) = Default::default();
-    let agent = Agent { folder, cache, outbox, calls, system, socket, nodes, is_closed };
+    let agent = Agent {
+        folder,
+        cache,
+        outbox,
+        calls: Mutex::default(),
+        system: OnceLock::default(),
+        socket: Mutex::default(),
+        nodes: OnceLock::default(),
+        is_closed: AtomicBool::default(),
+    };
     let agent: &'static Agent = Box::leak(Box::new(agent));
     loop {
         match protocol::receive(&mut input) {
