@@ -148,7 +148,14 @@ pub(super) enum Notice {
     /// The supervisor has started.
     #[serde(rename = "here")]
     Started,
-    /// A request succeeded.
+    /// A process was started. This precedes all other notices about the process.
+    Spawned {
+        /// The ID of the request.
+        id: u64,
+        /// The process ID, which an earlier process may have had.
+        pid: i32,
+    },
+    /// Any other request succeeded.
     Done {
         /// The ID of the request.
         id: u64,

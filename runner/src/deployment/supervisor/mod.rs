@@ -204,6 +204,7 @@ pub struct Supervisor {
     shared: Arc<Shared>,
 }
 
+#[derive(Default)]
 struct Shared {
     state: Mutex<SupervisorState>,
     changed: Condvar,
@@ -218,7 +219,7 @@ struct SupervisorState {
     replies: BTreeMap<u64, Result<i32, String>>,
     /// The ready line of each running process, by process ID.
     ready: BTreeMap<i32, String>,
-    /// How each process ended, by process ID.
+    /// How each process ended, by process ID, until a new process gets that ID.
     exits: BTreeMap<i32, ProcessExit>,
     /// Why the supervisor ended, if it did.
     gone: Option<String>,
@@ -266,11 +267,7 @@ impl Supervisor {
         inherited.extend(their_disks.as_ref().map(|socket| ("disks-fd", socket.as_raw_fd())));
         let process = exec(executable, name, &inherited).map_err(SupervisorError::Start)?;
         drop((theirs, their_disks));
-        let shared = Arc::new(Shared {
-            state: Mutex::default(),
-            changed: Condvar::new(),
-            on_exit: Mutex::default(),
-        });
+        let shared = Arc::new(Shared::default());
         let heard = Arc::clone(&shared);
         std::thread::Builder::new()
             .name("guardian".to_owned())
@@ -510,6 +507,11 @@ impl Shared {
         let mut state = self.state.lock();
         match notice {
             Notice::Started => state.started = true,
+            Notice::Spawned { id, pid } => {
+                // Only here is it certain that a known exit is that of an earlier process.
+                state.exits.remove(&pid);
+                state.replies.insert(id, Ok(pid));
+            }
             Notice::Done { id, pid } => drop(state.replies.insert(id, Ok(pid))),
             Notice::Failed { id, reason } => drop(state.replies.insert(id, Err(reason))),
             Notice::Ready { pid, line, .. } => drop(state.ready.insert(pid, line)),
@@ -582,3 +584,6 @@ fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::
     unsafe { command.pre_exec(prepare) };
     command.spawn()
 }
+
+#[cfg(test)]
+mod tests;

@@ -250,7 +250,7 @@ impl SupervisorProcess {
     fn handle(&mut self, request: Request) -> Result<(), StopReason> {
         let notice = match request {
             Request::Spawn { id, spawn, surroundings } => match self.spawn(spawn, *surroundings) {
-                Ok(pid) => Notice::Done { id, pid },
+                Ok(pid) => Notice::Spawned { id, pid },
                 Err(reason) => Notice::Failed { id, reason },
             },
             Request::Signal { id, node, signal } => match self.signal(node, signal) {
