@@ -28,7 +28,7 @@ impl Deployment {
         let limit = if is_container {
             SHUTDOWN_LIMIT
         } else {
-            SHUTDOWN_LIMIT.max(self.restart_limit() / 2)
+            SHUTDOWN_LIMIT.max(self.own_restart_limit() / 2)
         };
         let stopped = self.shut_down(node, limit)?;
         let mut new = old.clone();
@@ -88,7 +88,8 @@ impl<W: RunObserver> Upgrades for RealEnvironment<W> {
 
     fn observe(&self, node: NodeId) -> BoxFuture<'_, ObservedVersion> {
         Box::pin(async move {
-            let deadline = Instant::now() + VERSION_LIMIT.max(self.deployment.restart_limit() / 4);
+            let deadline =
+                Instant::now() + VERSION_LIMIT.max(self.deployment.own_restart_limit() / 4);
             let version = loop {
                 match self.ask_version(node, deadline).await {
                     Ok(version) => break version,

@@ -41,7 +41,7 @@ pub(in crate::deployment) struct ActiveFaults {
     /// Whether the run is over, so that no node may start.
     pub(in crate::deployment) is_stopping: bool,
     /// When a fault was last seen in effect, or a node was last started.
-    calm_since: Instant,
+    pub(super) calm_since: Instant,
     /// The recorder of the run, which knows how much time the nodes have lost.
     recorder: Option<Arc<Recorder>>,
 }
@@ -78,6 +78,12 @@ impl Deployment {
     /// Returns how long a restart and the commands of a fault may take, if that can be longer than the nemesis expects.
     #[doc(hidden)]
     pub fn restart_limit(&self) -> Duration {
+        let Some(lifecycle) = self.tested_system().lifecycle() else { return Duration::ZERO };
+        longest_wait_for_turn(lifecycle, &self.nodes()) + self.own_restart_limit()
+    }
+
+    /// Like [`Self::restart_limit`], without the wait for the kinds that a node starts after.
+    pub(in crate::deployment) fn own_restart_limit(&self) -> Duration {
         let lifecycle = self.tested_system().lifecycle();
         lifecycle.map_or(Duration::ZERO, |lifecycle| {
             self.inner.restart_limit(lifecycle) + lifecycle.longest_fault_commands()
@@ -162,8 +168,8 @@ impl Inner {
             return Err(self.not_ready(node, super::not_ready_in(limit)));
         }
         if is_dead {
-            let has_waited = self.await_turn(node)?;
-            if has_waited || requester == Requester::Fault {
+            self.await_turn(node)?;
+            if requester == Requester::Fault {
                 self.active_faults.lock().calm_since = Instant::now();
             }
         }
@@ -262,6 +268,36 @@ impl Inner {
             drop(process_log);
             let _ = self.signal(node, NodeSignal::Kill);
             let _ = self.launcher.await_exit(process, KILL_LIMIT);
+        }
+    }
+}
+
+/// Returns how long one of `nodes` may wait for the kinds that it starts after.
+fn longest_wait_for_turn(lifecycle: &Lifecycle, nodes: &[NodeId]) -> Duration {
+    let waits = |node: &NodeId| nodes.iter().any(|other| lifecycle.starts_after(*node, *other));
+    if nodes.iter().any(waits) { lifecycle.start_limit() } else { Duration::ZERO }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::systems::described::ClientKind;
+    use crate::systems::{Selection, SharedSystem};
+
+    const FILE: &str = "name = 'db'\nabout = 'b'\nnodes = 3\nstart = ['sh']\nclient = ['sh']\nports.client = 1\n\
+        start_limit = '70s'\n[kind.store]\nnodes = 1\nstart = ['sh']\n";
+
+    #[test]
+    fn only_an_order_of_starts_adds_to_the_limit_of_a_restart() {
+        for (order, seconds) in [("", 0), ("start_after = ['store']", 70)] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("db.toml");
+            std::fs::write(&path, format!("{order}\n{FILE}")).unwrap();
+            let selection = Selection { name: path.display().to_string(), ..Selection::default() };
+            let system = SharedSystem::load(&selection, ClientKind::Program).unwrap();
+            let nodes = [1, 2, 3, 4].map(NodeId);
+            let wait = longest_wait_for_turn(system.lifecycle().unwrap(), &nodes);
+            assert_eq!(wait, Duration::from_secs(seconds), "{order}");
         }
     }
 }

@@ -106,8 +106,8 @@ impl Inner {
         })
     }
 
-    /// Waits until the kinds that `node` starts after are ready. Returns whether that took any time.
-    pub(super) fn await_turn(&self, node: NodeId) -> Result<bool, DeployError> {
+    /// Waits until the kinds that `node` starts after are ready. After a wait, the limit of a restart begins anew.
+    pub(super) fn await_turn(&self, node: NodeId) -> Result<(), DeployError> {
         let deadline = Instant::now() + self.ready_limit();
         let mut has_waited = false;
         while let Some(other) = self.awaited_by(node) {
@@ -119,7 +119,10 @@ impl Inner {
             has_waited = true;
             sleep(POLL);
         }
-        Ok(has_waited)
+        if has_waited {
+            self.active_faults.lock().calm_since = Instant::now();
+        }
+        Ok(())
     }
 
     /// Starts a node if it has exited on purpose, and notes whether it stays up.
@@ -142,15 +145,21 @@ impl Inner {
         }
         let now = Instant::now();
         let first = Restarts { began: now, last_down: now };
-        let began = services.restarted.entry(node).or_insert(first).began;
+        let mut began = services.restarted.entry(node).or_insert(first).began;
         drop(services);
         if self.is_overdue(lifecycle, began) {
             self.give_up(node, lifecycle);
             self.services.lock().given_up.insert(node);
             return;
         }
-        // A start that fails is in the process log, by which the run is judged.
-        let _ = self.restart_slowly(node, lifecycle, Requester::ServiceManager);
+        if self.await_turn(node).is_ok() {
+            // A start that fails is in the process log, by which the run is judged.
+            let _ = self.restart_slowly(node, lifecycle, Requester::ServiceManager);
+        } else if lifecycle.claimed_restart_limit().is_some() {
+            // The node was not started, so the wait must not count against it. The limit of the awaited node keeps
+            // running, and a node that has missed its limit is not awaited.
+            began = Instant::now();
+        }
         self.services.lock().restarted.insert(node, Restarts { began, last_down: Instant::now() });
     }
 
