@@ -1,24 +1,10 @@
 //! What an audit reports: the ways in which processes of nodes can bypass the proxies.
 
+use super::node_process::NodeProcess;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;
-
-/// A process of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct NodeProcess {
-    /// The node.
-    pub node: NodeId,
-    /// The process ID.
-    pub pid: i32,
-}
-
-impl fmt::Display for NodeProcess {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (process {})", self.node, self.pid)
-    }
-}
 
 /// A connection between nodes that bypasses the proxies. The `network` fields name the network for
 /// error messages.

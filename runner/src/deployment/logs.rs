@@ -1,15 +1,12 @@
 //! Searches the nodes' logs for the cause of an exit, and for the panics and protocol violations
 //! that affect the verdict.
 
-use super::Deployment;
 use super::supervisor::LEFT_PROCESSES;
 use crate::systems::ProtocolMarks;
 use history::NodeId;
-use records::ExitCause;
 use records::fatal_error::{self, is_rust_panic, is_sanitizer_report};
 use records::lost_output::{LostOutput, OutputTotals};
 use records::values::text::without_colours;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
@@ -50,10 +47,6 @@ pub(super) struct ProcessOutput<'a> {
     pub(super) token: &'a str,
 }
 
-/// The byte offset up to which each node's log has been searched for panics.
-#[derive(Clone, Debug, Default)]
-pub struct PanicSearch(BTreeMap<NodeId, u64>);
-
 /// The protocol violations and the lost output of a node, as its log reports them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProtocolReport {
@@ -63,46 +56,6 @@ pub struct ProtocolReport {
     pub lines: Vec<String>,
     /// Output that was lost or not read.
     pub unread: LostOutput,
-}
-
-impl Deployment {
-    /// Returns what each node's log reports about its protocol. The list is empty if the system's
-    /// nodes have no protocol checker.
-    #[must_use]
-    pub fn protocol_reports(&self) -> Vec<(NodeId, ProtocolReport)> {
-        let token = &self.inner.settings.node.token;
-        let Some(marks) = (self.tested_system().profile().nodes.protocol_marks)(token) else {
-            return Vec::new();
-        };
-        self.logs().map(|(node, log)| (node, protocol_report(log, &marks))).collect()
-    }
-
-    pub(super) fn logs(&self) -> impl Iterator<Item = (NodeId, &Path)> {
-        self.inner.settings.nodes.iter().map(|(node, paths)| (*node, paths.log.as_path()))
-    }
-
-    /// Returns how many bytes of a node's log can show a crash. What the node of a file logs after it was told to stop
-    /// does not count, except for the report of a sanitizer.
-    pub(super) fn judged_length(&self, node: NodeId) -> u64 {
-        let stopped_at = self.inner.process_log.lock().stopped_at(node);
-        match stopped_at {
-            Some(length) if self.tested_system().lifecycle().is_some() => length,
-            _ => u64::MAX,
-        }
-    }
-
-    /// Returns whether any node has exited unexpectedly, or has panicked since the last call with
-    /// the same `search`.
-    #[must_use]
-    pub fn has_crashed(&self, search: &mut PanicSearch) -> bool {
-        let marks = &self.tested_system().profile().nodes.crash_marks;
-        let panicked = self.logs().filter(|(node, log)| {
-            let searched = search.0.entry(*node).or_default();
-            // A log that cannot be read is searched again later.
-            has_new_panic(log, searched, marks).unwrap_or(false)
-        });
-        panicked.count() > 0 || self.exits().iter().any(|exit| exit.cause == ExitCause::Unexplained)
-    }
 }
 
 /// Returns up to `count` lines that best explain why a process ended: its fatal error, or else its
@@ -143,7 +96,7 @@ fn plain(bytes: &[u8]) -> String {
 
 /// Searches the part of a log after `searched` for a panic, and moves `searched` to the end of the
 /// last complete line.
-fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -> io::Result<bool> {
+pub(super) fn has_new_panic(path: &Path, searched: &mut u64, marks: &[String]) -> io::Result<bool> {
     let mut file = File::open(path)?;
     file.seek(SeekFrom::Start(*searched))?;
     let mut lines = BufReader::new(file);
@@ -232,7 +185,7 @@ fn sanitizer_report(node: NodeId, heading: &str, rest: impl Iterator<Item = Vec<
 /// anywhere in a line, because the node may have left its own line unfinished. Two start markers
 /// with no end marker in between mean that some output of the earlier process was not checked. The
 /// totals in an end marker include violations beyond the logging limit.
-fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
+pub(super) fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
     let unread = LostOutput { end: true, ..LostOutput::default() };
     let mut report = ProtocolReport { unread, ..ProtocolReport::default() };
     // `open`: the last start marker has no end marker yet. `marked`: the number of violations

@@ -11,10 +11,12 @@
 //! | `hosts` | how nodes are launched on other machines |
 //! | `traffic` | how their traffic is carried; as packets, or through proxies |
 //! | `starting`, `stopping` | the beginning and the end of a deployment |
-//! | `environment`, `evidence`, `administration` | what faults do to it |
-//! | `process_log`, `logs`, `limits`, `record` | what it reports |
+//! | `environment` | what faults do to it |
+//! | `process_log`, `logs` | what happened to each process, and why |
+//! | `reports` | what it reports for the verdict |
 //! | `assertions` | how the assertions of nodes and programs are read |
 //! | `audit` | which processes of this machine hold which sockets |
+//! | `settings`, `node_process`, `error`, `leak` | the values that these parts share |
 //!
 //! Any number of deployments can run on one machine, because they share neither ports nor folders.
 //! [`Deployment::audit`] checks at any time whether nodes bypass the proxies.
@@ -30,7 +32,6 @@
 //! The deployment writes no results to the run folder; it returns the data instead. It does not
 //! decide whether an unexplained exit is a violation; the verdict does.
 
-mod administration;
 #[doc(hidden)]
 pub mod assertions;
 mod audit;
@@ -38,16 +39,15 @@ mod audit;
 pub mod containers;
 mod environment;
 mod error;
-mod evidence;
 #[doc(hidden)]
 pub mod hosts;
 #[doc(hidden)]
 pub mod launcher;
 mod leak;
-mod limits;
 mod logs;
+mod node_process;
 mod process_log;
-mod record;
+mod reports;
 mod settings;
 mod starting;
 mod stopping;
@@ -59,13 +59,16 @@ pub mod traffic;
 
 pub use environment::{RealEnvironment, RunObserver};
 pub use error::DeployError;
-pub use launcher::disk_server;
-pub use leak::{Leak, NodeProcess};
-pub use logs::{Panic, PanicSearch, ProtocolReport};
-pub use process_log::{EventListener, NodeEvent, NodeExit};
 #[doc(hidden)]
-pub use record::HostRecord;
-pub use record::{DeploymentRecord, NodeRecord};
+pub use launcher::HostRecord;
+pub use launcher::disk_server;
+pub use leak::Leak;
+pub use logs::{Panic, ProtocolReport};
+pub use node_process::NodeProcess;
+pub use process_log::{EventListener, NodeEvent, NodeExit};
+pub use records::deployment::{DeploymentRecord, NodeRecord};
+pub use reports::crashes::PanicSearch;
+pub(crate) use settings::HostSetup;
 #[doc(hidden)]
 pub use settings::StartSettings;
 pub use settings::{Clock, NodePaths, Settings};
@@ -119,7 +122,7 @@ struct Inner {
     /// A lock for each node, so that a fault and the service manager do not both start it.
     starts: BTreeMap<NodeId, Mutex<()>>,
     services: Mutex<starting::Services>,
-    outside: Mutex<limits::OutsideFiles>,
+    outside: Mutex<reports::limits::OutsideFiles>,
     process_log: Arc<Mutex<ProcessLog>>,
     /// This field is declared before the traffic, so that the nodes end before their network does.
     launcher: Box<dyn Launcher>,
@@ -268,24 +271,11 @@ impl Deployment {
         self.inner.process_log.lock().exits()
     }
 
-    /// Returns the panics in the nodes' logs. A task can panic without ending its process.
-    #[must_use]
-    pub fn panics(&self) -> Vec<Panic> {
-        let marks = &self.tested_system().profile().nodes.crash_marks;
-        let panics = |(node, log)| {
-            // The log of a built-in system is judged past its stop, and no wrapper hides its exits.
-            let may_abort = self.tested_system().lifecycle().is_none()
-                || self.inner.process_log.lock().had_bad_disk(node);
-            logs::panics(node, log, self.judged_length(node), marks, may_abort)
-        };
-        self.logs().flat_map(panics).collect()
-    }
-
     /// Returns the ports, process IDs and paths for `deployment.json`.
     #[must_use]
     pub fn record(&self) -> DeploymentRecord {
         let inner = &self.inner;
-        record::of(inner, &inner.process_log.lock())
+        reports::record::of(inner, &inner.process_log.lock())
     }
 
     /// Returns the statistics on caller lookups, if the nodes share a network.

@@ -1,8 +1,7 @@
 //! What a deployment is started from.
 
-use super::hosts::HostSetup;
 use crate::recording::recorder::RunClock;
-use crate::systems::{NodeSettings, SharedSystem, System};
+use crate::systems::{NodeSettings, Selection, SharedSystem, System};
 use history::{Nanos, NodeId};
 use records::RunFolder;
 use records::values::secrets::Secret;
@@ -111,3 +110,13 @@ impl NodePaths {
         })
     }
 }
+
+/// The hosts of a run, and the system that they are to run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HostSetup {
+    pub(crate) hosts: Vec<String>,
+    pub(crate) selection: Selection,
+    pub(crate) has_shards: bool,
+}
+
+

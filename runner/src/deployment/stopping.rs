@@ -2,8 +2,8 @@
 //! have not stopped in time are killed. Afterwards nothing is left running, or the error says what
 //! is. A fault stops a single node in the same way.
 
-use super::evidence::sighting;
 use super::launcher::{ExitStatus, LaunchError, NodeSignal};
+use super::node_process::sighting;
 use super::process_log::Intent;
 use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use faults::{ObservedShutdown, ProcessState};

@@ -1,35 +1,39 @@
 //! Decides the plan of a run. `records::plan` says what a plan holds.
 //!
 //! Read `request` first, which is what the user asks for, and then `resolve`, which calls the other modules.
+//!
+//! | module | answers |
+//! |---|---|
+//! | `ranges` | which numbers may a request hold |
+//! | `subject`, `scaling` | which system runs, and with which shards or relays |
+//! | `machines` | where do the nodes run, and what is possible there |
+//! | `workload`, `programs` | what do the clients and the user's programs do |
+//! | `classes` | which classes of faults are used |
+//! | `choice` | what does the seed choose where the request leaves it open |
+//! | `schedule` | when do the faults strike |
+//! | `schedule_file` | how is a schedule read and written |
+//! | `replay` | what does a recorded plan need in order to run again |
 
-mod budget;
-mod checkout;
 mod choice;
-mod containers;
-mod hosts;
-mod kinds;
-mod lossy;
-mod machine;
-mod outage;
-mod pacing;
+mod classes;
+mod machines;
 mod programs;
+mod ranges;
+mod replay;
 mod request;
 mod resolve;
-mod restores;
-mod rounds;
 mod scaling;
+mod schedule;
 mod schedule_file;
-mod schedule_text;
-mod secrets;
 mod subject;
 mod workload;
 
+pub use ranges::check_range;
 pub use request::Request;
-pub use resolve::check_range;
-pub use schedule_text::schedule_text;
+pub use schedule_file::writing::schedule_text;
 pub use subject::Subject;
+pub use workload::model::load_model;
 
-pub use programs::model::load_model;
 pub use records::plan::{ClientCounts, Omitted};
 pub(crate) use records::plan::{Pacing, PlanRecord};
 

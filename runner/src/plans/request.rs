@@ -3,8 +3,7 @@
 //! The command line and the builder for tests both fill in a [`Request`]. Its doc comments are the help of
 //! `harness run`, and its defaults are declared once, for both.
 
-use super::scaling::{CHOSEN_KEYS, SHARDED_CLIENTS, with_shards};
-use crate::systems::{Isolation, Selection};
+use crate::systems::{self, Isolation, Profile, Selection};
 use clap::builder::ArgPredicate;
 use clap::{Args, FromArgMatches};
 use history::NodeId;
@@ -13,6 +12,15 @@ use records::values::duration;
 use records::values::seed::Seed;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// The default of `--attempt`.
+pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
+/// The default of `--rate`.
+pub(super) const USUAL_RATE: u32 = 500;
+/// The default of `--clients` with shards. More clients mostly wait for each other's locks until they time out.
+const SHARDED_CLIENTS: &str = "12";
+/// The value of `--keys` that `scaling::complete` replaces by a number for each shard.
+pub(super) const CHOSEN_KEYS: &str = "4294967295";
 
 /// The settings of a run, as the user gave them.
 #[derive(Clone, Debug, Args)]
@@ -173,3 +181,16 @@ fn node_count(text: &str) -> Result<u16, String> {
         false => format!("{error}"),
     })
 }
+
+/// Returns the conditions under which a flag has the default `value`: with `--shards`, or with a bug that implies it.
+fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static str)> {
+    let bugs = systems::all().iter().flat_map(|system| {
+        let Profile { bugs, scaling, .. } = system.profile();
+        bugs.iter().filter(|bug| {
+            scaling.is_some_and(|scaling| (scaling.layers_of_bug)(bug.name).shards.is_some())
+        })
+    });
+    let bugs = bugs.map(|bug| ("bug", ArgPredicate::Equals(bug.name.into()), value));
+    bugs.chain([("shards", ArgPredicate::IsPresent, value)]).collect()
+}
+

@@ -1,8 +1,9 @@
 //! The settings of a run with shards or relays, and what cannot be combined with them.
 
-use super::{Plan, Request, check_range};
-use crate::systems::{self, Layers, Profile, SharedSystem, System};
-use clap::builder::ArgPredicate;
+use super::ranges::check_range;
+use super::request::CHOSEN_KEYS;
+use super::{Plan, Request};
+use crate::systems::{Layers, SharedSystem, System};
 use faults::{Capability, Entry, Fault, registry};
 use records::values::exit::Failure;
 use std::time::Duration;
@@ -13,10 +14,6 @@ const SHARDED_RATE: u32 = 100;
 /// The default of `--nodes` with a layer. With fewer nodes, a shard has nearly all of them, and a relay no followers.
 const LEAST_USUAL_NODES: u32 = 5;
 const KEYS_PER_SHARD: usize = 3;
-/// The default of `--clients` with shards. More clients mostly wait for each other's locks until they time out.
-pub(super) const SHARDED_CLIENTS: &str = "12";
-/// The value of `--keys` that [`complete`] replaces by a number for each shard.
-pub(super) const CHOSEN_KEYS: &str = "4294967295";
 
 /// How clients are fitted to the groups of a cluster.
 pub struct Tuning {
@@ -45,18 +42,6 @@ const SHARDED: Tuning = Tuning {
     // A node finds the new leader by itself, and an attempt takes several rounds of consensus.
     attempt: |election| election * 5,
 };
-
-/// Returns the conditions under which a flag has the default `value`: with `--shards`, or with a bug that implies it.
-pub(super) fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static str)> {
-    let bugs = systems::all().iter().flat_map(|system| {
-        let Profile { bugs, scaling, .. } = system.profile();
-        bugs.iter().filter(|bug| {
-            scaling.is_some_and(|scaling| (scaling.layers_of_bug)(bug.name).shards.is_some())
-        })
-    });
-    let bugs = bugs.map(|bug| ("bug", ArgPredicate::Equals(bug.name.into()), value));
-    bugs.chain([("shards", ArgPredicate::IsPresent, value)]).collect()
-}
 
 /// Returns the request with the layers that its bug needs, and with the defaults that the layers change.
 pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request, Failure> {

@@ -38,7 +38,8 @@ pub(super) mod snapshot;
 mod table;
 
 use super::error::DeployError;
-use super::leak::{Leak, NodeProcess};
+use super::leak::Leak;
+use super::node_process::NodeProcess;
 use faults::netns::Namespaces;
 use faults::packets::DEVICE_NAME;
 use history::NodeId;

@@ -1,8 +1,18 @@
 //! The environment that faults act on, made of a deployment's launcher and traffic.
 //!
+//! | module | holds |
+//! |---|---|
+//! | `actions` | what faults do to the process, the disk and the clock of a node |
+//! | `administration` | changes of the members and of the leader |
+//! | `commands` | a system's own faults |
+//! | `restores`, `upgrades` | what the faults `restore` and `upgrade` need |
+//! | `new_lines` | the lines of logs that a fault can wait for |
+//!
 //! Actions on processes block while they wait for the launcher. They therefore run on the
 //! runtime's blocking threads and never delay the clients.
 
+mod actions;
+mod administration;
 mod commands;
 mod new_lines;
 mod restores;
@@ -90,15 +100,15 @@ pub trait RunObserver: Send + Sync {
 
 /// The [`Environment`] of real processes. Its actions on processes need a Tokio runtime.
 pub struct RealEnvironment<W> {
-    pub(super) deployment: Deployment,
+    deployment: Deployment,
     observer: W,
     kinds: Vec<NodeKind>,
-    pub(super) administrator: Option<Arc<dyn Administrator>>,
+    administrator: Option<Arc<dyn Administrator>>,
     /// The latest observed membership. Holding the lock during a membership change serializes
     /// changes.
-    pub(super) latest_members: tokio::sync::Mutex<Members>,
+    latest_members: tokio::sync::Mutex<Members>,
     /// The nodes of each membership change that timed out.
-    pub(super) timed_out: parking_lot::Mutex<Vec<NodeId>>,
+    timed_out: parking_lot::Mutex<Vec<NodeId>>,
     restores: parking_lot::Mutex<RestoreLog>,
     quiet: Option<watch::Receiver<bool>>,
     timed_faults: Vec<faults::Entry>,
@@ -157,7 +167,7 @@ impl<W: RunObserver> RealEnvironment<W> {
         Self { moments, ..self }
     }
 
-    pub(super) fn run_blocking<T: Send + 'static>(
+    fn run_blocking<T: Send + 'static>(
         &self,
         action: impl FnOnce(&Deployment) -> Result<T, DeployError> + Send + 'static,
     ) -> BoxFuture<'_, Result<T, EnvironmentError>> {

@@ -43,9 +43,10 @@ mod survey;
 
 pub(crate) use names::names;
 pub(crate) use protocol::HostFacts;
-pub(crate) use survey::{HostSetup, survey};
+pub(crate) use survey::survey;
 
 use super::launcher::{FileKind, OnWait};
+use super::settings::HostSetup;
 use super::traffic;
 use super::{Clock, DeployError, Deployment, StartSettings};
 use crate::systems::Addressing;

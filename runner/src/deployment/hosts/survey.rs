@@ -7,6 +7,7 @@ use super::archive::Bundle;
 use super::connection::{CALL_LIMIT, Connection, TRANSFER_LIMIT};
 use super::protocol::{self, HostFacts, Place, Request, SystemCopy, ToAgent, Unfit};
 use crate::deployment::launcher::LaunchError;
+use crate::deployment::settings::HostSetup;
 use crate::deployment::side_by_side;
 use crate::systems::{Selection, is_file};
 use parking_lot::Mutex;
@@ -18,14 +19,6 @@ use std::time::Duration;
 
 /// How long a host may take to remove a run that has not begun.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
-
-/// The hosts of a run, and the system that they are to run.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HostSetup {
-    pub(crate) hosts: Vec<String>,
-    pub(crate) selection: Selection,
-    pub(crate) has_shards: bool,
-}
 
 /// The facts of each host, and the connections until a run takes them.
 type Surveyed = (Vec<HostFacts>, Option<Vec<Arc<Connection>>>);

@@ -7,7 +7,7 @@ use super::fault_commands::FaultCommands;
 use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, Step, files};
 use crate::deployment::audit::audit;
 use crate::deployment::error::DeployError;
-use crate::deployment::leak::NodeProcess;
+use crate::deployment::node_process::NodeProcess;
 use crate::deployment::settings::NodePaths;
 use crate::deployment::supervisor::confinement::Confinement;
 use crate::deployment::supervisor::{

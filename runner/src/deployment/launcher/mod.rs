@@ -31,8 +31,7 @@ pub(super) use machines::create_machines;
 pub use steps::{ReadyCheck, Step, assertion_file};
 
 use super::error::DeployError;
-use super::leak::NodeProcess;
-use super::record::HostRecord;
+use super::node_process::NodeProcess;
 use crate::recording::stall::Stalls;
 use crate::systems::{Lifecycle, NodeFile, NodeSpec, Probe, System};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
@@ -321,3 +320,17 @@ pub trait NodeDisks {
     /// Deletes the data of a dead node durably, and forgets its damage. Returns whether there was a file.
     fn wipe(&self, node: NodeId) -> io::Result<bool>;
 }
+
+/// One host in `deployment.json`.
+#[derive(Clone, Debug, serde::Serialize)]
+pub struct HostRecord {
+    pub name: String,
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) steady_clock_ahead_ns: i64,
+    pub(super) wall_clock_ahead_ns: i64,
+    /// The largest error of the two offsets, and of every time that was converted.
+    pub(super) clock_error_ns: u64,
+    pub dropped_datagrams: u64,
+}
+
+

@@ -3,8 +3,8 @@
 
 use super::Clock;
 use super::launcher::{ExitStatus, ProcessExit};
-use super::leak::NodeProcess;
 use super::logs::{ProcessOutput, exit_lines, has_left_processes};
+use super::node_process::NodeProcess;
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
 use records::ExitCause;

@@ -1,8 +1,8 @@
 //! Chooses the launcher and the traffic for a cluster.
 
 use super::OnWait;
-use crate::deployment::hosts::HostSetup;
 use crate::deployment::launcher::LocalLauncher;
+use crate::deployment::settings::HostSetup;
 use crate::deployment::supervisor::{Mounts, Supervisor};
 use crate::deployment::{
     Clock, DeployError, Deployment, Settings, StartSettings, containers, hosts, traffic,

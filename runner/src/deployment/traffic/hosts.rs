@@ -6,7 +6,7 @@
 use super::Traffic;
 use super::fixed::numbered;
 use super::forwarders::Forwarders;
-use super::packets::{PacketTraffic, open_ways};
+use super::packets::{AskListening, PacketTraffic, open_ways};
 use super::proxies::{Proxies, base_plan};
 use crate::deployment::error::DeployError;
 use crate::deployment::settings::StartSettings;
@@ -19,9 +19,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-
-/// Asks the host of a node whether the node listens at an address.
-pub(in crate::deployment) type AskListening = Box<dyn Fn(NodeId, SocketAddr) -> bool + Send + Sync>;
 
 /// Returns the rules that hold in the packet network for the whole run.
 pub(in crate::deployment) fn base_rules(settings: &StartSettings) -> NetworkPlan {

@@ -7,7 +7,6 @@
 use super::Traffic;
 use super::fixed::numbered;
 use super::forwarders::{ForwardTarget, Forwarders, inside};
-use super::hosts::AskListening;
 use super::proxies::{Proxies, base_plan};
 use crate::deployment::error::DeployError;
 use crate::deployment::launcher::create_machines;
@@ -29,6 +28,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 use tokio::net::TcpSocket;
+
+/// Asks the host of a node whether the node listens at an address.
+pub(in crate::deployment) type AskListening = Box<dyn Fn(NodeId, SocketAddr) -> bool + Send + Sync>;
 
 /// The loopback ports by which probe programs reach their nodes. The kernel hands out only lower ones.
 const PROBE_PORTS: Range<u16> = 61_000..65_096;

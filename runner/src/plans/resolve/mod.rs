@@ -1,30 +1,19 @@
 //! Turns a request into a plan, in which every default and every random choice is decided.
 
-mod entries;
-mod machines;
-mod moments;
-mod ranges;
-mod upgrade;
-
-pub use ranges::check_range;
-
-use super::Request;
-use super::hosts::Machines;
-use super::programs;
-use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
-use super::schedule_file::WrittenSchedule;
+use super::classes::{check_applicable, find_faults, is_drawn};
+use super::machines::{DEADLINE_ATTEMPTS, Machines, find_deadline, find_machines};
+use super::replay::containers;
+use super::request::{USUAL_ATTEMPT, USUAL_RATE};
+use super::schedule::entries::{check_entries, find_fault};
+use super::schedule::{budget, kinds, pacing, rounds, upgrade};
+use super::schedule_file::{self, WrittenSchedule};
 use super::workload::{find_operations, find_promise, requested_workload};
-use super::{
-    ClientCounts, Omitted, Plan, PlanRecord, Subject, budget, choice, kinds, restores, rounds,
-    scaling, schedule_file,
-};
+use super::{ClientCounts, Plan, PlanRecord, Request, Subject, choice, programs, ranges, scaling};
 use crate::systems::{Installation, KindProfile, SeededBug, Setting, System, Timing};
-use entries::check_entries;
 use faults::{Budget, Fault, NodeKind, Schedule};
-use machines::{DEADLINE_ATTEMPTS, find_deadline, find_machines};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 use workloads::{Workload, under_model};
@@ -102,7 +91,7 @@ impl Plan {
             program: selection.program,
             arguments: selection.arguments,
             drawn_arguments: Vec::new(),
-            containers: super::containers::record(system),
+            containers: containers::record(system),
             upgrade: upgrade::requested(request)?,
             shared_network,
             workload: workload.name().to_owned(),
@@ -146,7 +135,7 @@ impl Plan {
             strikes: Vec::new(),
             strike_sources: Vec::new(),
             shares: Default::default(),
-            pacing: super::pacing::of(system, request),
+            pacing: pacing::of(system, request),
             base_directory: None,
             own_workload: subject.own,
         };
@@ -402,30 +391,6 @@ fn within_leases(budget: Budget, lease_drift_ppm: Option<u32>) -> Budget {
     Budget { drift_ppm, ..budget }
 }
 
-fn find_fault(name: &str, flag: &str) -> Result<&'static dyn Fault, Failure> {
-    faults::registry::by_name(name).ok_or_else(|| {
-        if name == faults::OwnClass::WIPE {
-            let why = "`wipe` is no fair test: the system does not claim to survive the loss of a node's data";
-            return Failure::usage(why).hint("a system file claims it with a table `[faults.wipe]`");
-        }
-        let known: Vec<&str> = faults::registry::in_scope().into_iter().map(Fault::name).collect();
-        Failure::unknown_name("fault", name, flag, &known)
-    })
-}
-
-/// The classes that `--faults` selects.
-#[derive(Default)]
-struct SelectedFaults {
-    /// The selected classes, sorted and without duplicates.
-    classes: Vec<String>,
-    /// For `swarm`, the intensity of each class.
-    intensities: BTreeMap<String, faults::Intensity>,
-    /// For `swarm`, the classes from which the seed chooses.
-    swarm: Vec<String>,
-    /// Classes that are left out, with the reason.
-    omitted: Vec<Omitted>,
-}
-
 /// Returns the number of nodes: `--nodes` or the system's default. For `all` and `swarm`, the seed may choose it.
 fn find_nodes(request: &Request, system: &dyn System, seed: Seed) -> u16 {
     if let Some(nodes) = request.nodes.or(system.profile().nodes.default_count) {
@@ -463,110 +428,6 @@ fn find_snapshot_every(request: &Request, system: &dyn System, seed: Seed) -> Op
         false => usual,
     });
     request.snapshot_every.or(drawn)
-}
-
-/// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
-fn is_drawn(request: &Request) -> bool {
-    matches!(request.faults.as_deref(), Some("all" | "swarm"))
-}
-
-/// Selects the named classes, or for `all` and `swarm` some of those that are available.
-fn find_faults(
-    request: &Request,
-    system: &dyn System,
-    workload: &dyn Workload,
-    machines: &Machines,
-    nodes: u16,
-    seed: Seed,
-    is_fast: bool,
-) -> Result<SelectedFaults, Failure> {
-    let text = request.faults.as_deref().unwrap_or(choice::default_faults(system, nodes));
-    let kinds = kinds::chosen(request, system, nodes)?;
-    // A schedule file replaces the default faults, so the system need not allow them.
-    if text == "none" || request.faults.is_none() && request.schedule.is_some() {
-        return Ok(SelectedFaults::default());
-    }
-    let mut chosen = BTreeSet::new();
-    let mut omitted = Vec::new();
-    let applicable = |fault| {
-        check_applicable(fault, system, machines, &kinds)
-            .and(restores::check_workload(fault, workload.name()))
-    };
-    if is_drawn(request) {
-        let has_layers = |fault: &&&dyn Fault| scaling::check_fault(**fault, system).is_ok();
-        let known = faults::registry::in_scope();
-        let classes = known.iter().filter(|class| class.name() != faults::Upgrade.name());
-        for fault in classes.filter(has_layers) {
-            // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
-            let reason_to_omit = if !is_fast && let Some(why) = fault.left_out_of_all() {
-                Some(why.to_owned())
-            } else if let Err(why) = applicable(*fault) {
-                Some(why)
-            } else {
-                system.profile().faults.why_only_by_name(fault.power()).map(str::to_owned)
-            };
-            match reason_to_omit {
-                None => {
-                    chosen.insert(fault.name().to_owned());
-                }
-                Some(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
-            }
-        }
-        let available: Vec<String> = chosen.into_iter().collect();
-        let mut chosen = SelectedFaults::default();
-        if text == "swarm" {
-            (chosen.classes, chosen.intensities) = choice::swarm(&available, request.time, seed);
-            chosen.swarm = available;
-        } else if is_fast || request.min_time.is_some() {
-            chosen.classes = available;
-        } else {
-            let uses_udp = system.profile().uses_udp;
-            let (classes, left) = choice::some_of_all(available, uses_udp, request.time, seed);
-            chosen.classes = classes;
-            omitted.extend(left);
-        }
-        omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
-        return Ok(SelectedFaults { omitted, ..chosen });
-    }
-    for name in text.split(',').map(str::trim) {
-        if matches!(name, "none" | "all" | "swarm") {
-            let message = format!("`{name}` in `--faults` cannot be combined with other names");
-            return Err(Failure::usage(message));
-        }
-        let fault = find_fault(name, "--faults")?;
-        applicable(fault).map_err(|why| {
-            let is_excluded = system.profile().faults.why_not_survived(name) == Some(&why);
-            let problem = if is_excluded { "is no fair test" } else { "would have no effect" };
-            Failure::usage(format!("`--faults {name}` {problem}: {why}"))
-                .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
-        })?;
-        chosen.insert(name.to_owned());
-    }
-    Ok(SelectedFaults { classes: chosen.into_iter().collect(), ..SelectedFaults::default() })
-}
-
-/// Checks whether faults of this class can affect one of these kinds of node. The error says why not.
-fn check_applicable(
-    fault: &dyn Fault,
-    system: &dyn System,
-    machines: &Machines,
-    kinds: &[NodeKind],
-) -> Result<(), String> {
-    check_profile(fault, system)?;
-    machines.allow(fault, system)?;
-    kinds::admit_any(fault, kinds, &system.profile().nodes.kinds)
-}
-
-/// Checks that the system allows this class and claims to survive it, on any machine. The error says why not.
-fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
-    scaling::check_fault(fault, system)?;
-    if let Some(why) = system.profile().faults.why_impossible(fault, system.name()) {
-        return Err(why);
-    }
-    if let Some(why) = system.profile().faults.why_not_survived(fault.name()) {
-        return Err(why.to_owned());
-    }
-    Ok(())
 }
 
 #[cfg(test)]

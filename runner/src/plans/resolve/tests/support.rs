@@ -2,8 +2,9 @@
 //!
 //! Only the planner's checks of the system are used, and none of the machine, so the page is the same everywhere.
 
-use crate::plans::resolve::{check_profile, upgrade};
-use crate::plans::{kinds, machine};
+use crate::plans::classes::check_profile;
+use crate::plans::machines::local;
+use crate::plans::schedule::{kinds, upgrade};
 use crate::systems::described::ClientKind;
 use crate::systems::{self, Selection, SharedSystem, System, compose};
 use faults::{Capability, Fault, OwnClass, Upgrade, registry};
@@ -84,7 +85,7 @@ fn allowed(class: &str, system: &dyn System) -> Option<&'static dyn Fault> {
     system.own_classes().sync_scope(|| registry::by_name(class)).filter(|fault| {
         check_profile(*fault, system).is_ok()
             && kinds::admit(*fault, &system.kinds(NODES)[0]).is_ok()
-            && (!fault.needs_packets() || machine::can_use_packets(system))
+            && (!fault.needs_packets() || local::can_use_packets(system))
             && (class != Upgrade.name() || upgrade::has_variants(system))
     })
 }

@@ -1,0 +1,138 @@
+//! Selects the classes of faults that `--faults` names, and says why a class cannot be used.
+
+use super::machines::Machines;
+use super::schedule::entries::find_fault;
+use super::schedule::kinds;
+use super::{Omitted, Request, choice, scaling};
+use crate::systems::System;
+use faults::{Fault, NodeKind};
+use records::plan::workload::why_not_compared;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use std::collections::{BTreeMap, BTreeSet};
+use workloads::Workload;
+
+/// The classes that `--faults` selects.
+#[derive(Default)]
+pub(super) struct SelectedFaults {
+    /// The selected classes, sorted and without duplicates.
+    pub(super) classes: Vec<String>,
+    /// For `swarm`, the intensity of each class.
+    pub(super) intensities: BTreeMap<String, faults::Intensity>,
+    /// For `swarm`, the classes from which the seed chooses.
+    pub(super) swarm: Vec<String>,
+    /// Classes that are left out, with the reason.
+    pub(super) omitted: Vec<Omitted>,
+}
+
+/// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
+pub(super) fn is_drawn(request: &Request) -> bool {
+    matches!(request.faults.as_deref(), Some("all" | "swarm"))
+}
+
+/// Selects the named classes, or for `all` and `swarm` some of those that are available.
+pub(super) fn find_faults(
+    request: &Request,
+    system: &dyn System,
+    workload: &dyn Workload,
+    machines: &Machines,
+    nodes: u16,
+    seed: Seed,
+    is_fast: bool,
+) -> Result<SelectedFaults, Failure> {
+    let text = request.faults.as_deref().unwrap_or(choice::default_faults(system, nodes));
+    let kinds = kinds::chosen(request, system, nodes)?;
+    // A schedule file replaces the default faults, so the system need not allow them.
+    if text == "none" || request.faults.is_none() && request.schedule.is_some() {
+        return Ok(SelectedFaults::default());
+    }
+    let mut chosen = BTreeSet::new();
+    let mut omitted = Vec::new();
+    let applicable = |fault| {
+        check_applicable(fault, system, machines, &kinds)
+            .and(check_workload(fault, workload.name()))
+    };
+    if is_drawn(request) {
+        let has_layers = |fault: &&&dyn Fault| scaling::check_fault(**fault, system).is_ok();
+        let known = faults::registry::in_scope();
+        let classes = known.iter().filter(|class| class.name() != faults::Upgrade.name());
+        for fault in classes.filter(has_layers) {
+            // Fast rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
+            let reason_to_omit = if !is_fast && let Some(why) = fault.left_out_of_all() {
+                Some(why.to_owned())
+            } else if let Err(why) = applicable(*fault) {
+                Some(why)
+            } else {
+                system.profile().faults.why_only_by_name(fault.power()).map(str::to_owned)
+            };
+            match reason_to_omit {
+                None => {
+                    chosen.insert(fault.name().to_owned());
+                }
+                Some(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
+            }
+        }
+        let available: Vec<String> = chosen.into_iter().collect();
+        let mut chosen = SelectedFaults::default();
+        if text == "swarm" {
+            (chosen.classes, chosen.intensities) = choice::swarm(&available, request.time, seed);
+            chosen.swarm = available;
+        } else if is_fast || request.min_time.is_some() {
+            chosen.classes = available;
+        } else {
+            let uses_udp = system.profile().uses_udp;
+            let (classes, left) = choice::some_of_all(available, uses_udp, request.time, seed);
+            chosen.classes = classes;
+            omitted.extend(left);
+        }
+        omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
+        return Ok(SelectedFaults { omitted, ..chosen });
+    }
+    for name in text.split(',').map(str::trim) {
+        if matches!(name, "none" | "all" | "swarm") {
+            let message = format!("`{name}` in `--faults` cannot be combined with other names");
+            return Err(Failure::usage(message));
+        }
+        let fault = find_fault(name, "--faults")?;
+        applicable(fault).map_err(|why| {
+            let is_excluded = system.profile().faults.why_not_survived(name) == Some(&why);
+            let problem = if is_excluded { "is no fair test" } else { "would have no effect" };
+            Failure::usage(format!("`--faults {name}` {problem}: {why}"))
+                .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
+        })?;
+        chosen.insert(name.to_owned());
+    }
+    Ok(SelectedFaults { classes: chosen.into_iter().collect(), ..SelectedFaults::default() })
+}
+
+/// Checks whether faults of this class can affect one of these kinds of node. The error says why not.
+pub(super) fn check_applicable(
+    fault: &dyn Fault,
+    system: &dyn System,
+    machines: &Machines,
+    kinds: &[NodeKind],
+) -> Result<(), String> {
+    check_profile(fault, system)?;
+    machines.allow(fault, system)?;
+    kinds::admit_any(fault, kinds, &system.profile().nodes.kinds)
+}
+
+/// Checks that the system allows this class and claims to survive it, on any machine. The error says why not.
+pub(super) fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+    scaling::check_fault(fault, system)?;
+    if let Some(why) = system.profile().faults.why_impossible(fault, system.name()) {
+        return Err(why);
+    }
+    if let Some(why) = system.profile().faults.why_not_survived(fault.name()) {
+        return Err(why.to_owned());
+    }
+    Ok(())
+}
+
+/// Checks that the states which `fault` restores, if any, can be compared with a history of this workload.
+fn check_workload(fault: &dyn Fault, workload: &str) -> Result<(), String> {
+    match why_not_compared(workload) {
+        Some(why) if fault.needs_backups() => Err(why),
+        _ => Ok(()),
+    }
+}

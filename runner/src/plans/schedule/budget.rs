@@ -1,0 +1,111 @@
+//! Checks that a schedule never affects more nodes than the system claims to survive.
+//!
+//! Random schedules always pass. A schedule from a file or an edited plan may exceed the budget, and then the cluster
+//! may fail without having a bug.
+
+use faults::{Budget, Counting, NodeKind, Schedule, registry};
+
+/// Checks that the schedule stays within `budget` at every moment. The error names the offending entries.
+pub(in crate::plans) fn check(
+    schedule: &Schedule,
+    nodes: usize,
+    budget: &Budget,
+) -> Result<(), String> {
+    budget.check(&schedule.entries, nodes, Counting::Usual)
+}
+
+/// Checks the options of each entry, and that the schedule stays within the claim of a kind of node. The overlaps of a
+/// round are free if the kind survives an outage.
+pub(in crate::plans) fn check_claim(
+    schedule: &Schedule,
+    kind: &NodeKind,
+    is_round: bool,
+) -> Result<(), String> {
+    let nodes = kind.nodes.len();
+    let budget = &kind.budget;
+    for entry in &schedule.entries {
+        let Some(fault) = registry::by_name(&entry.fault) else { continue };
+        super::kinds::check_only_kind(fault, kind)
+            .and_then(|()| fault.check(entry, nodes, budget))
+            .map_err(|why| format!("entry {}: {why}", entry.id))?;
+    }
+    if is_round && budget.survives_outage(nodes) { Ok(()) } else { check(schedule, nodes, budget) }
+}
+
+/// Checks a schedule that starts from a healthy cluster. Such a schedule may take down a majority if the system
+/// survives that.
+pub(in crate::plans) fn check_round(
+    schedule: &Schedule,
+    nodes: usize,
+    budget: &Budget,
+) -> Result<(), String> {
+    budget.check(&schedule.entries, nodes, Counting::WithOutages)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check;
+    use faults::{Budget, Schedule, Settings, schedule};
+    use serde_json::json;
+    use std::time::Duration;
+
+    const FIVE: Budget = Budget::majority(5);
+
+    fn written(second: serde_json::Value) -> Schedule {
+        let first = json!({"id": 1, "fault": "kill", "trigger": {"at": {"ms": 1000}},
+            "duration_ms": 2000, "target": "minority", "seed": 1});
+        serde_json::from_value(json!({"entries": [first, second]})).unwrap()
+    }
+
+    #[test]
+    fn drawn_schedules_keep_the_budget() {
+        let every: Vec<&str> = faults::registry::all().iter().map(|fault| fault.name()).collect();
+        let few = ["kill", "partition", "pause"];
+        for (nodes, classes) in [(3, &few[..]), (9, &few), (3, &every), (5, &every), (7, &every)] {
+            for (seed, seconds) in (0..10).zip([60, 120].into_iter().cycle()) {
+                let work = Duration::from_secs(seconds);
+                let settings = Settings::new(classes, nodes, work, seed);
+                let drawn = schedule(&settings).unwrap();
+                let checked = check(&drawn, nodes, &settings.budget);
+                assert_eq!(checked, Ok(()), "{nodes} nodes, {seconds} s, seed {seed}");
+            }
+        }
+    }
+
+    #[test]
+    fn what_takes_a_majority_together_is_refused() {
+        let second = |from: u64, target: &str| {
+            written(json!({"id": 2, "fault": "pause", "trigger": {"at": {"ms": from}},
+                "duration_ms": 2000, "target": target, "seed": 2}))
+        };
+        let error = check(&second(2000, "one"), 5, &FIVE).unwrap_err();
+        assert_eq!(error, "3 of 5 nodes may be lost at once, at most 2 can be (entries 1, 2)");
+        assert_eq!(
+            check(&second(3600, "one"), 5, &FIVE),
+            Ok(()),
+            "one after the other, which has come back"
+        );
+        assert!(check(&second(3500, "one"), 5, &FIVE).is_err(), "it may still be coming back");
+        assert!(check(&second(5000, "majority"), 5, &FIVE).is_err(), "alone it is too much");
+    }
+
+    #[test]
+    fn nodes_that_are_hit_again_count_once() {
+        let again = json!({"id": 2, "fault": "pause", "trigger": {"at": {"ms": 1500}},
+            "duration_ms": 1000, "target": "minority", "seed": 2});
+        assert!(check(&written(again.clone()), 5, &FIVE).is_err());
+        let mut same = again;
+        same["same_as"] = json!(1);
+        assert_eq!(check(&written(same), 5, &FIVE), Ok(()));
+    }
+
+    #[test]
+    fn a_fault_that_waits_counts_from_when_it_may_strike() {
+        let waits =
+            json!({"on-leader-change": {"armed_ms": 2500, "after_ms": 10, "latest_ms": 8000}});
+        let schedule = written(json!({"id": 2, "fault": "partition", "trigger": waits,
+            "duration_ms": 1000, "target": "leader", "shape": "isolate", "seed": 2}));
+        assert!(check(&schedule, 5, &FIVE).is_err());
+        assert_eq!(check(&schedule, 7, &Budget { down: 4, ..Budget::majority(7) }), Ok(()));
+    }
+}

@@ -1,0 +1,66 @@
+//! Checks the entries of a schedule by themselves, without the claims of a system.
+
+use super::moments;
+use faults::{Fault, Schedule};
+use records::values::exit::Failure;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Checks the entries of a schedule, and their references to each other.
+pub(in crate::plans) fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
+    let mut starts = BTreeMap::new();
+    for entry in &schedule.entries {
+        if starts.insert(entry.id, entry.trigger.earliest()).is_some() {
+            return Err(Failure::usage(format!("two entries have the id {}", entry.id)));
+        }
+        check_entry(entry, work)
+            .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
+    }
+    for entry in &schedule.entries {
+        let is_earlier =
+            |id: &u64| starts.get(id).is_some_and(|start| *start < entry.trigger.latest());
+        if let Some(other) = entry.same_as.filter(|other| !is_earlier(other)) {
+            let id = entry.id;
+            let why = "no entry with this id strikes earlier";
+            return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
+        }
+    }
+    moments::check(schedule).map_err(Failure::usage)
+}
+
+/// Validates an entry for a work phase of length `work`.
+fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
+    let fault = find_fault(&entry.fault, "--schedule").map_err(|unknown| unknown.message)?;
+    if entry.duration.is_zero() {
+        return Err("its duration is zero".to_owned());
+    }
+    if let faults::Trigger::OnLeaderChange { armed, after, latest } = entry.trigger
+        && latest < armed.saturating_add(after)
+    {
+        return Err("its latest start is before its earliest start".to_owned());
+    }
+    if entry.latest_end() > work {
+        return Err("it ends after the work does".to_owned());
+    }
+    if entry.shape.is_some() && !fault.has_shapes() {
+        return Err(format!("a {} has no `shape`; leave it out", entry.fault));
+    }
+    if entry.heal.is_some() && !fault.has_heals() {
+        return Err(format!("a {} has no `heal`; leave it out", entry.fault));
+    }
+    Ok(())
+}
+
+/// Returns the class of this name, which was given in `flag`.
+pub(in crate::plans) fn find_fault(name: &str, flag: &str) -> Result<&'static dyn Fault, Failure> {
+    faults::registry::by_name(name).ok_or_else(|| {
+        if name == faults::OwnClass::WIPE {
+            let why = "`wipe` is no fair test: the system does not claim to survive the loss of a node's data";
+            return Failure::usage(why).hint("a system file claims it with a table `[faults.wipe]`");
+        }
+        let known: Vec<&str> = faults::registry::in_scope().into_iter().map(Fault::name).collect();
+        Failure::unknown_name("fault", name, flag, &known)
+    })
+}
+
+

@@ -1,0 +1,214 @@
+//! Fits faults to several kinds of node.
+//!
+//! Each kind counts as a cluster of its own, with its own budget. Its rounds are drawn as for such a cluster, and the
+//! kinds take turns. A schedule is checked in the same way, kind by kind.
+
+use crate::plans::{Plan, Request};
+use crate::systems::{KindProfile, System};
+use faults::{ClientCut, Entry, Fault, NodeKind, PartitionShape, Round, Schedule};
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+
+/// Returns the kinds that drawn faults may hit: those of `--faults-on`, or else all.
+pub(in crate::plans) fn chosen(
+    request: &Request,
+    system: &dyn System,
+    nodes: u16,
+) -> Result<Vec<NodeKind>, Failure> {
+    let mut kinds = system.kinds(nodes);
+    let wanted = &request.faults_on;
+    let known: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
+    if let Some(name) = wanted.iter().find(|name| !known.contains(&name.as_str())) {
+        return Err(Failure::unknown_name("kind", name, "--faults-on", &known));
+    }
+    kinds.retain(|kind| wanted.is_empty() || wanted.contains(&kind.name));
+    Ok(kinds)
+}
+
+/// Checks whether faults of this class can hit a kind within its budget. The error says why not.
+pub(in crate::plans) fn admit(fault: &dyn Fault, kind: &NodeKind) -> Result<(), String> {
+    check_only_kind(fault, kind)?;
+    let NodeKind { name, nodes, budget, .. } = kind;
+    let nodes = nodes.len();
+    match fault.why_ineffective(nodes).or_else(|| fault.why_over_budget(budget)) {
+        Some(reason) => Err(reason),
+        None if budget.down == 0 => {
+            Err(format!("the kind `{name}` can lose no node; see its `survives`"))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks whether faults of this class can hit one of these kinds. The error says why they cannot hit the first.
+pub(in crate::plans) fn admit_any(
+    fault: &dyn Fault,
+    kinds: &[NodeKind],
+    all: &[KindProfile],
+) -> Result<(), String> {
+    let mut first_refusal = None;
+    for kind in kinds {
+        match admit(fault, kind).and(check_clients(fault.name(), kind, all)) {
+            Ok(()) => return Ok(()),
+            Err(why) => first_refusal = first_refusal.or(Some(why)),
+        }
+    }
+    first_refusal.map_or(Ok(()), Err)
+}
+
+/// Checks that a class that cuts off clients is aimed at a kind that has some.
+fn check_clients(class: &str, kind: &NodeKind, all: &[KindProfile]) -> Result<(), String> {
+    let has_none =
+        |profile: &KindProfile| profile.kind.name == kind.name && profile.ports.client.is_none();
+    match class == ClientCut.name() && all.iter().any(has_none) {
+        true => Err(format!("the kind `{}` has no clients to cut off", kind.name)),
+        false => Ok(()),
+    }
+}
+
+/// Checks that a class is not limited to another kind.
+pub(in crate::plans) fn check_only_kind(fault: &dyn Fault, kind: &NodeKind) -> Result<(), String> {
+    match fault.only_kind().filter(|only| *only != kind.name) {
+        Some(only) => Err(format!("`{}` is only for the kind `{only}`", fault.name())),
+        None => Ok(()),
+    }
+}
+
+/// Calls `check` for each kind, with the entries that hit it, as they are for a cluster of only that kind.
+pub(in crate::plans) fn check_each(
+    schedule: &Schedule,
+    kinds: &[NodeKind],
+    check: impl Fn(&Schedule, &NodeKind) -> Result<(), String>,
+) -> Result<(), String> {
+    let names = || Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str())).join(", ");
+    for entry in &schedule.entries {
+        if let Some(name) = entry.kind()
+            && NodeKind::of(entry, kinds).is_none()
+        {
+            return Err(format!("entry {}: there is no kind `{name}`, only {}", entry.id, names()));
+        }
+    }
+    if let [only] = kinds {
+        return check(schedule, only);
+    }
+    for kind in kinds {
+        let checked = schedule_of_kind(schedule, kind, kinds).and_then(|part| check(&part, kind));
+        checked.map_err(|why| format!("among the nodes of kind `{}`: {why}", kind.name))?;
+    }
+    Ok(())
+}
+
+/// Returns the entries that hit `kind`, as a schedule for the nodes of that kind alone.
+fn schedule_of_kind(
+    schedule: &Schedule,
+    kind: &NodeKind,
+    kinds: &[NodeKind],
+) -> Result<Schedule, String> {
+    let mut entries = Vec::new();
+    for entry in &schedule.entries {
+        let hit_kind = NodeKind::of(entry, kinds);
+        if hit_kind.is_some_and(|hit| hit != kind) {
+            continue;
+        }
+        if let Some(id) = entry.same_as
+            && let Some(earlier) = schedule.entries.iter().find(|other| other.id == id)
+            && NodeKind::of(earlier, kinds) != hit_kind
+        {
+            return Err(format!("entry {}: `same_as = {id}` is aimed at another kind", entry.id));
+        }
+        entries.push(localize(entry, kind).map_err(|why| format!("entry {}: {why}", entry.id))?);
+    }
+    Ok(Schedule { entries })
+}
+
+/// Rewrites an entry for a cluster of only this kind. Refuses to isolate a majority beyond the kind's budget.
+fn localize(entry: &Entry, kind: &NodeKind) -> Result<Entry, String> {
+    let chosen = entry.target.size(kind.nodes.len());
+    let nodes = kind.nodes.len();
+    // Alone, such a majority would go on. Here it is the part that loses the other kinds.
+    if entry.shape == Some(PartitionShape::Isolate)
+        && chosen > kind.budget.down
+        && chosen * 2 > nodes
+    {
+        return Err(format!("{chosen} nodes are isolated, at most {} can be", kind.budget.down));
+    }
+    kind.localize(entry).map_err(|node| format!("{node} is not of this kind"))
+}
+
+impl Plan {
+    /// Refuses a plan whose faults have nothing to hit: every class was left out, or a cut of clients meets none.
+    pub(in crate::plans) fn check_targets(&self) -> Result<(), Failure> {
+        if self.faults.is_empty() && !self.omitted.is_empty() {
+            let core = self.omitted.iter().filter(|omission| {
+                faults::registry::by_name(&omission.fault).is_some_and(Fault::is_core)
+            });
+            return Err(Failure::usage(
+                "`--faults` would inject no fault: no class fits this system",
+            )
+            .details(core.map(|omission| format!("{}: {}", omission.fault, omission.reason)))
+            .hint(
+                "more `--nodes` or wider claims allow some; `--faults none` runs without faults",
+            ));
+        }
+        let kinds = Vec::from_iter(self.kinds.iter().map(|profile| profile.kind.clone()));
+        self.schedules().flat_map(|schedule| &schedule.entries).try_for_each(|entry| {
+            let Some(kind) = NodeKind::of(entry, &kinds) else { return Ok(()) };
+            check_clients(&entry.fault, kind, &self.kinds)
+                .map_err(|why| Failure::usage(format!("entry {} of the schedule: {why}", entry.id)))
+        })
+    }
+
+    /// Draws the rounds of each kind with `draw`, and lets the kinds take turns.
+    pub(in crate::plans) fn draw_for_kinds(
+        &mut self,
+        kinds: &[NodeKind],
+        draw: impl Fn(&mut Self) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let whole = self.clone();
+        let mut lists = Vec::<Vec<Round>>::new();
+        for kind in kinds {
+            let mut part = whole.clone();
+            part.faults.retain(|class| {
+                faults::registry::by_name(class).is_some_and(|fault| admit(fault, kind).is_ok())
+                    && check_clients(class, kind, &whole.kinds).is_ok()
+            });
+            if part.faults.is_empty() {
+                continue;
+            }
+            part.nodes = kind.nodes.len() as u16;
+            part.fault_budget = kind.budget;
+            part.seed = Seed(whole.seed.derive(&kind.name));
+            part.kinds = Vec::new();
+            draw(&mut part)?;
+            let is_measured = lists.iter().flatten().any(|listed| listed.name == Round::FAILOVER);
+            for round in &mut part.rounds {
+                round.schedule.entries.iter_mut().for_each(|entry| kind.adopt(entry));
+                // All rounds follow one failover time, so only one kind may measure it.
+                if round.name == Round::FAILOVER && is_measured {
+                    round.name = format!("{}-{}", kind.name, round.name);
+                }
+            }
+            // The rounds of a single node are not scaled, but those of another kind may have to be.
+            if !self.pacing.scales_rounds {
+                self.pacing = part.pacing;
+            }
+            lists.push(part.record.rounds);
+        }
+        let turns = 0..lists.iter().map(Vec::len).max().unwrap_or(0);
+        let rounds = turns.flat_map(|turn| lists.iter().filter_map(move |list| list.get(turn)));
+        self.rounds = rounds.cloned().collect();
+        Ok(())
+    }
+
+    /// Keeps the faults that would hit all nodes to the first kind of `--faults-on`.
+    pub(in crate::plans) fn confine(&mut self, request: &Request) {
+        if self.kinds.is_empty() {
+            return;
+        }
+        let Some(name) = request.faults_on.first() else { return };
+        let entries = self.rounds.iter_mut().flat_map(|round| &mut round.schedule.entries);
+        entries.filter(|entry| entry.kind().is_none()).for_each(|entry| entry.set_kind(name));
+    }
+}
+
+#[cfg(test)]
+mod tests;

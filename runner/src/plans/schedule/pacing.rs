@@ -1,0 +1,112 @@
+//! Sets the pacing of a plan, and passes it on to the nemesis.
+
+use crate::plans::{Pacing, Plan, Request};
+use crate::systems::{Profile, System};
+use faults::Playback;
+use std::time::Duration;
+
+/// Returns the pacing of a run whose faults keep their times.
+pub(in crate::plans) fn of(system: &dyn System, request: &Request) -> Pacing {
+    let Profile { failover, is_leaderless, .. } = *system.profile();
+    Pacing { failover, is_leaderless, min_time: request.min_time, ..Pacing::default() }
+}
+
+impl Plan {
+    /// How long a run without `--time` may go on.
+    pub const LONGEST_EXTENSION: Duration = Duration::from_secs(120);
+
+    /// Returns the pacing in the form that the nemesis takes.
+    pub fn playback(&self) -> Playback {
+        let pacing = self.pacing;
+        let mut playback = Playback::default();
+        playback.is_scaled = pacing.scales_rounds;
+        playback.failover = pacing.failover;
+        playback.fits_classes = pacing.fits_classes;
+        playback.strikes_moments = pacing.strikes_moments;
+        playback.explores = pacing.explores;
+        playback.may_omit = pacing.may_omit;
+        playback.keeps_rate = pacing.keeps_rate;
+        playback.keeps_keys = pacing.keeps_keys;
+        playback
+    }
+
+    /// Returns the length of the work that a progress bar shows at `elapsed`.
+    pub fn time_limit_at(&self, elapsed: Duration) -> Duration {
+        let goes_on =
+            self.pacing.min_time.is_some() && elapsed > self.time + Duration::from_secs(1);
+        if goes_on { self.time + Self::LONGEST_EXTENSION } else { self.time }
+    }
+
+    /// Plans at least this much time, unless the user has given the exact time.
+    pub(in crate::plans) fn make_room(&mut self, time: Duration) {
+        const LONGEST_RUN: Duration = Duration::from_secs(24 * 3_600);
+        if self.pacing.min_time.is_some() {
+            self.time = self.time.max(time.min(LONGEST_RUN));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plans::{Plan, Request};
+    use clap::Parser;
+    use records::values::seed::Seed;
+
+    #[derive(Parser)]
+    struct Words {
+        #[command(flatten)]
+        run: Request,
+    }
+
+    fn resolve(keys: &str, words: &str, seed: u64) -> Plan {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("store.toml");
+        let text = "name = 'store'\nabout = 'a store'\nstart = ['sh']\nclient = ['sh']\n\
+            ports = { peers = [1], client = 2 }\nshared_network = true\n";
+        std::fs::write(&path, format!("{text}{keys}")).unwrap();
+        let words = format!("run --system {} {words}", path.display());
+        Plan::resolve(&Words::parse_from(words.split(' ')).run, Seed(seed)).unwrap()
+    }
+
+    #[test]
+    fn every_system_gets_rounds_however_short_the_run_is() {
+        for (keys, words, is_scaled) in [
+            ("", "--faults partition --time 20s", true),
+            ("", "--faults partition,pause --time 2s", true),
+            ("", "--faults all --time 4s", true),
+            ("failover = '5s'", "--faults partition --time 12s", true),
+            ("nodes = 1", "--faults kill,pause --time 1s", false),
+        ] {
+            let mut plan = resolve(keys, words, 1);
+            assert_eq!(plan.pacing.scales_rounds, is_scaled, "{keys} {words}");
+            assert!(plan.schedule.entries.is_empty(), "{keys} {words}");
+            let first = plan.rounds.iter().take(plan.faults.len() + 1);
+            let first: Vec<&str> = first.flat_map(|round| round.schedule.classes()).collect();
+            assert!(plan.faults.iter().all(|class| first.contains(&class.as_str())), "{first:?}");
+            let text = serde_json::to_string(&plan).unwrap();
+            assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
+            assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "{keys} {words}");
+        }
+        assert!(resolve("", "--faults none", 1).rounds.is_empty());
+    }
+
+    #[test]
+    fn a_file_can_say_that_there_is_no_leader() {
+        let waits = |keys| {
+            let plan = resolve(keys, "--faults partition,pause --time 60s", 1);
+            plan.rounds.iter().any(|round| round.name == faults::Round::FAILOVER)
+        };
+        assert!(waits("") && !waits("failover = 'none'"));
+    }
+
+    /// A replay checks each round against the budget, with other code than the one that drew it.
+    #[test]
+    fn scaled_rounds_can_be_replayed() {
+        for (seed, nodes) in (0..12).zip([3, 4, 5, 6].into_iter().cycle()) {
+            let keys = if seed % 3 == 0 { "survives = 1" } else { "" };
+            let mut plan = resolve(keys, &format!("--faults all --time 60s --nodes {nodes}"), seed);
+            assert!(plan.pacing.may_omit && plan.rounds.len() > 20);
+            assert_eq!(plan.check().map_err(|failure| failure.message), Ok(()), "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Draws the rounds of a run, and decides whether they are fast.
+//!
+//! The more elections a run has, the more bugs it finds. In fast rounds, nodes therefore get the shortest timeouts that
+//! their system offers, and the timing of faults and clients is scaled to match.
+
+use crate::plans::machines::Machines;
+use crate::plans::{Pacing, Plan, Request, choice};
+use crate::systems::{System, Timing};
+use faults::{Round, RoundOptions, Schedule, ScheduleError};
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use std::time::Duration;
+
+/// The least time for each class that the user names.
+const LEAST_CLASS_TIME: Duration = Duration::from_millis(400);
+/// The minimum length of a run in fast rounds, in election timeouts. It leaves time for one round per class.
+const LEAST_ELECTIONS: u32 = 300;
+/// The least length of a run of `all` or `swarm` that explores.
+const EXPLORING_TIME: Duration = Duration::from_secs(60);
+/// How many attempts fit into the deadline of an operation.
+const ATTEMPTS: u32 = 5;
+/// The number of differently seeded variants of a schedule file. After that many rounds, the variants repeat.
+const VARIANTS: u64 = 16;
+
+/// Returns the node timing if the run is played in fast rounds. `given` is the timing from the command line.
+pub(in crate::plans) fn timing(
+    request: &Request,
+    system: &dyn System,
+    nodes: u16,
+    machines: &Machines,
+    given: Timing,
+) -> Option<Timing> {
+    let is_typed =
+        request.election.is_some() || request.heartbeat.is_some() || request.slow_node.is_some();
+    let timing = match system.profile().nodes.fastest_timing {
+        Some(fastest) if !is_typed => machines.timing(fastest),
+        _ => given,
+    };
+    let is_possible = request.faults.as_deref() == Some("all")
+        && nodes >= 3
+        && system.profile().nodes.takes_settings
+        && system.fault_budget(nodes).survives_outage(usize::from(nodes))
+        && request.time >= timing.election * LEAST_ELECTIONS;
+    is_possible.then_some(timing)
+}
+
+/// Returns the cluster sizes from which the seed chooses.
+pub(in crate::plans) fn sizes(request: &Request, system: &dyn System) -> [u16; 6] {
+    let explores =
+        request.time >= EXPLORING_TIME && system.profile().nodes.fastest_timing.is_none();
+    if explores { choice::EXPLORING_SIZES } else { choice::SIZES }
+}
+
+impl Plan {
+    /// Repeats a schedule from a file in rounds. The seed varies the random choices of each round.
+    pub(in crate::plans) fn repeat_in_rounds(&mut self, schedule: &Schedule) {
+        let round = |number| {
+            let mut schedule = schedule.clone();
+            for entry in &mut schedule.entries {
+                // JSON readers that use doubles keep only 53 bits of an integer.
+                entry.seed = self.seed.derive(&format!("round {number} entry {}", entry.id)) >> 11;
+            }
+            Round { name: Round::WRITTEN.to_owned(), schedule }
+        };
+        self.rounds = (0..VARIANTS).map(round).collect();
+        self.deadline = self.deadline.min(self.attempt * ATTEMPTS);
+    }
+
+    /// Returns a copy of this plan with the same schedule file and a different seed.
+    pub fn with_seed(&self, seed: Seed) -> Self {
+        let mut plan = self.clone();
+        plan.seed = seed;
+        if let Some(round) = self.rounds.first() {
+            plan.repeat_in_rounds(&round.schedule);
+        }
+        plan
+    }
+
+    /// Lets each node draw its own snapshot interval, unless the command line gives one.
+    pub(in crate::plans) fn vary_snapshots(&mut self, request: &Request, system: &dyn System) {
+        if self.rounds.is_empty() || request.snapshot_every.is_some() {
+            return;
+        }
+        // Snapshots grow during a run, so a long run takes them less often. A schedule file keeps the interval of a
+        // short run, because `shrink` plays the same file for different times.
+        let most_minutes = if request.schedule.is_some() { 1 } else { 30 };
+        let minutes = (self.time.as_secs() / 60).clamp(1, most_minutes);
+        let usual = (system.profile().nodes.snapshot_every)(self.rate_per_second);
+        self.snapshot_every = usual.map(|entries| entries * minutes);
+        self.varies_snapshots = usual.is_some();
+    }
+
+    /// Returns whether the run is long enough to explore. A user who names classes wants mostly their usual rounds.
+    pub(in crate::plans) fn has_time_to_explore(&self, has_named_classes: bool) -> bool {
+        self.time >= EXPLORING_TIME * if has_named_classes { 3 } else { 1 }
+    }
+
+    /// Draws the rounds. With `may_omit`, the run need not have time for every class.
+    pub(in crate::plans) fn draw_rounds(
+        &mut self,
+        system: &dyn System,
+        is_fast: bool,
+        may_omit: bool,
+    ) -> Result<(), Failure> {
+        let profile = system.profile();
+        let classes = self.faults.len();
+        if classes == 0 {
+            return Ok(());
+        }
+        let least = LEAST_CLASS_TIME * if may_omit { 1 } else { classes as u32 };
+        self.make_room(least.max(Duration::from_secs(1)));
+        if self.time < least {
+            let error = ScheduleError::TooShort { work: self.time, classes };
+            return Err(Failure::usage(error.to_string()).hint("try a longer `--time`"));
+        }
+        let scales_rounds = !profile.nodes.takes_settings && self.nodes > 1;
+        let mut options = RoundOptions::default();
+        options.election = profile.nodes.takes_settings.then_some(self.election);
+        options.is_leaderless = profile.is_leaderless;
+        options.has_shards = self.shards.is_some();
+        options.uses_udp = profile.uses_udp;
+        options.skips_opening = is_fast;
+        options.shuffles_opening = self.has_time_to_explore(!may_omit);
+        self.rounds = Round::draw(&self.schedule_settings(), &options)
+            .map_err(|error| Failure::usage(error.to_string()))?;
+        if !is_fast {
+            // With `all` or `swarm`, measuring the failover takes priority over giving every class a turn.
+            let fits_classes = !(may_omit && scales_rounds);
+            self.pacing = Pacing { scales_rounds, may_omit, fits_classes, ..self.pacing };
+        }
+        Ok(())
+    }
+
+    /// Adapts the settings that the command line does not specify to fast rounds.
+    pub(in crate::plans) fn speed_up(&mut self, request: &Request, system: &dyn System) {
+        if request.attempt.is_none() {
+            // Clients must give up on a deposed leader early enough to write through the new leader.
+            self.attempt = (self.tuning().attempt)(self.election).min(self.attempt);
+            self.deadline = self.attempt * ATTEMPTS;
+        }
+        if system.profile().clients.has_leases && choice::has_leases(self.seed) {
+            self.record.lease_drift_ppm.get_or_insert(self.record.fault_budget.drift_ppm);
+        }
+    }
+
+    /// Returns whether the clients must keep up with rounds that last only a few election timeouts.
+    pub fn has_brief_rounds(&self) -> bool {
+        !self.rounds.is_empty()
+            && self.known_profile().is_some_and(|profile| profile.nodes.takes_settings)
+    }
+}
