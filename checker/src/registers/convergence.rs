@@ -6,6 +6,7 @@
 
 use super::anomaly::{Anomaly, AnomalyKind, Link, Step, shortened};
 use super::execution::{Execution, INITIAL, NONE};
+use crate::sort;
 use crate::{Budget, Halt};
 use std::collections::BTreeMap;
 
@@ -29,7 +30,7 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
     // A final read of the initial value has lost every write that ended before it began.
     for reads in &mut reads {
         reads.retain(|read| execution.at(*read).source == INITIAL);
-        reads.sort_by_key(|read| execution.at(*read).start);
+        sort::by_key(reads, |read| execution.at(*read).start);
     }
     execution.places().filter(|(_, access)| access.is_write).find_map(|(write, access)| {
         let read = *reads[access.key as usize].last()?;
@@ -88,7 +89,7 @@ pub(super) fn lost_write(
         let value = |read: u32| execution.operation(execution.at(read)).read;
         reads.sort_by_key(|read| (value(*read), execution.at(*read).operation));
         reads.dedup_by_key(|read| value(*read));
-        reads.sort_by_key(|read| execution.at(*read).operation);
+        sort::by_key(&mut reads, |read| execution.at(*read).operation.into());
         let Some(&first) = reads.first() else { continue };
         let newer = |read: &u32| Successors::new(execution, *read, &accesses, order, budget);
         let all: Vec<Successors> = reads.iter().map(newer).collect::<Result<_, _>>()?;

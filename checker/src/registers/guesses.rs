@@ -235,7 +235,7 @@ impl Walk<'_> {
             .map(source)
             .filter(|write| *write < UNWRITTEN && !window.contains(write));
         let mut kept = Vec::from_iter(outside.chain(window.clone()));
-        kept.sort();
+        kept.sort_unstable();
         kept.dedup();
         // Sessions and keys index arrays, so the window numbers them anew from 0.
         let number = |numbers: &mut Table<u32, u32>, old| {

@@ -19,6 +19,7 @@
 use super::anomaly::{Anomaly, Link, Step};
 use super::execution::{Execution, INITIAL, NONE, UNWRITTEN, cycle};
 use super::write_orders::WriteOrders;
+use crate::sort;
 use crate::{Budget, Halt};
 
 /// The position of an access that waits for others.
@@ -76,7 +77,7 @@ pub(super) fn check(
         };
         // The last new guess is reversed first. The likeliest mistake is the step furthest back in time.
         let mut steps = cycle.clone();
-        steps.sort_by_key(|step| {
+        sort::by_key(&mut steps, |step| {
             execution.at(step.from).start.saturating_sub(execution.at(step.to).start)
         });
         let guesses: Vec<(u32, u32)> = steps.iter().filter_map(guess).collect();
@@ -92,7 +93,7 @@ impl<'a> Search<'a> {
     fn new(execution: &'a Execution<'a>, is_ordered: bool) -> Self {
         let count = execution.accesses.len();
         let mut by_end: Vec<u32> = (0..count as u32).collect();
-        by_end.sort_by_key(|place| execution.at(*place).end);
+        sort::by_key(&mut by_end, |place| execution.at(*place).end);
         let mut registers = vec![Register { write: INITIAL, reader: NONE }; execution.keys];
         let [mut first_reader, mut next_reader, mut end_ranks] =
             [(); 3].map(|()| vec![NONE; count]);

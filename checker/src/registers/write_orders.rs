@@ -10,6 +10,7 @@
 
 use super::anomaly::Step;
 use crate::hash::Table;
+use crate::sort;
 use crate::{Budget, Halt};
 use std::collections::BTreeSet;
 
@@ -85,7 +86,7 @@ impl WriteOrders {
         // At square numbers of stalls, and so at growing intervals, blame the guess on which the
         // most deductions rest. Otherwise blame the latest guess.
         if stalls >= PATIENCE && stalls.isqrt().pow(2) == stalls {
-            guesses.sort_by_key(|guess| self.pairs[*guess as usize].related.len());
+            sort::by_key(&mut guesses, |guess| self.pairs[*guess as usize].related.len() as u64);
         }
         let Some(wrong) = guesses.pop() else { return Ok(None) };
         // The wrong guess no longer holds, and neither do the deductions that rest on it.

@@ -5,6 +5,7 @@ use super::earlier_calls::EarlierCalls;
 use super::left_out::LeftOutCalls;
 use crate::budget::{Budget, Halt};
 use crate::key::{KeyHistory, StateId};
+use crate::sort;
 use crate::{Postcondition, Precondition};
 
 /// The properties of a call that determine its dependencies.
@@ -110,7 +111,7 @@ impl CallDependencies {
         let states = number_states(&mut items);
         let mut mutators: Vec<usize> =
             (0..items.len()).filter(|item| items[*item].is_mutator()).collect();
-        mutators.sort_by_key(|item| items[*item].end);
+        sort::by_key(&mut mutators, |item| items[*item].end.unwrap_or(u64::MAX));
         // The index of a call's group in `state_changers`. Group 0 holds the calls whose effect is
         // unclear.
         let group = |item: &CallSummary| match item.leaves {

@@ -5,6 +5,7 @@ use super::{EMPTY, Plain, WithoutShapes, is_valid, without_shapes};
 use crate::budget::Budget;
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
+use crate::sort;
 use crate::specs::register::{Op, Ret};
 use crate::tests::TypedHistory;
 use crate::tests::oracle::{ended_before, is_legal};
@@ -20,7 +21,7 @@ fn stateright_says(calls: &[Call<Plain>]) -> bool {
         events.push((call.start, false, place));
         events.extend(call.answer.as_ref().map(|answer| (answer.end, true, place)));
     }
-    events.sort_unstable();
+    sort::by_keys(&mut events, |&(time, returns, _)| (time, returns.into()));
     let mut tester = LinearizabilityTester::new(EMPTY);
     for (_, returns, place) in events {
         let call = &calls[place];

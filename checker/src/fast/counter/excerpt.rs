@@ -30,6 +30,7 @@
 //! may count.
 
 use super::reading::UNENDED;
+use crate::sort;
 use crate::specs::counter::{Counter, Op, Ret};
 use crate::{Call, Excerpt};
 use std::cmp::Reverse;
@@ -144,7 +145,7 @@ impl Bound {
         let mut may: Vec<Add> = adds().filter(|add| add.amount < 0).collect();
         let mut must: Vec<Add> =
             adds().filter(|add| add.amount > 0 && add.end < late.start).collect();
-        may.sort_unstable_by_key(|add| add.end);
+        sort::by_key(&mut may, |add| add.end);
         must.sort_unstable_by_key(|add| add.start);
         let [may_sums, must_sums] = [&may, &must].map(|adds| {
             let mut sums = vec![0; adds.len() + 1];

@@ -3,6 +3,7 @@
 //! The tester is generic, and takes long to compile for each spec. So it always gets the same spec,
 //! [`Numbered`], which passes each step on to the real one.
 
+use crate::sort;
 use crate::{Call, SequentialSpec, Span, Spec};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::cell::RefCell;
@@ -59,7 +60,7 @@ fn is_consistent(calls: &[Span], step: Step<'_>) -> bool {
         events.push((call.start, false, place));
         events.extend(call.end.map(|end| (end, true, place)));
     }
-    events.sort_unstable();
+    sort::by_keys(&mut events, |&(time, returns, _)| (time, returns.into()));
     let mut tester = LinearizabilityTester::new(Numbered { state: 0, step });
     for (_, returns, place) in events {
         let recorded = match returns {

@@ -9,6 +9,7 @@ use super::committed::{Cause, Committed, Hop};
 use super::model::{Closure, Isolation, Scope};
 use super::sweep::violators;
 use super::view::View;
+use crate::sort;
 use crate::transactions::dependencies::Kind;
 use crate::transactions::history::TxnId;
 use crate::transactions::solver::{Reason, Reasons};
@@ -168,11 +169,12 @@ impl Search<'_> {
     /// Only orders of writes are assumed, so that each edge stands for dependencies that a proof can
     /// show. Any other premise is given up by assuming the remaining ones.
     fn assume(&mut self, mut open: Vec<Hop>) -> Hop {
-        open.sort_by_key(|hop| {
+        sort::by_keys(&mut open, |hop| {
             let [from, to] =
                 [hop.from, hop.to].map(|place| self.committed.transactions[place as usize]);
             let had_ended = self.committed.history.next_after[from as usize] <= to;
-            (had_ended, self.view.position(hop.to) - self.view.position(hop.from))
+            let distance = self.view.position(hop.to) - self.view.position(hop.from);
+            (had_ended.into(), distance.into())
         });
         let order =
             if matches!(open[0].cause, Cause::Commit) { open[1] } else { reversed(open[0]) };

@@ -6,6 +6,7 @@
 use super::committed::{Cause, Committed, Hop, Op};
 use super::model::{Closure, Isolation, Scope};
 use crate::hash::Table;
+use crate::sort;
 use crate::transactions::accesses::INITIAL;
 use crate::transactions::dependencies::Kind;
 use crate::transactions::graph::Graph;
@@ -46,7 +47,7 @@ impl<'a> View<'a> {
         }
         for (key, writers) in &mut writers {
             writers.dedup();
-            writers.sort_by_cached_key(|place| committed.version(*place, *key).unwrap_or(NONE));
+            sort::by_key(writers, |place| committed.version(*place, *key).unwrap_or(NONE).into());
             let mut from = INITIAL;
             for to in writers.iter().copied() {
                 hops.push(Hop { from, to, cause: Cause::Write(*key) });
@@ -56,7 +57,7 @@ impl<'a> View<'a> {
         hops.retain(|hop| hop.from != INITIAL);
         let order = guess_order(committed, &hops);
         for writers in writers.values_mut() {
-            writers.sort_unstable_by_key(|place| order.position[*place as usize]);
+            sort::by_key(writers, |place| order.position[*place as usize].into());
         }
         let meanings = hops.into_iter().map(|hop| vec![hop]).collect();
         let visits = vec![None; committed.transactions.len()];
@@ -195,10 +196,13 @@ impl<'a> View<'a> {
             // Without a closure, the previous writer does not stand for the earlier ones.
             if op.is_write && rule.closure == Closure::Direct {
                 // Find the last writer of both keys, by scanning the key with fewer writers.
-                let mut both =
-                    [read.key, op.key].map(|key| (self.between(key, read.writer, reader), key));
-                both.sort_by_key(|(writers, _)| writers.len());
-                let [(writers, _), (_, key)] = both;
+                let read_writers = self.between(read.key, read.writer, reader);
+                let op_writers = self.between(op.key, read.writer, reader);
+                let (writers, key) = if read_writers.len() <= op_writers.len() {
+                    (read_writers, op.key)
+                } else {
+                    (op_writers, read.key)
+                };
                 budget.spend(writers.len() as u64)?;
                 hop.from = writers
                     .iter()

@@ -2,6 +2,7 @@
 //! adds fill each gap, the legal order follows.
 
 use super::history::{Add, History, Read, UNENDED};
+use crate::sort;
 use std::ops::Range;
 
 /// All reads of one value, and the adds between these reads and those of the next lower value.
@@ -86,7 +87,7 @@ fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
         gap.until = until;
     }
     let mut ended: Vec<&Add> = adds.iter().collect();
-    ended.sort_unstable_by_key(|add| add.end);
+    sort::by_key(&mut ended, |add| add.end.into());
     let mut ended = ended.into_iter().peekable();
     let mut slack = 0;
     for gap in &mut gaps {

@@ -1,6 +1,7 @@
 //! Tests that `guided` and `walk` find an order for legal histories with many open calls.
 
 use super::{Add, History, Read, UNENDED, guided, walk};
+use crate::sort;
 use crate::{Budget, Limits};
 
 /// Returns a legal history. Call number n takes effect at time `wide + n`. It starts up to `wide`
@@ -30,8 +31,8 @@ fn draw_history(seed: u32, (least, most): (i64, i64), wide: u32, calls: u32) -> 
         let end = if is_unknown { UNENDED } else { end };
         history.adds.push(Add { place, start, end, amount });
     }
-    history.adds.sort_by_key(|add| add.start);
-    history.reads.sort_by_key(|read| read.start);
+    sort::by_key(&mut history.adds, |add| add.start.into());
+    sort::by_key(&mut history.reads, |read| read.start.into());
     history
 }
 

@@ -13,6 +13,7 @@ mod registers;
 
 use super::model::{Guarantees, Source};
 use crate::hash::Table;
+use crate::sort;
 use crate::transactions::anomaly::Access;
 use crate::transactions::cases::Finding;
 use crate::transactions::history::{DataType, History, KeyId, TxnId, ValueId};
@@ -42,7 +43,7 @@ pub(super) fn check(
         return Ok(Some(finding));
     }
     let mut transactions = Vec::from_iter(0..history.len() as TxnId);
-    transactions.sort_by_key(|txn| logs.sessions[*txn as usize]);
+    sort::by_key(&mut transactions, |txn| logs.sessions[*txn as usize].into());
     for session in
         transactions.chunk_by(|a, b| logs.sessions[*a as usize] == logs.sessions[*b as usize])
     {
