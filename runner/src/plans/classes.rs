@@ -25,6 +25,17 @@ pub(super) struct SelectedFaults {
     pub(super) omitted: Vec<Omitted>,
 }
 
+/// Why a class cannot be used in a run.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UnusableClass {
+    /// The system does not claim to survive the class.
+    #[error("{0}")]
+    NotSurvived(&'static str),
+    /// The class cannot be injected, or its effect cannot be seen.
+    #[error("{0}")]
+    Ineffective(String),
+}
+
 /// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
 pub(super) fn is_drawn(request: &Request) -> bool {
     matches!(request.faults.as_deref(), Some("all" | "swarm"))
@@ -49,8 +60,8 @@ pub(super) fn find_faults(
     let mut chosen = BTreeSet::new();
     let mut omitted = Vec::new();
     let applicable = |fault| {
-        check_applicable(fault, system, machines, &kinds)
-            .and(check_workload(fault, workload.name()))
+        check_applicable(fault, system, machines, &kinds)?;
+        check_workload(fault, workload.name()).map_err(UnusableClass::Ineffective)
     };
     if is_drawn(request) {
         let has_layers = |fault: &&&dyn Fault| scaling::check_fault(**fault, system).is_ok();
@@ -61,7 +72,7 @@ pub(super) fn find_faults(
             let reason_to_omit = if !is_fast && let Some(why) = fault.left_out_of_all() {
                 Some(why.to_owned())
             } else if let Err(why) = applicable(*fault) {
-                Some(why)
+                Some(why.to_string())
             } else {
                 system.profile().faults.why_only_by_name(fault.power()).map(str::to_owned)
             };
@@ -95,8 +106,10 @@ pub(super) fn find_faults(
         }
         let fault = find_fault(name, "--faults")?;
         applicable(fault).map_err(|why| {
-            let is_excluded = system.profile().faults.why_not_survived(name) == Some(&why);
-            let problem = if is_excluded { "is no fair test" } else { "would have no effect" };
+            let problem = match why {
+                UnusableClass::NotSurvived(_) => "is no fair test",
+                UnusableClass::Ineffective(_) => "would have no effect",
+            };
             Failure::usage(format!("`--faults {name}` {problem}: {why}"))
                 .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
         })?;
@@ -111,20 +124,21 @@ pub(super) fn check_applicable(
     system: &dyn System,
     machines: &Machines,
     kinds: &[NodeKind],
-) -> Result<(), String> {
+) -> Result<(), UnusableClass> {
     check_profile(fault, system)?;
-    machines.allow(fault, system)?;
+    machines.allow(fault, system).map_err(UnusableClass::Ineffective)?;
     kinds::admit_any(fault, kinds, &system.profile().nodes.kinds)
+        .map_err(UnusableClass::Ineffective)
 }
 
 /// Checks that the system allows this class and claims to survive it, on any machine. The error says why not.
-pub(super) fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
-    scaling::check_fault(fault, system)?;
+pub(super) fn check_profile(fault: &dyn Fault, system: &dyn System) -> Result<(), UnusableClass> {
+    scaling::check_fault(fault, system).map_err(UnusableClass::Ineffective)?;
     if let Some(why) = system.profile().faults.why_impossible(fault, system.name()) {
-        return Err(why);
+        return Err(UnusableClass::Ineffective(why));
     }
     if let Some(why) = system.profile().faults.why_not_survived(fault.name()) {
-        return Err(why.to_owned());
+        return Err(UnusableClass::NotSurvived(why));
     }
     Ok(())
 }

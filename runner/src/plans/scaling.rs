@@ -145,7 +145,8 @@ impl Plan {
     /// Returns why an entry needs shards that the cluster lacks, or cannot be played with shards.
     fn why_unfit(&self, entry: &Entry) -> Option<&'static str> {
         if self.shards.is_none() {
-            return entry.how.get("from").map(|_| "`from` needs `--shards`");
+            return faults::Partition::names_peer_scope(&entry.how)
+                .then_some("`from` needs `--shards`");
         }
         let is_removal = registry::needs(&entry.fault, Capability::Membership);
         (is_removal && entry.target.size(self.nodes.into()) > 1)

@@ -8,7 +8,7 @@
 use crate::deployment::launcher::{NodeSignal, Step};
 use crate::deployment::process_log::Intent;
 use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
-use crate::recording::recorder::Recorder;
+use crate::recording::recorder::{FaultPhase, Recorder};
 use crate::systems::Lifecycle;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -70,7 +70,7 @@ impl ActiveFaults {
 #[derive(Deserialize)]
 struct FaultEvent {
     id: u64,
-    phase: String,
+    phase: FaultPhase,
     nodes: Vec<NodeId>,
 }
 
@@ -103,7 +103,7 @@ impl Deployment {
         let kills = class.is_some_and(|class| class.takes_down() && !class.only_stops());
         let mut faults = self.inner.active_faults.lock();
         faults.calm_since = Instant::now();
-        if phase == "start" {
+        if phase == FaultPhase::Start {
             if class.is_some_and(faults::Fault::takes_down) {
                 faults.down.insert(id, nodes.clone());
             }

@@ -22,9 +22,7 @@ impl Plan {
         for entry in entries.filter(|entry| holds_links(&entry.fault)) {
             entry.heal = Some(Heal::Cut);
             // A sender that cannot connect would keep its messages until after the heal.
-            if let Some(accept) = entry.how.get_mut("accept") {
-                *accept = "serve".into();
-            }
+            faults::Partition::reset_accept_policy(&mut entry.how);
         }
     }
 }

@@ -7,7 +7,7 @@
 use crate::plans::Plan;
 use crate::systems::System;
 use faults::{Entry, Random, Round, Schedule, Target, Trigger};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::time::Duration;
 
 /// The longest time for which clients work before the outage.
@@ -40,8 +40,8 @@ impl Plan {
     /// Returns the outage of the run's class that can lose the most data.
     fn outage(&self) -> Option<Entry> {
         let classes = [
-            ("power-loss", json!({ "slow_ms": 200, "torn": "nothing" })),
-            ("crash", json!({ "kind": "together" })),
+            ("power-loss", faults::PowerLoss::after_slow_syncs(200)),
+            ("crash", faults::Crash::together()),
             ("kill", Value::Null),
         ];
         let (class, how) = classes
@@ -111,8 +111,9 @@ mod tests {
                 plan.check().unwrap();
                 let first = plan.schedules().find_map(|schedule| schedule.entries.first()).unwrap();
                 let crashes = faults::registry::by_name(&first.fault).unwrap().tests_crashes();
-                let is_outage =
-                    crashes && first.target == Target::All && first.how["kind"] != "rolling";
+                let is_outage = crashes
+                    && first.target == Target::All
+                    && !faults::Crash::is_rolling(&first.how);
                 assert_eq!(is_outage, is_durable, "{faults}, seed {seed}: {first:?}");
                 assert!(!is_durable || first.trigger.latest() <= Duration::from_secs(4));
                 assert!(!plan.faults.iter().any(|class| class == "disk-full"));

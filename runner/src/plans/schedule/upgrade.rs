@@ -199,7 +199,7 @@ impl Plan {
         }
         if system.profile().faults.survives_downgrade {
             let mut back = steps.clone();
-            back.iter_mut().for_each(|step| step.how["back"] = true.into());
+            back.iter_mut().for_each(|step| Upgrade::set_downgrade(&mut step.how));
             steps.extend(back.into_iter().rev());
         }
         let count = steps.len() as u32;

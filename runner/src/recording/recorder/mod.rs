@@ -23,6 +23,7 @@
 
 mod clock;
 mod failing_keys;
+mod fault_phase;
 mod journal;
 mod live_counts;
 mod revisions;
@@ -36,6 +37,8 @@ pub use records::JsonLines;
 pub use revisions::RevisionLog;
 #[doc(hidden)]
 pub use service::Service;
+
+pub(crate) use fault_phase::FaultPhase;
 
 use super::exchanges::ExchangeLog;
 use super::live_recovery::LiveRecovery;
@@ -383,10 +386,9 @@ impl Recorder {
     pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
         let mut state = self.lock();
         if faults::registry::needs(f, faults::Capability::Message) {
-            if value["phase"] == "start" {
-                state.message_faults_started += 1;
-            } else {
-                state.message_faults_ended += 1;
+            match FaultPhase::from_event(&value) {
+                FaultPhase::Start => state.message_faults_started += 1,
+                FaultPhase::End => state.message_faults_ended += 1,
             }
         }
         state.record(
