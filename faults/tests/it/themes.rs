@@ -177,7 +177,7 @@ async fn a_restarted_node_counts_as_lost_until_a_recovery_unless_the_system_is_d
         }
     }
     let mut durable = cluster(3, 3);
-    durable.switched_off = &["drawn", "strike", "swap", "absence"];
+    durable.switched_off = &["drawn", "strike", "swap", "absence", "silence"];
     assert_eq!(most_lost(&explore(&durable, &FEW, 1).await), 3);
 }
 
@@ -241,5 +241,20 @@ async fn a_run_begins_with_partitions_and_a_kill_and_tests_every_class() {
             BTreeSet::from_iter(classes.iter().copied()),
             "seed {seed}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_is_silenced_in_each_way_for_longer_than_an_election() {
+    let mut environment = cluster(3, 3);
+    environment.switched_off = &["drawn", "strike", "swap", "absence", "theme"];
+    let classes = ["pause", "disk-hang", "partition"];
+    let receipts = explore(&environment, &classes, 1).await;
+    for class in classes {
+        let long = receipts.iter().filter(|receipt| {
+            let length = Duration::from_nanos(receipt.healed.unwrap().0 - receipt.injected.0);
+            receipt.fault == class && length >= Duration::from_secs(3)
+        });
+        assert!(long.count() >= 3, "{class}");
     }
 }
