@@ -30,7 +30,7 @@ pub fn load(path: &Path, bind: Option<Bind>) -> Result<&'static ExternalModel, F
     }
     runnable("--model", path)?;
     let source = path.display().to_string();
-    if let Some(why) = why_no_interpreter(path) {
+    if let Some(why) = read_start(path).as_deref().and_then(why_no_interpreter) {
         return Err(Failure::usage(format!("the model {source} {why}")).hint(HINT));
     }
     // Without a folder, the name would be looked up on the PATH.
@@ -44,16 +44,22 @@ pub fn load(path: &Path, bind: Option<Bind>) -> Result<&'static ExternalModel, F
     Ok(model)
 }
 
-/// Says why the kernel would not find the interpreter of a script. A shell would then report something else.
-fn why_no_interpreter(path: &Path) -> Option<&'static str> {
+/// Returns the bytes by which the kernel decides how to run a file.
+fn read_start(path: &Path) -> Option<Vec<u8>> {
     /// How much of a script's first line Linux reads.
     const FIRST_LINE_BYTES: u64 = 256;
     let mut start = Vec::new();
     File::open(path).ok()?.take(FIRST_LINE_BYTES).read_to_end(&mut start).ok()?;
+    Some(start)
+}
+
+/// Says why the kernel would not find the interpreter of a script. A shell would then report something else.
+fn why_no_interpreter(start: &[u8]) -> Option<&'static str> {
     match start.split(|byte| *byte == b'\n').next()? {
         [b'#', b'!', .., b'\r'] => Some("has the line ends of Windows (CRLF); save it with LF"),
-        // A script, or a program of Linux or of macOS.
-        [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', ..] | [0xcf, 0xfa, 0xed, 0xfe, ..] => None,
+        [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', ..] => None,
+        // A program of macOS: for one architecture, or universal with offsets of 32 or 64 bits.
+        [0xcf, 0xfa, 0xed, 0xfe, ..] | [0xca, 0xfe, 0xba, 0xbe | 0xbf, ..] => None,
         [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
             Some("begins with a byte order mark; save it as UTF-8 without one")
         }
@@ -69,5 +75,17 @@ pub fn runnable(flag: &str, path: &Path) -> Result<(), Failure> {
         Ok(_) => Err(Failure::usage(format!("`{flag}`: {shown} is not an executable file"))
             .hint("a script needs a first line with `#!`, and `chmod +x`")),
         Err(error) => Err(Failure::usage(format!("`{flag}`: cannot use {shown}: {error}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::why_no_interpreter;
+
+    #[test]
+    fn a_universal_binary_needs_no_interpreter() {
+        assert_eq!(why_no_interpreter(b"\xca\xfe\xba\xbe\0\0\0\x02"), None);
+        assert_eq!(why_no_interpreter(b"\xca\xfe\xba\xbf\0\0\0\x02"), None);
+        assert!(why_no_interpreter(b"import json\n").is_some());
     }
 }
