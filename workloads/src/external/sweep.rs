@@ -16,7 +16,7 @@ type Slots = u128;
 const MAX_CUTS: usize = 256;
 
 /// The end of some legal orders.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 struct Configuration {
     state: Possible,
     /// The open calls that are in the order.
@@ -132,7 +132,8 @@ impl Sweeper<'_> {
                 complete.push(configuration);
                 continue;
             }
-            if !seen.insert((configuration.clone(), is_redundant)) {
+            let Configuration { state, placed, satisfied } = &configuration;
+            if !seen.insert((state.states.clone(), *placed, *satisfied, is_redundant)) {
                 continue;
             }
             let successors = self.successors(&mut configuration, &open)?;
