@@ -5,50 +5,50 @@
 //! `latest` points at the newest. If the harness is killed at any moment, `harness check` can still judge the folder:
 //! JSON Lines files grow by whole lines, and whole documents are put in place by a rename.
 //!
-//! Read `folder` first, then `plan`, and `observation`, which is a line of `cluster.jsonl`. The crate `runner` writes these
-//! records and `reader` judges them, so neither needs to know the other. `recovery` is the one rule that both apply.
+//! The crate `runner` writes these records and `reader` judges them, so neither needs to know the other.
+//!
+//! | module | question |
+//! |---|---|
+//! | `folder` | where does each file lie, and how is it written and read? |
+//! | `plan` | what was decided before the run? |
+//! | `files` | what does each other file contain? |
+//! | `logs` | what did a node print, and why did it end? |
+//! | `event` | what does a run report while it goes on? |
+//! | `recovery` | has the system recovered? Both crates apply this rule. |
+//! | `values` | which small values do all parts use? |
 //!
 //! This crate is a part of the program. Other programs use its items through `harness`.
 
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
-pub mod crash_states;
-pub mod deployment;
-pub mod disks;
 pub mod event;
-pub mod fatal_error;
+mod files;
 mod folder;
-pub mod growth;
-pub mod inventory;
-mod json_lines;
-pub mod limits;
 pub mod logs;
-pub mod lost_output;
-pub mod messages;
-pub mod moments;
-mod observation;
 pub mod plan;
-pub mod record;
 pub mod recovery;
-mod revision;
-pub mod shards;
-pub mod stall;
-mod statement;
 pub mod values;
 
+pub use files::observation::{
+    CallerStats, Counters, ExitCause, Observation, ObservationHeader, Observed, Role,
+};
+pub use files::revision::{Revision, RevisionHeader};
+pub use files::statement::{
+    Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement,
+};
+pub use files::{
+    crash_states, deployment, disks, growth, inventory, limits, lost_output, messages, moments,
+    shards, stall,
+};
+pub use folder::json_lines::{JsonLines, read_lines};
+pub use folder::record::{self, Record};
 pub use folder::{
     NODE_ASSERTIONS, confine, node_assertions, node_ring, node_work_folder, point_latest,
     shared_folder, start_file, write_text,
 };
 pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
-pub use json_lines::JsonLines;
-pub use observation::{
-    CallerStats, Counters, ExitCause, Observation, ObservationHeader, Observed, Role, read_lines,
-};
-pub use record::Record;
-pub use revision::{Revision, RevisionHeader};
-pub use statement::{Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement};
+pub use logs::fatal_error;
 
 /// The variable that tells the Antithesis SDKs where to write assertions.
 pub const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";

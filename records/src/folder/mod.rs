@@ -1,6 +1,11 @@
 //! Creates, finds and fills run folders.
+//!
+//! `json_lines` writes and reads the files that grow by lines. `record` tells an absent file from an unreadable one.
 
-use super::logs::LogFile;
+pub(crate) mod json_lines;
+pub mod record;
+
+use crate::logs::LogFile;
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use faults::disk::Confined;

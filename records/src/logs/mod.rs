@@ -3,9 +3,12 @@
 //! Beside each log lies an index. It has the header `{"times":1}`, and then lines `[time, length]`: at this time, in
 //! nanoseconds, the log was this many bytes long. [`LogReader`] gives each line the first time at which its first byte
 //! was there.
+//!
+//! `fatal_error`, `logged_error` and `cross_device` find in such lines why a program has ended.
 
 pub mod cross_device;
-pub(crate) mod logged_error;
+pub mod fatal_error;
+mod logged_error;
 mod reader;
 
 pub use logged_error::error_message;

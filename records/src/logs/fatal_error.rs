@@ -4,7 +4,7 @@
 //! says why a process ended. This module recognises the uncaught errors of Rust, Go, Java, JavaScript, Python, C,
 //! C++ and some more. Without one, `logged_error` looks for an error that the program has logged.
 
-use super::logs::logged_error;
+use super::logged_error;
 
 /// A message is cut after this many characters, and `…` marks the cut.
 const MESSAGE_LIMIT: usize = 300;

@@ -12,13 +12,11 @@ use crate::event::Phase;
 use crate::lost_output::LostOutput;
 use faults::NodeKind;
 use history::{Nanos, NodeId};
-use serde::de::DeserializeOwned;
 use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::BufRead;
 
 /// The first line of `cluster.jsonl`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -275,36 +273,10 @@ pub enum ExitCause {
     Unexplained,
 }
 
-/// Reads a file with a header line and one value per line. Drops a torn last line (one without a newline), which a
-/// killed writer can leave.
-///
-/// # Errors
-/// When the file cannot be read or a complete line is malformed. The error names the line.
-pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
-    mut file: impl BufRead,
-) -> Result<Option<(H, Vec<T>)>, String> {
-    let mut header = None;
-    let mut values = Vec::new();
-    let mut line = Vec::new();
-    for number in 1_u64.. {
-        line.clear();
-        file.read_until(b'\n', &mut line).map_err(|e| e.to_string())?;
-        if line.last() != Some(&b'\n') {
-            break;
-        }
-        let at = |e: serde_json::Error| format!("line {number}: {e}");
-        if number == 1 {
-            header = Some(serde_json::from_slice(&line).map_err(at)?);
-        } else {
-            values.push(serde_json::from_slice(&line).map_err(at)?);
-        }
-    }
-    Ok(header.map(|header| (header, values)))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{ExitCause, Observation, ObservationHeader, Observed, read_lines};
+    use super::{ExitCause, Observation, ObservationHeader, Observed};
+    use crate::read_lines;
     use history::{Nanos, NodeId};
 
     #[test]

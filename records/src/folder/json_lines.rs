@@ -9,8 +9,9 @@
 use crate::values::secrets::Secrets;
 use parking_lot::Mutex;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, BufRead, Write};
 
 /// A shared file of JSON values, one per line.
 pub struct JsonLines {
@@ -75,3 +76,31 @@ impl JsonLines {
 
 // This type was released as unwind safe, which a lock without poisoning is not by itself.
 impl std::panic::RefUnwindSafe for JsonLines {}
+
+/// Reads a file with a header line and one value per line. Drops a torn last line (one without a newline), which a
+/// killed writer can leave.
+///
+/// # Errors
+/// When the file cannot be read or a complete line is malformed. The error names the line.
+pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
+    mut file: impl BufRead,
+) -> Result<Option<(H, Vec<T>)>, String> {
+    let mut header = None;
+    let mut values = Vec::new();
+    let mut line = Vec::new();
+    for number in 1_u64.. {
+        line.clear();
+        file.read_until(b'\n', &mut line).map_err(|e| e.to_string())?;
+        if line.last() != Some(&b'\n') {
+            break;
+        }
+        let at = |e: serde_json::Error| format!("line {number}: {e}");
+        if number == 1 {
+            header = Some(serde_json::from_slice(&line).map_err(at)?);
+        } else {
+            values.push(serde_json::from_slice(&line).map_err(at)?);
+        }
+    }
+    Ok(header.map(|header| (header, values)))
+}
+

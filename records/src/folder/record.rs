@@ -1,6 +1,6 @@
 //! Reads a file of a run folder, and tells a file that was never written from one that cannot be used.
 
-use crate::read_lines;
+use super::json_lines::read_lines;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs::File;

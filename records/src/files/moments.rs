@@ -1,6 +1,6 @@
 //! The files of moments: `moments.json` of a run, and the file of `--moments`, which carries them from run to run.
 
-use super::{ResultsError, RunFolder, write_json};
+use crate::{ResultsError, RunFolder, write_json};
 use faults::{Catalog, MomentLog};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

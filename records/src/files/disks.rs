@@ -1,7 +1,7 @@
 //! `disks.json`: where the simulated disks of a run differed from real ones.
 
-use super::record::read_json;
-use super::{Record, ResultsError, RunFolder, write_json};
+use crate::record::read_json;
+use crate::{Record, ResultsError, RunFolder, write_json};
 use faults::disk::Limitation;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
