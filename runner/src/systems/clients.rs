@@ -115,3 +115,15 @@ pub enum Route {
     /// The leader, if known. The client tries another node if the leader does not answer.
     Leader,
 }
+
+/// What performs the operations on a system from a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientKind {
+    /// The program or the protocol under the key `client`.
+    Program,
+    /// A client that a test brings along. The key `client` is ignored, and `System::client` must not be called.
+    Rust,
+    /// Only the user's programs work, so the key `client` is ignored too.
+    Unused,
+}
+

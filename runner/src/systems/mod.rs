@@ -7,6 +7,9 @@
 //! To add a built-in system, write a folder here and add a line to `registry`. A system can also be described in a
 //! file, without any Rust code (`described`), or be started by a compose file (`compose`).
 //!
+//! The files beside this one hold the types that the trait uses. Two folders serve all systems: `connector` opens
+//! connections, and `process` runs auxiliary processes.
+//!
 //! Nodes reach each other in one of two ways ([`Addressing`]). In some systems, a node can be given
 //! a separate address for each of its peers. It then listens on any free port and reports that
 //! port. In other systems, all peers use the same address of a node. The harness then gives each
@@ -27,8 +30,6 @@ mod backups;
 #[doc(hidden)]
 pub mod ballast;
 mod bugs;
-#[doc(hidden)]
-pub mod call;
 mod claims;
 mod client_notes;
 mod clients;
@@ -46,6 +47,7 @@ mod nodes;
 #[cfg(feature = "postgres")]
 #[doc(hidden)]
 pub mod postgres;
+pub(crate) mod process;
 mod profile;
 #[cfg(feature = "reference")]
 pub mod reference;
@@ -69,13 +71,15 @@ pub use companion::Companion;
 #[doc(hidden)]
 pub use connector::Connector;
 #[doc(hidden)]
-pub use described::{Background, CommandOutput, Lifecycle, NodeFile, RetriedCommand, is_file};
+pub use described::{Lifecycle, NodeFile, RetriedCommand, is_file};
 pub use nodes::{
     Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
 };
 #[doc(hidden)]
 pub use nodes::{KindProfile, Layers, NodeVariant, OWN_PROGRAM, Ports};
+#[doc(hidden)]
+pub use process::{Background, CommandOutput, call};
 #[doc(hidden)]
 pub use profile::{Choice, OwnCommand, OwnPrograms, Scaling};
 pub use profile::{Installation, Profile, Setting, Side};

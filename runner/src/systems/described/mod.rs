@@ -12,13 +12,10 @@
 //! | `certificates` | the authority that signs the certificates of a run |
 //! | `variant` | the variables and arguments from the command line |
 //! | `lifecycle` | how a node is configured, prepared, started and restarted, and how the cluster is set up |
-//! | `protocol` | the messages between the harness and a client |
-//! | `request` | the operations in these messages, and their results |
+//! | `request` | the operations that a client is asked for, and their results |
 //! | `client` | a client that runs as a separate process |
 //! | `standard` | the built-in clients of standard protocols |
 //! | `probe` | reads a node's role by running a command |
-//! | `process` | starts clients and commands as processes |
-//! | `subreaper` | ends such a process together with all its descendants |
 //!
 //! Each node runs in its own network namespace and uses the same ports as the other nodes. Where
 //! namespaces are not available, nodes share a network if the file allows it. Each node then has
@@ -33,23 +30,20 @@ mod command;
 mod file;
 mod lifecycle;
 mod probe;
-mod process;
-mod protocol;
 mod request;
 pub(super) mod standard;
-mod subreaper;
 mod template;
 mod values;
 mod variant;
 
+pub use super::clients::ClientKind;
 pub(crate) use file::lifecycle::is_variable_name;
 pub(super) use file::parse;
 pub use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
-pub(super) use process::run as run_command;
-pub use process::{Background, CommandOutput, command_bound_to_thread};
 pub use request::Request;
 
 use super::compose::{Project, is_compose_file};
+use super::process::{self, Program};
 use super::{
     Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
     Isolation, NoProbe, NodeCommand, NodeProfile, NodeSpec, PROGRAMS, Probe, Profile, Recovery,
@@ -61,7 +55,6 @@ use faults::Budget;
 use faults::netns::NamespaceHandle;
 use file::{Description, Version};
 use probe::{Answers, CommandProbe};
-use process::Program;
 use records::values::exit::Failure;
 use records::values::secrets::excerpt;
 use standard::{Protocol, ProtocolSettings};
@@ -85,17 +78,6 @@ const VERSION_LENGTH: usize = 200;
 pub fn is_file(name: &str) -> bool {
     let is_toml = Path::new(name).extension().is_some_and(|end| end == "toml");
     name.contains('/') || is_toml || is_compose_file(name)
-}
-
-/// What performs the operations on a system from a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClientKind {
-    /// The program or the protocol under the key `client`.
-    Program,
-    /// A client that a test brings along. The key `client` is ignored, and [`System::client`] must not be called.
-    Rust,
-    /// Only the user's programs work, so the key `client` is ignored too.
-    Unused,
 }
 
 /// Reads the system that a file describes.

@@ -1,7 +1,7 @@
 //! Finds PostgreSQL's programs, and checks that they can be used before anything starts.
 
 use super::sandbox::Sandbox;
-use crate::systems::{NodeCommand, described};
+use crate::systems::{NodeCommand, process};
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use std::path::{Path, PathBuf};
@@ -95,8 +95,7 @@ fn read_version(server: &Path) -> Result<String, Failure> {
         args: vec!["--version".to_owned()],
         env: Vec::new(),
     };
-    let printed =
-        described::run_command(&command.into(), VERSION_LIMIT).map_err(|why| wrong(&why))?;
+    let printed = process::run(&command.into(), VERSION_LIMIT).map_err(|why| wrong(&why))?;
     let version = printed
         .strip_prefix("postgres (PostgreSQL) ")
         .and_then(|rest| rest.split_whitespace().next());

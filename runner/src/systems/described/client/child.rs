@@ -1,26 +1,23 @@
 //! The process of a client or a probe: its pipes, its output, and how it ends.
 
-use super::super::protocol::{LINE_LIMIT_BYTES, quoted};
-use super::super::{process, subreaper};
+use super::protocol::{LINE_LIMIT_BYTES, quoted};
 use crate::systems::ClientNotes;
+use crate::systems::process::{ChildProcess, Program, Tail};
 use nix::errno::Errno;
-use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
-use nix::unistd::Pid;
 use parking_lot::Mutex;
-use std::collections::VecDeque;
+use records::values::exit_status::ExitStatus;
 use std::os::fd::{AsFd, AsRawFd};
-use std::process::{Child, Stdio};
+use std::os::unix::process::ExitStatusExt;
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// How long to wait for the exit status of a process that has closed its pipe.
 const END_LIMIT: Duration = Duration::from_secs(1);
-/// How often to check whether the process has exited.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How many trailing bytes of standard error to keep.
 const STDERR_LIMIT_BYTES: usize = 2048;
 /// How many of the last lines on standard error are reported.
@@ -44,9 +41,7 @@ pub(super) enum UnsolicitedOutput {
 
 /// A running client process. Dropping it ends the process and all its descendants.
 pub(in crate::systems::described) struct Process {
-    /// `None` only during the drop. This is no child of Tokio, which installs a handler for SIGCHLD to reap dropped
-    /// children. A run in a user's test must not install one.
-    child: Option<Child>,
+    child: ChildProcess,
     /// `None` if the process gets no input.
     stdin: Option<ChildStdin>,
     /// Whether the last request was written to its end.
@@ -56,7 +51,7 @@ pub(in crate::systems::described) struct Process {
     read: Vec<u8>,
     pub(super) started: Instant,
     /// The tail of the process's standard error.
-    stderr_tail: Arc<Mutex<VecDeque<u8>>>,
+    stderr_tail: Arc<Mutex<Tail>>,
     /// The task that reads standard error. It ends when the pipe is closed.
     stderr_task: JoinHandle<()>,
 }
@@ -64,24 +59,15 @@ pub(in crate::systems::described) struct Process {
 impl Process {
     /// Starts a process with `init` as its first line. Without `init`, its input is empty.
     pub(in crate::systems::described) fn start(
-        program: &process::Program,
+        program: &Program,
         init: Option<&str>,
         notes: &Arc<dyn ClientNotes>,
     ) -> std::io::Result<Self> {
-        let mut command = process::command_with_subreaper(program);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn()?;
-        let stdin = child.stdin.take();
-        let stdout = child.stdout.take();
-        let stderr = child.stderr.take();
-        let (Some(stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
-            return Err(std::io::Error::other("it has no pipes"));
-        };
-        let stdin = ChildStdin::from_std(stdin)?;
-        let stdout = ChildStdout::from_std(stdout)?;
-        let stderr = ChildStderr::from_std(stderr)?;
-        let child = Some(child);
-        let stderr_tail = Arc::default();
+        let mut child = ChildProcess::spawn_under_subreaper(program, Stdio::piped(), None)?;
+        let stdin = child.take_async_stdin()?;
+        let stdout = child.take_async_stdout()?;
+        let stderr = child.take_async_stderr()?;
+        let stderr_tail = Arc::new(Mutex::new(Tail::new(STDERR_LIMIT_BYTES)));
         let stderr_task =
             tokio::spawn(read_stderr(stderr, Arc::clone(&stderr_tail), Arc::clone(notes)));
         let mut process = Self {
@@ -187,7 +173,7 @@ impl Process {
         asked == 0 && unread == 0
     }
 
-    pub(super) async fn describe(&self, unsolicited_output: UnsolicitedOutput) -> String {
+    pub(super) async fn describe(&mut self, unsolicited_output: UnsolicitedOutput) -> String {
         match unsolicited_output {
             UnsolicitedOutput::Line(line) => format!("wrote {}", quoted(&line)),
             UnsolicitedOutput::End => self.describe_end().await,
@@ -195,30 +181,21 @@ impl Process {
     }
 
     /// Describes how a process ended that has closed its standard output.
-    pub(super) async fn describe_end(&self) -> String {
+    pub(super) async fn describe_end(&mut self) -> String {
         let (_, how) = self.end(Instant::now() + END_LIMIT).await;
         how
     }
 
-    /// Waits for the process to end, and returns whether it succeeded and how it ended. Its subreaper exits with the
-    /// same status. The subreaper is not reaped here, so its process ID is not reused.
-    pub(in crate::systems::described) async fn end(&self, deadline: Instant) -> (bool, String) {
-        let Some(pid) = self.child.as_ref().and_then(|child| i32::try_from(child.id()).ok()) else {
-            return (false, "ended".to_owned());
+    /// Waits for the process to end, and returns whether it succeeded and how it ended.
+    pub(in crate::systems::described) async fn end(&mut self, deadline: Instant) -> (bool, String) {
+        let Ok(Ok(status)) = timeout_at(deadline, self.child.exited()).await else {
+            return (false, "closed its standard output".to_owned());
         };
-        let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
-        loop {
-            match waitid(Id::Pid(Pid::from_raw(pid)), flags) {
-                Ok(WaitStatus::Exited(_, code)) => {
-                    return (code == 0, format!("ended with exit code {code}"));
-                }
-                Ok(WaitStatus::Signaled(_, signal, _)) => {
-                    return (false, format!("was ended by {signal}"));
-                }
-                Ok(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-                _ => return (false, "closed its standard output".to_owned()),
-            }
-        }
+        let how = match status.signal() {
+            Some(signal) => format!("was ended by {}", ExitStatus::Signal(signal)),
+            None => format!("ended with exit code {}", status.code().unwrap_or_default()),
+        };
+        (status.success(), how)
     }
 
     /// Returns the last lines that the process wrote to standard error, oldest first. Waits up to
@@ -234,8 +211,7 @@ impl Process {
 
     /// Like [`Self::last_stderr_lines`], without waiting.
     pub(super) fn stderr_lines(&self) -> Vec<String> {
-        let stderr_tail: Vec<u8> = self.stderr_tail.lock().iter().copied().collect();
-        let stderr_tail = text(&stderr_tail);
+        let stderr_tail = text(self.stderr_tail.lock().bytes());
         let lines: Vec<&str> = stderr_tail.lines().filter(|line| !line.trim().is_empty()).collect();
         lines[lines.len().saturating_sub(STDERR_LINES)..]
             .iter()
@@ -244,20 +220,10 @@ impl Process {
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        let Some(mut child) = self.child.take() else { return };
-        subreaper::end(child.id());
-        // The subreaper first ends its descendants, which must not hold up the runtime. Without a thread, it stays a
-        // zombie until this process ends.
-        let _ = std::thread::Builder::new().name("reaper".to_owned()).spawn(move || child.wait());
-    }
-}
-
 /// Records what a client writes to standard error until the pipe is closed.
 async fn read_stderr(
     mut stderr: ChildStderr,
-    stderr_tail: Arc<Mutex<VecDeque<u8>>>,
+    stderr_tail: Arc<Mutex<Tail>>,
     notes: Arc<dyn ClientNotes>,
 ) {
     let mut buffer = [0; 4096];
@@ -266,10 +232,7 @@ async fn read_stderr(
             return;
         }
         notes.log_output(&buffer[..count]);
-        let mut stderr_tail = stderr_tail.lock();
-        stderr_tail.extend(&buffer[..count]);
-        let over = stderr_tail.len().saturating_sub(STDERR_LIMIT_BYTES);
-        stderr_tail.drain(..over);
+        stderr_tail.lock().push(&buffer[..count]);
     }
 }
 

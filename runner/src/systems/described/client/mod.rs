@@ -5,6 +5,8 @@
 //! A process is ready when it has read its first line. If any process of the run has written the line
 //! `ready`, a process is ready only when it has written that line too.
 //!
+//! `protocol` has the messages, `child` the pipes of the process, and `readiness` the wait before an operation.
+//!
 //! Invariants:
 //! - An operation ends as ok or fail only if the process writes exactly one complete line that
 //!   answers it in time. After a different line, two lines, a line that is too long, or the end of
@@ -20,14 +22,15 @@
 //! client is dropped.
 
 pub(super) mod child;
+pub(super) mod protocol;
 mod readiness;
 
-use super::process::Program;
-use super::protocol::{self, LINE_LIMIT_BYTES, quoted};
 use super::request::{ModelRequest, Request};
+use crate::systems::process::Program;
 use crate::systems::{ClientNotes, ClientSettings, Finding, Route};
 use child::{Process, Reply, UnsolicitedOutput};
 use history::NodeId;
+use protocol::{LINE_LIMIT_BYTES, quoted};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;

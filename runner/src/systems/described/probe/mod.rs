@@ -15,8 +15,8 @@
 //! judges it. Digests are compared only at the same index, so their age does not matter.
 
 use super::client::child::{Process, Reply};
-use super::process::Program;
-use super::protocol::quoted;
+use super::client::protocol::quoted;
+use crate::systems::process::Program;
 use crate::systems::{ClientNotes, NoNotes, NodeCommand, NodeStatus, Probe, ReplicaState, Role};
 use nix::sys::stat::fstat;
 use parking_lot::Mutex;
@@ -234,7 +234,12 @@ impl ProbeRun {
     }
 
     /// Handles the end of the output. Only the answer of a command that was meant to end outlives its process.
-    async fn end(&self, process: &Process, rest: &str, deadline: Instant) -> Result<(), String> {
+    async fn end(
+        &self,
+        process: &mut Process,
+        rest: &str,
+        deadline: Instant,
+    ) -> Result<(), String> {
         let was_long_lived = self.objects > 1;
         if was_long_lived {
             self.last.lock().set(Err("the probe has ended".to_owned()));

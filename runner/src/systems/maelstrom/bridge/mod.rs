@@ -133,8 +133,8 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
     records::values::secrets::arguments::find(&args.arguments).make_known();
     ring::open();
     let router = Router::new(args.id.0, args.nodes, Log::to_stderr(&args.token));
-    let program = Program::start(&args.bin, &args.arguments, &args.data)?;
-    let (mut process, input, output) = program.into_parts();
+    let Program { mut process, input, output } =
+        Program::start(&args.bin, &args.arguments, &args.data)?;
     // `init` must be the first message to the node, so it is queued before any connection is
     // accepted.
     router.send_init();

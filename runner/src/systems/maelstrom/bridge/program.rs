@@ -6,14 +6,14 @@
 
 use super::router::Router;
 use crate::systems::maelstrom::line::LineSplitter;
-use nix::sys::signal::Signal;
+use crate::systems::process::{ChildProcess, end_with_thread};
 use records::values::exit::Failure;
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::process::{ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
 /// How long the program may take to end after SIGTERM, and again after SIGKILL.
@@ -23,7 +23,7 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// A running program.
 pub(super) struct Program {
-    child: Child,
+    pub(super) process: Process,
     pub(super) input: ChildStdin,
     pub(super) output: ChildStdout,
 }
@@ -42,43 +42,24 @@ impl Program {
         let mut command = Command::new(program);
         command.args(arguments).current_dir(folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit());
-        command.kill_on_drop(true);
-        let bridge = nix::unistd::getpid();
-        let tie_life = move || {
-            nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
-            if nix::unistd::getppid() != bridge {
-                // The bridge died before `set_pdeathsig` took effect.
-                return Err(nix::errno::Errno::ESRCH.into());
-            }
-            Ok(())
-        };
-        // SAFETY: the closure runs between fork and exec and only makes system calls. It neither
-        // allocates memory nor takes a lock.
-        unsafe { command.pre_exec(tie_life) };
-        let unstarted = |why: String| {
+        let unstarted = |why: std::io::Error| {
             Failure::environment(format!("the node's program cannot be started: {why}"))
                 .hint(format!("it is {}", program.display()))
         };
-        let mut child = command.spawn().map_err(|error| unstarted(error.to_string()))?;
-        let (Some(input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
-            return Err(unstarted("it has no pipes".to_owned()));
-        };
-        Ok(Self { child, input, output })
-    }
-
-    /// Splits the program into its process and its two pipes.
-    pub(super) fn into_parts(self) -> (Process, ChildStdin, ChildStdout) {
-        (Process(self.child), self.input, self.output)
+        let mut child = ChildProcess::spawn(end_with_thread(&mut command)).map_err(unstarted)?;
+        let input = child.take_async_stdin().map_err(unstarted)?;
+        let output = child.take_async_stdout().map_err(unstarted)?;
+        Ok(Self { process: Process(child), input, output })
     }
 }
 
 /// The process of a program.
-pub(super) struct Process(Child);
+pub(super) struct Process(ChildProcess);
 
 impl Process {
     /// Waits until the program ends by itself, and returns how it ended.
     pub(super) async fn ended(&mut self) -> String {
-        match self.0.wait().await {
+        match self.0.exited().await {
             Ok(status) => describe_end(status),
             Err(error) => error.to_string(),
         }
@@ -86,10 +67,9 @@ impl Process {
 
     /// Waits briefly for a process that was told to stop, and then kills it.
     pub(super) async fn end(mut self) {
-        if timeout(END_LIMIT, self.0.wait()).await.is_err() {
-            // The process may have ended just now, so errors are ignored.
-            let _ = self.0.start_kill();
-            let _ = timeout(END_LIMIT, self.0.wait()).await;
+        if timeout(END_LIMIT, self.0.exited()).await.is_err() {
+            self.0.start_ending();
+            let _ = timeout(END_LIMIT, self.0.exited()).await;
         }
     }
 }

@@ -1,91 +1,21 @@
-//! Starts auxiliary processes: clients, and the commands of a system's file that do not start a node.
-//!
-//! Each process leads its own process group, so Ctrl-C in the terminal does not reach it. The
-//! caller's direct child is a subreaper, which ends the process together with all its descendants,
-//! even those in other groups and sessions. Subreaper and process also end when the thread that
-//! started them ends, for whatever reason.
+//! Runs the commands of a system's file that do not start a node. Each runs under a subreaper, and blocks its caller.
 
-use super::subreaper;
-use crate::systems::NodeCommand;
-use crate::systems::call::ExitWatch;
-use faults::netns::NamespaceHandle;
-use nix::poll::{PollFd, PollFlags, poll};
-use records::fatal_error;
-use records::values::secrets::masked;
-use records::values::text::without_colours;
+use super::child::ChildProcess;
+use super::output::{CommandOutput, Ending, OUTPUT_LIMIT_BYTES, Tail, with_quote};
+use super::program::Program;
 use std::cell::{Cell, RefCell};
 use std::io::Read;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The maximum output of a command, in bytes.
-const OUTPUT_LIMIT_BYTES: usize = 64 * 1024;
-/// How many lines of a failing command's output its error quotes.
-const QUOTED_LINES: usize = 3;
-/// The maximum length of a quoted line, in characters.
-const QUOTED_LENGTH: usize = 300;
 /// The least time between two reads of a command's output. This slows a flood down.
 const READ_PAUSE: Duration = Duration::from_millis(5);
 /// How long a silent command is left alone before the caller is asked whether to end it.
 const CANCEL_INTERVAL: Duration = Duration::from_millis(25);
-
-/// A command, and where it runs.
-#[derive(Clone, Debug)]
-pub(in crate::systems) struct Program {
-    pub(super) command: NodeCommand,
-    /// The host of the test's network on which the command runs. `None` means this machine's network.
-    pub(super) host: Option<NamespaceHandle>,
-    /// The working directory. `None` means that of the harness.
-    pub(super) folder: Option<PathBuf>,
-}
-
-impl From<NodeCommand> for Program {
-    fn from(command: NodeCommand) -> Self {
-        Self { command, host: None, folder: None }
-    }
-}
-
-/// Prepares a command to run under a subreaper. [`subreaper::end`] ends the command and the subreaper. The
-/// caller sets the standard streams.
-pub(super) fn command_with_subreaper(program: &Program) -> Command {
-    command_reporting_to(program, None)
-}
-
-/// Prepares a program without arguments. It ends with all its descendants when the thread that spawns it ends.
-pub fn command_bound_to_thread(program: PathBuf) -> Command {
-    command_with_subreaper(&NodeCommand { program, args: Vec::new(), env: Vec::new() }.into())
-}
-
-/// Like [`command_with_subreaper`]. With `success`, the command may leave processes behind, and that descriptor gets
-/// a byte once the command has succeeded.
-fn command_reporting_to(program: &Program, success: Option<RawFd>) -> Command {
-    let command = &program.command;
-    let host = program.host.clone();
-    let mut process = Command::new(&command.program);
-    process
-        .args(&command.args)
-        .envs(command.env.iter().map(|(name, value)| (name, value)))
-        .process_group(0);
-    if let Some(folder) = &program.folder {
-        process.current_dir(folder);
-    }
-    let harness = nix::unistd::getpid();
-    let prepare = move || {
-        // Enter the host first, because new credentials reset the parent-death signal.
-        host.as_ref().map_or(Ok(()), NamespaceHandle::enter)?;
-        subreaper::become_subreaper(harness, success)
-    };
-    // SAFETY: the closure runs between fork and exec and only makes system calls. It neither
-    // allocates memory nor takes a lock.
-    unsafe { process.pre_exec(prepare) };
-    process
-}
 
 /// Runs a command and returns its standard output.
 ///
@@ -107,12 +37,15 @@ pub(in crate::systems) fn run(program: &Program, limit: Duration) -> Result<Stri
 }
 
 /// Runs a command until it ends or `is_over` returns true, and keeps the end of its output.
-pub(super) fn run_until(program: &Program, is_over: &dyn Fn() -> bool) -> CommandOutput {
+pub(in crate::systems) fn run_until(
+    program: &Program,
+    is_over: &dyn Fn() -> bool,
+) -> CommandOutput {
     capture(program, None, &|_| is_over())
 }
 
 /// Like [`run_until`], and passes all output to `log` as it arrives: in whole lines, unless a line is very long.
-pub(super) fn run_logged(
+pub(in crate::systems) fn run_logged(
     program: &Program,
     is_over: &dyn Fn() -> bool,
     log: &dyn Fn(&[u8]),
@@ -124,8 +57,8 @@ pub(super) fn run_logged(
         for (tail, (taken, line)) in [&output.stdout, &output.stderr].into_iter().zip(&mut *streams)
         {
             // This runs after every read, and a tail holds a whole read, so nothing is missed.
-            line.extend_from_slice(&tail.bytes[taken.saturating_sub(tail.dropped)..]);
-            *taken = tail.dropped + tail.bytes.len();
+            line.extend_from_slice(&tail.bytes()[taken.saturating_sub(tail.dropped)..]);
+            *taken = tail.dropped + tail.bytes().len();
             let whole = line.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             let is_due = has_ended || line.len() - whole > OUTPUT_LIMIT_BYTES;
             let count = if is_due { line.len() } else { whole };
@@ -157,7 +90,7 @@ impl Drop for Background {
 
 /// Like [`run_until`], for a command that may leave processes behind if it succeeds. A thread of its own keeps the
 /// subreaper alive, and discards what they print. Returns `None` if the command was ended.
-pub(super) fn run_lasting(
+pub(in crate::systems) fn run_lasting(
     program: Program,
     is_over: &dyn Fn() -> bool,
 ) -> std::io::Result<Option<(CommandOutput, Background)>> {
@@ -191,123 +124,17 @@ pub(super) fn run_lasting(
     }
 }
 
-/// How a command ended, and what it printed.
-#[derive(Debug)]
-pub struct CommandOutput {
-    ending: Ending,
-    stdout: Tail,
-    stderr: Tail,
-}
-
-impl CommandOutput {
-    pub fn is_success(&self) -> bool {
-        matches!(self.ending, Ending::Exited(status) if status.success())
-    }
-
-    /// Returns whether the command was ended before it had finished.
-    pub fn is_cancelled(&self) -> bool {
-        matches!(self.ending, Ending::Cancelled)
-    }
-
-    /// Returns whether a signal ended the command. A shell or a container engine reports that as a code above 128.
-    pub fn is_killed(&self) -> bool {
-        matches!(self.ending, Ending::Exited(status) if status.code().is_none_or(|code| (129..160).contains(&code)))
-    }
-
-    /// Returns whether the program could not be run at all, so that another attempt is useless.
-    pub fn is_hopeless(&self) -> bool {
-        match self.ending {
-            // These are the codes of a shell that cannot execute or find a program.
-            Ending::Exited(status) => matches!(status.code(), Some(126 | 127)),
-            Ending::Cancelled => false,
-            Ending::Broken(_) => true,
-        }
-    }
-
-    /// Returns the start of the last line of the standard output that is not empty, without control characters.
-    pub(crate) fn last_line(&self) -> String {
-        let text = masked(&self.stdout.text());
-        let line = text.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or_default();
-        line.chars().map(|c| if c.is_control() { ' ' } else { c }).take(QUOTED_LENGTH).collect()
-    }
-
-    /// Returns the standard output, followed by the standard error.
-    pub fn text(&self) -> String {
-        self.stdout.text() + &self.stderr.text()
-    }
-
-    /// Continues a sentence that starts with the command's name. Quotes the standard error, or the standard output
-    /// if the command printed nothing else.
-    pub fn failure(&self) -> String {
-        let is_silent = self.stderr.text().trim().is_empty();
-        let quoted = if is_silent { &self.stdout } else { &self.stderr };
-        with_quote(self.ending.to_string(), &quoted.text())
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-enum Ending {
-    #[error("failed ({0})")]
-    Exited(ExitStatus),
-    #[error("did not end")]
-    Cancelled,
-    #[error("{0}")]
-    Broken(String),
-}
-
-/// The last [`OUTPUT_LIMIT_BYTES`] of a stream.
-#[derive(Clone, Debug, Default)]
-struct Tail {
-    bytes: Vec<u8>,
-    /// How many earlier bytes were dropped.
-    dropped: usize,
-}
-
-impl Tail {
-    fn text(&self) -> String {
-        without_colours(&String::from_utf8_lossy(&self.bytes)).into_owned()
-    }
-
-    /// Reads what is available now. One read empties a pipe of the usual size.
-    fn read_from(&mut self, pipe: &mut (impl Read + AsFd)) -> std::io::Result<()> {
-        if poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)], 0_u8)? == 0 {
-            return Ok(());
-        }
-        let mut buffer = vec![0; OUTPUT_LIMIT_BYTES];
-        let count = pipe.read(&mut buffer)?;
-        self.bytes.extend_from_slice(&buffer[..count]);
-        let excess = self.bytes.len().saturating_sub(OUTPUT_LIMIT_BYTES);
-        self.bytes.drain(..excess);
-        self.dropped += excess;
-        Ok(())
-    }
-}
-
-/// Adds the fatal error in `printed` to a message, or else its last lines.
-fn with_quote(message: String, printed: &str) -> String {
-    let printed = masked(printed);
-    let lines: Vec<&str> = printed.lines().filter(|line| !line.trim().is_empty()).collect();
-    let last = lines[lines.len().saturating_sub(QUOTED_LINES)..].iter();
-    let last = last.map(|line| line.trim().chars().take(QUOTED_LENGTH).collect::<String>());
-    match fatal_error::find(&lines) {
-        Some(error) => format!("{message}: {}", error.message),
-        None if lines.is_empty() => message,
-        None => format!("{message}: {}", last.collect::<Vec<_>>().join(" | ")),
-    }
-}
-
 /// Runs a command until it ends or `is_over`, which sees the output so far, returns true. `success` is as for
-/// [`command_reporting_to`].
+/// [`Program::under_subreaper`].
 fn capture(
     program: &Program,
     success: Option<RawFd>,
     is_over: &dyn Fn(&CommandOutput) -> bool,
 ) -> CommandOutput {
-    let (stdout, stderr) = Default::default();
+    let stdout = Tail::new(OUTPUT_LIMIT_BYTES);
+    let stderr = Tail::new(OUTPUT_LIMIT_BYTES);
     let mut output = CommandOutput { ending: Ending::Cancelled, stdout, stderr };
-    let mut process = command_reporting_to(program, success);
-    process.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = match process.spawn() {
+    let mut child = match ChildProcess::spawn_under_subreaper(program, Stdio::null(), success) {
         Ok(child) => child,
         Err(error) => {
             let ending = Ending::Broken(format!("cannot be started: {error}"));
@@ -316,25 +143,19 @@ fn capture(
     };
     output.ending = watch(&mut child, &mut output, is_over)
         .unwrap_or_else(|error| Ending::Broken(format!("cannot be watched: {error}")));
-    // Do not signal a child that has exited: it has been reaped, so its process ID may have been
-    // reused.
-    if matches!(child.try_wait(), Ok(None)) {
-        subreaper::end(child.id());
-        // The subreaper ends its descendants before it exits, within a time limit.
-        let _ = child.wait();
-    }
+    child.end();
     output
 }
 
 /// Reads the child's output until it ends.
 fn watch(
-    child: &mut Child,
+    child: &mut ChildProcess,
     output: &mut CommandOutput,
     is_over: &dyn Fn(&CommandOutput) -> bool,
 ) -> std::io::Result<Ending> {
-    let pipes = child.stdout.take().zip(child.stderr.take());
+    let pipes = child.take_stdout().zip(child.take_stderr());
     let (mut stdout, mut stderr) = pipes.ok_or_else(|| std::io::Error::other("no pipe"))?;
-    let exit = ExitWatch::new(child);
+    let exit = child.exit_watch();
     loop {
         // Check the status before reading, so that output written just before the exit is not
         // missed.
@@ -356,7 +177,9 @@ fn watch(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::Path;
+    use crate::systems::NodeCommand;
+    use std::path::{Path, PathBuf};
+    use std::process::Command;
 
     const PATIENCE: Duration = Duration::from_secs(60);
     /// The environment variable that makes a copy of this test program act as a harness. Its value
@@ -461,7 +284,7 @@ mod tests {
         let mut stand_in = Command::new(std::env::current_exe().unwrap())
             .args([
                 "--exact",
-                "systems::described::process::tests::stand_in_for_a_harness",
+                "systems::process::commands::tests::stand_in_for_a_harness",
                 "--ignored",
             ])
             .env(STAND_IN, &file)

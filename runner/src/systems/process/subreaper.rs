@@ -3,8 +3,8 @@
 //!
 //! A program may start other processes, move them into sessions of their own, and end before them.
 //! A process group does not include such processes. Therefore the new process forks once more
-//! between fork and exec. The child becomes the program. The parent becomes the subreaper: a
-//! subreaper, which adopts every orphaned descendant. The subreaper kills all its descendants and then
+//! between fork and exec. The child becomes the program. The parent becomes the subreaper,
+//! which adopts every orphaned descendant. The subreaper kills all its descendants and then
 //! exits when one of these things happens:
 //! - The program has ended. The subreaper then exits with the same status, so the harness sees how the
 //!   program ended. If the program may leave processes behind and has succeeded, the subreaper reports that
@@ -80,7 +80,7 @@ pub(super) fn end(pid: u32) {
 
 /// Checks that the parent is still alive. If it died before `set_pdeathsig` was called, no signal
 /// will come.
-fn check_parent(parent: Pid) -> io::Result<()> {
+pub(super) fn check_parent(parent: Pid) -> io::Result<()> {
     if getppid() == parent { Ok(()) } else { Err(Errno::ESRCH.into()) }
 }
 
