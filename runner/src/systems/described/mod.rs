@@ -38,7 +38,7 @@ mod variant;
 
 pub use super::clients::ClientKind;
 pub(crate) use file::lifecycle::is_variable_name;
-pub(super) use file::parse;
+pub(super) use file::{keys, parse};
 pub use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
 pub use request::Request;
 
@@ -407,7 +407,6 @@ fn profile(file: &Description) -> Profile {
     let workloads =
         if has_own_workload && file.client.is_none() { &only_programs } else { &file.workloads };
     let mut profile = Profile {
-        reach: file.network.reach.clone(),
         nodes: NodeProfile {
             addressing: Addressing::OneAddress { peers, client, unshared },
             kinds: file.kind_profiles(),
@@ -437,8 +436,7 @@ fn profile(file: &Description) -> Profile {
         },
         ..Profile::new(&file.name, &file.about)
     };
-    file.claims.add_to(&mut profile);
-    file.failover.add_to(&mut profile);
+    file.add_to(&mut profile);
     profile
 }
 
