@@ -105,10 +105,10 @@ async fn try_login(
     let may_have_replicas = nodes.len() > 1;
     for (node, address) in nodes {
         let session = timeout(LOGIN_LIMIT, commands.connect(address)).await;
-        let session = session.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+        let session =
+            session.unwrap_or_else(|_| Err(ConnectError::Failed("no answer in time".to_owned())));
         let session = session.map_err(|why| {
-            let is_final =
-                ["WRONGPASS", "NOAUTH", "NOPERM", "ERR"].iter().any(|code| why.starts_with(code));
+            let is_final = matches!(why, ConnectError::Denied(_));
             let advice = if is_final {
                 "; check `user`, `password` and `database` under `client`"
             } else {
@@ -164,6 +164,26 @@ struct KnownServers {
     read_only: BTreeSet<SocketAddr>,
 }
 
+/// Why no session was opened.
+#[derive(Debug, thiserror::Error)]
+enum ConnectError {
+    /// The server has refused the login, and would refuse it again.
+    #[error("{0}")]
+    Denied(String),
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl ConnectError {
+    /// Classifies the error with which a server has answered the greeting.
+    fn from_answer(error: &str) -> Self {
+        let is_denial =
+            ["WRONGPASS", "NOAUTH", "NOPERM", "ERR"].iter().any(|code| error.starts_with(code));
+        if is_denial { Self::Denied(error.to_owned()) } else { Self::Failed(error.to_owned()) }
+    }
+}
+
 /// How the clients of one file talk. It holds a password, so it is not `Debug`.
 struct Commands {
     /// The first commands of each connection. The last one is `PING`.
@@ -176,20 +196,25 @@ struct Commands {
 
 impl Commands {
     /// Opens a connection and logs in. An error of the server is returned as it is.
-    async fn greet(&self, address: SocketAddr) -> Result<Connection, String> {
-        let mut connection = Connection::open(&self.connector, address).await?;
-        let mut answers = connection.ask_unrecorded(&self.greeting).await?;
+    async fn greet(&self, address: SocketAddr) -> Result<Connection, ConnectError> {
+        let mut connection =
+            Connection::open(&self.connector, address).await.map_err(ConnectError::Failed)?;
+        let mut answers =
+            connection.ask_unrecorded(&self.greeting).await.map_err(ConnectError::Failed)?;
         // A server that forbids or lacks `PING` has shown that it is up.
         answers.pop_if(|ping| {
             error_of(ping).is_some_and(|error| {
                 error.starts_with("NOPERM") || error.starts_with("ERR unknown")
             })
         });
-        answers.iter().find_map(error_of).map_or(Ok(connection), |error| Err(error.to_owned()))
+        answers
+            .iter()
+            .find_map(error_of)
+            .map_or(Ok(connection), |error| Err(ConnectError::from_answer(error)))
     }
 
     /// Logs in, and finds a query to which the server names its role.
-    async fn connect(&self, address: SocketAddr) -> Result<Session, String> {
+    async fn connect(&self, address: SocketAddr) -> Result<Session, ConnectError> {
         let connection = self.greet(address).await?;
         let mut session = Session {
             connection,
@@ -221,7 +246,7 @@ impl Commands {
         // A server that is new here is recorded as one without a query.
         let has_named_role = self.servers.lock().queries.entry(address).or_default().is_some();
         if has_named_role {
-            return Err("the server no longer names its role".to_owned());
+            return Err(ConnectError::Failed("the server no longer names its role".to_owned()));
         }
         Ok(session)
     }
@@ -268,7 +293,7 @@ impl Transport for Commands {
     type Connection = Session;
 
     async fn open(&self, address: SocketAddr, _: &Call<'_>, _: bool) -> Result<Session, String> {
-        self.connect(address).await
+        self.connect(address).await.map_err(|error| error.to_string())
     }
 
     /// A replica is asked for its role again, because it may have been promoted.
@@ -385,7 +410,9 @@ impl Probe for RoleProbe {
         let ask = async move {
             let mut session = match self.session.take() {
                 Some(open) => open,
-                None => self.commands.connect(self.address).await?,
+                None => {
+                    self.commands.connect(self.address).await.map_err(|error| error.to_string())?
+                }
             };
             let Some(query) = session.query else {
                 return Err("neither `ROLE`, `INFO` nor `HELLO` names a role; a system without replicas says `failover = \"none\"`".to_owned());
