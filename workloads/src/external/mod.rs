@@ -1,10 +1,11 @@
 //! A workload whose specification is a program in any language. `docs/test/own-model.md` describes the protocol.
 //!
-//! The caller starts the program, and passes a function that exchanges one line with it. Read the modules in this order:
+//! The workload knows the program only as a function that exchanges one line with it. Read the modules in this order:
 //!
 //! | module | question |
 //! |---|---|
 //! | `description` | which operations does the model have, and how are they drawn? |
+//! | `loading`, `process` | how is a file started as that program, and how are its lines exchanged? |
 //! | `program` | how are steps asked, and what makes the model unusable? |
 //! | `evaluator` | how are steps cached, batched and checked for consistency? |
 //! | `spec` | how do the checker's [`Spec`](crate::Spec) and a history map to steps? |
@@ -19,13 +20,19 @@ mod description;
 mod effects;
 mod evaluator;
 mod excerpt;
+#[cfg(unix)]
+mod loading;
 mod planting;
+#[cfg(unix)]
+mod process;
 mod program;
 mod spec;
 mod survey;
 mod sweep;
 
 pub use effects::ModelEffects;
+#[cfg(unix)]
+pub use process::ModelOutput;
 
 use crate::decode::{self, answer};
 use crate::{

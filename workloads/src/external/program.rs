@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The maximum length of a quoted line, in characters.
-const QUOTE_LIMIT: usize = 200;
+pub(super) const QUOTE_LIMIT: usize = 200;
 
 /// Sends a line and returns the answer.
 type Ask = Box<dyn FnMut(&str) -> Result<String, String> + Send>;

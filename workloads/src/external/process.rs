@@ -3,12 +3,11 @@
 //! Every exchange ends by its deadline, and needs bounded memory. The process ends when the [`ModelProcess`] is dropped.
 //! When the harness ends, a bound process is killed, and any other finds its input closed. Errors continue the sentence "the model …".
 
-use super::Bind;
-use crate::values::secrets::masked;
-use crate::values::text::{label, without_colours};
+use super::program::QUOTE_LIMIT;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use std::borrow::Cow;
 use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
 use std::path::PathBuf;
@@ -24,8 +23,23 @@ const LINE_LIMIT_BYTES: usize = 16 << 20;
 const STDERR_LIMIT_BYTES: usize = 4 << 10;
 /// The size of a pipe, in bytes.
 const BUFFER_BYTES: usize = 64 << 10;
-/// The maximum length of a quoted line, in characters.
-const QUOTE_LIMIT: usize = 200;
+
+/// Prepares a program so that it ends, with all its descendants, when the thread that spawns it ends.
+pub(super) type Bind = fn(PathBuf) -> Command;
+
+/// How the output of a model is shown. Only the caller knows the user's secrets and terminal.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct ModelOutput {
+    /// Hides secrets.
+    pub masked: fn(&str) -> String,
+    /// Removes the escape sequences of a terminal.
+    pub without_colours: fn(&str) -> Cow<'_, str>,
+    /// Makes a line printable, in at most this many characters.
+    pub label: fn(&str, usize) -> String,
+    /// Takes each line of the standard error.
+    pub log: fn(&str),
+}
 
 pub(super) struct ModelProcess {
     child: Child,
@@ -38,12 +52,17 @@ pub(super) struct ModelProcess {
     stderr_tail: Vec<u8>,
     buffer: Vec<u8>,
     limit: Duration,
+    output: ModelOutput,
 }
 
 impl ModelProcess {
     /// Starts a program, and returns it with its first line.
-    pub(super) fn start(program: PathBuf, bind: Option<Bind>) -> Result<(Self, String), String> {
-        let mut process = Self::spawn(program, bind).map_err(|error| {
+    pub(super) fn start(
+        program: PathBuf,
+        bind: Option<Bind>,
+        output: ModelOutput,
+    ) -> Result<(Self, String), String> {
+        let mut process = Self::spawn(program, bind, output).map_err(|error| {
             format!("cannot be started: {error}; a script needs a first line with `#!` and its interpreter")
         })?;
         let first_line = process.exchange(&[])?;
@@ -52,7 +71,7 @@ impl ModelProcess {
 
     /// Spawns the program from a thread of its own, which lives until `owner` is dropped. A bound program ends with
     /// that thread.
-    fn spawn(program: PathBuf, bind: Option<Bind>) -> io::Result<Self> {
+    fn spawn(program: PathBuf, bind: Option<Bind>, output: ModelOutput) -> io::Result<Self> {
         let (owner, dropped) = mpsc::channel::<()>();
         let (report, spawned) = mpsc::channel();
         std::thread::Builder::new().name("model".to_owned()).spawn(move || {
@@ -75,6 +94,7 @@ impl ModelProcess {
             stderr_tail: Vec::new(),
             buffer: vec![0; BUFFER_BYTES],
             limit: ANSWER_LIMIT,
+            output,
         })
     }
 
@@ -86,6 +106,7 @@ impl ModelProcess {
     /// Like [`Self::send_and_receive`], but an error quotes the last line of the standard error.
     fn exchange(&mut self, request: &[u8]) -> Result<String, String> {
         self.send_and_receive(request).map_err(|why| {
+            let ModelOutput { masked, without_colours, label, .. } = self.output;
             let printed = String::from_utf8_lossy(&self.stderr_tail);
             let printed = masked(&without_colours(&printed));
             match printed.lines().map(str::trim).rfind(|line| !line.is_empty()) {
@@ -124,7 +145,7 @@ impl ModelProcess {
                     "wrote more than {limit} MiB in one line, so its states may grow without bound"
                 ));
             } else if part.contains(&b'\n') {
-                return single_line(line, request.is_empty());
+                return single_line(line, request.is_empty(), self.output);
             }
         }
     }
@@ -161,7 +182,7 @@ impl ModelProcess {
             self.stderr = None;
         }
         for line in String::from_utf8_lossy(part).lines() {
-            tracing::debug!("the model said: {line}");
+            (self.output.log)(line);
         }
         self.stderr_tail.extend_from_slice(part);
         self.stderr_tail.drain(..self.stderr_tail.len().saturating_sub(STDERR_LIMIT_BYTES));
@@ -189,9 +210,10 @@ fn unreadable(error: io::Error) -> String {
     format!("cannot be read: {error}")
 }
 
-/// Returns `output` if it is one line that came after the whole request.
-fn single_line(output: Vec<u8>, is_asked: bool) -> Result<String, String> {
-    let text = String::from_utf8(output).map_err(|_| "wrote a line that is not UTF-8")?;
+/// Returns `bytes` if they are one line that came after the whole request.
+fn single_line(bytes: Vec<u8>, is_asked: bool, output: ModelOutput) -> Result<String, String> {
+    let ModelOutput { masked, label, .. } = output;
+    let text = String::from_utf8(bytes).map_err(|_| "wrote a line that is not UTF-8")?;
     let (line, rest) = text.split_once('\n').unwrap_or((&text, ""));
     if is_asked && rest.is_empty() {
         // Any other line is no answer, and will be quoted in part. States must stay as they are.
@@ -220,7 +242,13 @@ mod tests {
 
     /// Returns a shell that reads its commands from the requests.
     fn shell() -> ModelProcess {
-        ModelProcess::spawn("/bin/sh".into(), None).unwrap()
+        let output = ModelOutput {
+            masked: str::to_owned,
+            without_colours: |text| text.into(),
+            label: |text, _| text.to_owned(),
+            log: |_| {},
+        };
+        ModelProcess::spawn("/bin/sh".into(), None, output).unwrap()
     }
 
     #[test]
