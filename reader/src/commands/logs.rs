@@ -2,8 +2,10 @@
 //!
 //! Each log is read as a stream, and only its next line is in memory. Lines without a stamp come last.
 
+use crate::output::log_text;
+use crate::output::log_text::seconds;
 use crate::output::report::logs::events::{self, EventKind, RunEvent};
-use crate::output::report::logs::{seconds, text, window};
+use crate::output::report::logs::window;
 use crate::output::report::page::Page;
 use crate::output::report::{self, Inputs};
 use crate::output::terminal::progress::{Progress, busy};
@@ -184,7 +186,7 @@ fn log_lines<'a>(log: &'a LogFile, filter: &'a Filter) -> Result<Stream<'a>, Fai
                 && filter.matches(&line.bytes)
             {
                 let source = printable(&log.name);
-                let text = text::shown(line, PRINTED_BYTES);
+                let text = log_text::shown(line, PRINTED_BYTES);
                 return Some(Ok(OutputLine { time: line.time, source, kind: None, text }));
             }
         }

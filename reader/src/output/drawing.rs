@@ -5,9 +5,12 @@
 
 use crate::verdicts::explanation::{fault_bars, needed_rows};
 use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind};
+use history::{History, Operation, Outcome};
 use records::values::text::{duration, label};
 use serde::Serialize;
 
+/// The maximum length of an operation's description, in characters.
+const DESCRIPTION_LIMIT: usize = 120;
 /// The maximum number of operations to draw.
 const BARS_LIMIT: usize = 40;
 /// The maximum length of the text of an operation, in characters.
@@ -188,6 +191,18 @@ fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
         }
     }
     Vec::new()
+}
+
+/// Describes an operation with its answer.
+pub(crate) fn describe(history: &History, operation: &Operation) -> String {
+    let text = match workloads::by_name(&history.header.workload) {
+        Some(workload) => workload.describe(operation),
+        None => match &operation.outcome {
+            Outcome::Ok { value, .. } => format!("{} {} → {value}", operation.f, operation.input),
+            _ => format!("{} {}", operation.f, operation.input),
+        },
+    };
+    label(&text, DESCRIPTION_LIMIT)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! What a built-in client sent and received for the operations of a proof. The verdict never depends on it.
 
-use super::report::describe;
+use super::drawing::describe;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use history::{History, Nanos, Operation, Outcome};
 use serde::{Deserialize, Serialize};

@@ -12,6 +12,7 @@ pub mod exhibits;
 pub(crate) mod export;
 #[doc(hidden)]
 pub mod junit;
+pub(crate) mod log_text;
 mod next_steps;
 pub mod report;
 pub mod terminal;

@@ -1,6 +1,7 @@
 //! The checks as `harness::verdicts` exports them. Their `Injection` has its nodes and its cause only as text.
 
-use crate::verdicts::{self, Check, Coverage, OutcomeCounts, Overlap, facts};
+use crate::verdicts::evidence::facts;
+use crate::verdicts::{self, Check, Coverage, OutcomeCounts, Overlap};
 use faults::{Cause, Receipt};
 use history::{Event, History, Nanos, NodeId};
 use records::event::Phase;
@@ -120,55 +121,55 @@ pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
         let facts::Injection { id, fault, detail, start, end, ineffective, .. } = injection;
         Injection { id, fault, detail, start, end, ineffective }
     };
-    verdicts::injection::injections(receipts, nemesis).into_iter().map(released).collect()
+    verdicts::evidence::injection::injections(receipts, nemesis).into_iter().map(released).collect()
 }
 
 /// Judges the findings about client programs.
 #[must_use]
 pub fn clients(facts: &Facts<'_>) -> Check {
-    facts.with(verdicts::clients::clients)
+    facts.with(verdicts::checks::clients::clients)
 }
 
 /// Judges how much a run tested.
 #[must_use]
 pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
-    facts.with(verdicts::coverage::coverage)
+    facts.with(verdicts::checks::coverage::coverage)
 }
 
 /// Judges the exits and panics of nodes.
 #[must_use]
 pub fn crashes(facts: &Facts<'_>) -> Check {
-    facts.with(verdicts::crashes::crashes)
+    facts.with(verdicts::checks::crashes::crashes)
 }
 
 /// Checks that every invoked function succeeded, and that every node answered clients.
 #[must_use]
 pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
-    facts.with(|facts| verdicts::power::power(facts, reads_across_leader_change))
+    facts.with(|facts| verdicts::checks::power::power(facts, reads_across_leader_change))
 }
 
 /// Returns a warning if functions were invoked but never succeeded.
 #[must_use]
 pub fn unsuccessful(facts: &Facts<'_>, counts: &BTreeMap<String, OutcomeCounts>) -> Vec<String> {
-    facts.with(|facts| verdicts::power::unsuccessful(facts, counts))
+    facts.with(|facts| verdicts::checks::power::unsuccessful(facts, counts))
 }
 
 /// Judges the messages of the nodes. This must only be called if the harness reads them.
 #[must_use]
 pub fn protocol(facts: &Facts<'_>) -> Check {
-    facts.with(verdicts::protocol::protocol)
+    facts.with(verdicts::checks::protocol::protocol)
 }
 
 /// Checks that the system recovered within its limit.
 #[must_use]
 pub fn recovery(facts: &Facts<'_>) -> Check {
-    facts.with(verdicts::recovery::recovery)
+    facts.with(verdicts::checks::recovery::recovery)
 }
 
 /// Compares the states of the nodes. Returns `None` if no node was asked.
 #[must_use]
 pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
-    facts.with(verdicts::replicas::replicas)
+    facts.with(verdicts::checks::replicas::replicas)
 }
 
 /// Attributes the invalid checks to `bug`, if stale reads after a pause explain the violations.
@@ -179,7 +180,7 @@ pub fn name_known_bug(
     bug: &str,
 ) {
     let injections = Vec::from_iter(injections.iter().map(Injection::successor));
-    verdicts::revisions::name_known_bug(checks, revisions, &injections, bug);
+    verdicts::checks::revisions::name_known_bug(checks, revisions, &injections, bug);
 }
 
 /// Checks a history against the specification of its workload. `stopped` says why a search was stopped.
@@ -192,7 +193,7 @@ pub fn workload(
     options: &JudgeOptions<'_>,
     stopped: &dyn Fn() -> String,
 ) -> Result<(Check, Vec<checker::Order>), DecodeError> {
-    facts.with(|facts| verdicts::workload::workload(workload, facts, options, stopped))
+    facts.with(|facts| verdicts::checks::workload::workload(workload, facts, options, stopped))
 }
 
 /// Converts the result of the isolation checker to a [`Check`].
@@ -202,5 +203,5 @@ pub fn isolation(
     judged: IsolationResult,
     stopped: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
-    facts.with(|facts| verdicts::workload::isolation(workload, facts, judged, stopped))
+    facts.with(|facts| verdicts::checks::workload::isolation(workload, facts, judged, stopped))
 }

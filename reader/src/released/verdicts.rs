@@ -1,6 +1,6 @@
 //! Reads what earlier releases said only in sentences. The phrases here are theirs, and never change.
 
-use crate::verdicts::facts::Injection;
+use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::{
     Check, CheckName, OperationRow, Overlap, Reason, Verdict, VerdictDocument, Violation,
 };

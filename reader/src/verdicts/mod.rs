@@ -4,42 +4,35 @@
 //! `harness run` and `harness check` call the same functions on the same files, so a run can be judged again at any
 //! time. The worst verdict wins. No check reads a clock or the counters of seeded bugs.
 //!
-//! Read `document` first, which is `verdict.json`. [`judging`] loads the files and calls the checks; it is the only
-//! part that does I/O.
+//! | module | question |
+//! |---|---|
+//! | `document` | what is in `verdict.json`; read it first |
+//! | `evidence` | what is known about a run |
+//! | `explanation` | how is a violation told to a reader |
+//! | `causes` | why did a run prove less than it should have |
+//! | `checks` | did the system keep its promises, and could it have failed |
+//! | `annotations` | what else helps the reader of a finished verdict |
+//! | [`judging`] | how are the files loaded, and the checks called |
+//!
+//! Each uses only those above it.
 
 mod annotations;
 mod causes;
-mod checks;
-pub(crate) mod clients;
-#[doc(hidden)]
-pub mod coverage;
-pub(crate) mod crashes;
-pub(crate) mod damage;
+pub(crate) mod checks;
 mod document;
 pub(crate) mod evidence;
 #[doc(hidden)]
 pub mod explanation;
-pub(crate) mod facts;
-#[doc(hidden)]
-pub mod injection;
 pub mod judging;
-mod planted;
-pub(crate) mod power;
-mod promises;
-pub(crate) mod protocol;
-pub(crate) mod recovery;
-pub(crate) mod replicas;
-pub(crate) mod revisions;
-mod spread;
-pub(crate) mod workload;
 
-#[cfg(test)]
-mod tests;
-
-// These take the released `Facts` and `Injection`. The crate uses their successors in `facts`.
+// These take the released `Facts` and `Injection`. The crate uses their successors in `evidence`.
 pub use crate::released::checks::*;
+pub use checks::planted::planted;
+pub use checks::revisions::{name_lease_bug, revisions};
 #[doc(hidden)]
-pub use causes::limits::can_fail_from_missing_file;
+pub use checks::shards::ShardComparison;
+#[doc(hidden)]
+pub use checks::{coverage, limits::can_fail_from_missing_file};
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
@@ -47,11 +40,7 @@ pub use document::{
 };
 #[doc(hidden)]
 pub use document::{CheckName, Reason};
+pub use evidence::injection::detail;
 #[doc(hidden)]
-pub use facts::is_handover;
-pub use injection::detail;
-pub use planted::planted;
+pub use evidence::{facts::is_handover, injection};
 pub use records::values::verdict::Verdict;
-#[doc(hidden)]
-pub use replicas::shards::ShardComparison;
-pub use revisions::{name_lease_bug, revisions};

@@ -1,11 +1,11 @@
 //! The exhibits of a crash: the node's error, and what it had logged before.
 
 use super::{Exhibit, Sources, quotes};
-use crate::output::report::logs::{seconds, text::without_timestamp};
+use crate::output::log_text::{seconds, without_timestamp};
 use crate::verdicts::Check;
-use crate::verdicts::crashes::is_sanitizer_report;
-use crate::verdicts::facts::Injection;
-use crate::verdicts::injection::last_outage;
+use crate::verdicts::checks::crashes::is_sanitizer_report;
+use crate::verdicts::evidence::facts::Injection;
+use crate::verdicts::evidence::injection::last_outage;
 use history::{Nanos, NodeId};
 use records::{ExitCause, Observation, Observed, SURVIVED_PANIC, fatal_error};
 

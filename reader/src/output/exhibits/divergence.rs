@@ -2,9 +2,9 @@
 
 use super::quotes::{self, LogDigest};
 use super::{Exhibit, Sources};
-use crate::output::report::logs::seconds;
+use crate::output::log_text::seconds;
+use crate::verdicts::checks::replicas::{Replica, listed};
 use crate::verdicts::explanation::{Scene, may_store};
-use crate::verdicts::replicas::{Replica, listed};
 use crate::verdicts::{Check, Reason};
 use history::{Nanos, NodeId};
 use records::values::text::label;

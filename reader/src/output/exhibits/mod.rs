@@ -11,8 +11,8 @@ mod stall;
 #[cfg(test)]
 mod tests;
 
+use crate::verdicts::evidence::injection::injections;
 use crate::verdicts::explanation::{effects, scene};
-use crate::verdicts::injection::injections;
 use crate::verdicts::judging::CheckInput;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use faults::Receipt;

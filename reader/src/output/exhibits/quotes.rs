@@ -1,8 +1,8 @@
 //! Finds the lines that exhibits quote from logs and messages. A file that cannot be read gives no lines.
 
 use super::Exhibit;
-use crate::output::report::logs::seconds;
-use crate::output::report::logs::text::{BINARY, shape, shown, without_timestamp};
+use crate::output::log_text::seconds;
+use crate::output::log_text::{BINARY, shape, shown, without_timestamp};
 use crate::verdicts::judging::recorded_directory;
 use history::{Nanos, NodeId};
 use records::logs::{LogFile, LogLine, LogReader};

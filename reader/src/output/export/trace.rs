@@ -2,8 +2,9 @@
 //!
 //! Slices on one track must not overlap, so every process has a track, and concurrent faults get separate tracks.
 
+use crate::output::drawing::describe;
+use crate::output::report::Clock;
 use crate::output::report::page::Page;
-use crate::output::report::{Clock, describe};
 use history::{History, Outcome, Process};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -151,7 +151,7 @@ impl Inputs {
         let recording = Recording {
             workload: workloads::by_name(&self.workload()),
             operations: history.map_or(&[], |history| &history.operations),
-            injections: &verdicts::injection::injections(
+            injections: &verdicts::evidence::injection::injections(
                 &self.receipts,
                 history.map_or(&[], |history| &history.nemesis),
             ),
@@ -166,7 +166,7 @@ impl Inputs {
     /// Returns the time and the nodes of the failure, if the run has failed.
     pub fn scene(&self) -> Option<Scene> {
         let nemesis = self.history.as_ref().map_or(&[][..], |history| &history.nemesis);
-        let injections = verdicts::injection::injections(&self.receipts, nemesis);
+        let injections = verdicts::evidence::injection::injections(&self.receipts, nemesis);
         let kind = self.plan.as_ref().and_then(|plan| plan.main_kind());
         scene(self.verdict.as_ref()?, &injections, &Observation::of_kind(&self.observations, kind))
     }

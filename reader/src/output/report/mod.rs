@@ -3,7 +3,7 @@
 //! [`write()`] reads the files of the folder (`load`), builds one typed value from them (`page`, filled by `build`
 //! and its submodules) and renders it (`html`, with a style sheet and scripts that are embedded in the binary). Text,
 //! tables and the counterexample are plain HTML and can be read without scripts. The scripts draw everything that has
-//! a time axis. `failure` is the first screen, and `markdown` renders the same content for an issue. `logs`
+//! a time axis. `markdown` renders the first screen for an issue. `logs`
 //! adds what the nodes logged, and `messages` what they said to each other.
 //!
 //! Invariants: The same files give the same bytes. The page loads nothing from the network. If something is missing,
@@ -12,8 +12,6 @@
 
 mod build;
 mod clock;
-mod details;
-mod failure;
 mod html;
 mod load;
 pub(crate) mod logs;
@@ -21,15 +19,9 @@ pub(crate) mod logs;
 pub mod markdown;
 #[doc(hidden)]
 pub mod markup;
-mod measure;
 #[doc(hidden)]
 pub mod messages;
-mod operations;
 pub mod page;
-mod sample;
-mod timeline;
-mod violation;
-mod words;
 
 #[cfg(test)]
 mod tests;
@@ -40,7 +32,6 @@ pub(crate) use html::html;
 #[doc(hidden)]
 pub use load::Inputs;
 pub(crate) use markdown::markdown;
-pub(crate) use operations::describe;
 
 use faults::disk::Confined;
 use records::RunFolder;

@@ -2,7 +2,7 @@
 
 use super::status::{count, thousands};
 use super::style::Style;
-use super::{log, summary, timeline};
+use super::{log, timeline};
 use crate::output::drawing::{Drawing, Unit};
 use crate::output::{exchanges, exhibits};
 use crate::verdicts::explanation::{self, Origin};
@@ -24,7 +24,7 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
         (None, None) => return exchange_lines(document, style),
     };
     let paragraph = |text: &str| style.hanging("  ", text);
-    let mut lines = vec![String::new(), summary::row(check, headline, style), String::new()];
+    let mut lines = vec![String::new(), row(check, headline, style), String::new()];
     for exhibit in exhibits::stored(&document.checks) {
         lines.push(paragraph(&style.dim(&printable(&exhibit.title))));
         for line in exhibit.text() {
@@ -59,7 +59,7 @@ pub(super) fn lines(document: &VerdictDocument, is_in_view: bool, style: &Style)
     }
     lines.push(String::new());
     let others = failed().filter(|other| !std::ptr::eq(*other, check));
-    lines.extend(others.map(|other| summary::row(other, other.headline(), style)));
+    lines.extend(others.map(|other| row(other, other.headline(), style)));
     lines.push(String::new());
     lines.dedup_by(|a, b| a.is_empty() && b.is_empty());
     lines
@@ -120,3 +120,13 @@ fn others(check: &Check) -> Option<String> {
     let is_uncounted = !others.is_empty() && others.iter().all(|other| other.key == shown.key);
     is_uncounted.then(|| format!("This is the first of {number}."))
 }
+
+/// Returns the name and the verdict of a check, followed by `text`.
+pub(super) fn row(check: &Check, text: &str, style: &Style) -> String {
+    let word = check.verdict.to_string();
+    let word = if check.verdict == Verdict::Invalid { word.to_uppercase() } else { word };
+    let word = style.ruling(check.verdict, &format!("{word:<7}"));
+    style.hanging(&format!("  {:<12}  {word}  ", check.title()), &printable(text))
+}
+
+

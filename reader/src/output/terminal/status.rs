@@ -1,7 +1,7 @@
 //! Formats each event as one line: a status word, right-aligned in twelve columns, then the facts
 //! and the time since the start of the run.
 
-use crate::verdicts::coverage::fault_counts;
+use crate::verdicts::checks::coverage::fault_counts;
 use history::NodeId;
 use records::event::{Event, Phase, WorkProgress};
 use records::values::duration::short;

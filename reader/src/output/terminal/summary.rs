@@ -3,9 +3,10 @@
 //! A reader of a log sees its end. So checks that passed and warnings come first, and the last `SCREEN_LINES` lines say
 //! what broke, where, and after which fault. `--verbose` adds a row for every check, the table of models and all commands.
 
+use super::counterexample::{self, row};
 use super::status::{count, thousands};
 use super::style::Style;
-use super::{counterexample, levels, log, wrap};
+use super::{levels, log, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
 use crate::output::next_steps;
 use crate::verdicts::explanation::ShownChecks;
@@ -278,14 +279,6 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
     } else {
         format!("{line}\n{}", style.hanging(INDENT, &outcomes))
     }
-}
-
-/// Returns the name and the verdict of a check, followed by `text`.
-pub(super) fn row(check: &Check, text: &str, style: &Style) -> String {
-    let word = check.verdict.to_string();
-    let word = if check.verdict == Verdict::Invalid { word.to_uppercase() } else { word };
-    let word = style.ruling(check.verdict, &format!("{word:<7}"));
-    style.hanging(&format!("  {:<12}  {word}  ", check.title()), &printable(text))
 }
 
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,

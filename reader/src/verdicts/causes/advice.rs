@@ -1,7 +1,7 @@
 //! Advice for a run whose faults tested too little.
 
-use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::power::TOO_SHORT;
+use crate::verdicts::checks::power::TOO_SHORT;
+use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::{Check, CheckName, Coverage};
 use faults::Cause;
 use records::event::Phase;

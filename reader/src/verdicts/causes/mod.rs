@@ -4,11 +4,9 @@
 //! |---|---|
 //! | `advice` | which change to the run would help |
 //! | `errors` | what did the clients say when operations did not succeed |
-//! | `limits` | may the harness itself have caused a failure |
 
 pub(super) mod advice;
 pub(super) mod errors;
-pub(super) mod limits;
 
 #[cfg(test)]
 mod tests;

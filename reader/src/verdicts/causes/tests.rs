@@ -1,8 +1,11 @@
 //! Tests how the checks treat redirects, busy machines, and runs in which little succeeded.
 
 use super::advice;
-use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::{Check, Verdict, coverage::coverage, power::power, recovery::recovery};
+use crate::verdicts::checks::coverage::coverage;
+use crate::verdicts::checks::power::power;
+use crate::verdicts::checks::recovery::recovery;
+use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::{Check, Verdict};
 use history::{Event, Header, History, Nanos, Order};
 use records::event::Phase;
 use records::{Observation, Observed};

@@ -3,19 +3,16 @@
 //! Roles are polled, so a change between two polls is reported as a change and not as either role. No role is
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
-use super::{EXPLAINED, Origin, effects, needed_rows};
+use super::effects;
 use crate::verdicts::document::{Check, NodeRole, OperationRow, Overlap, Violation};
-use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::evidence::facts::{Facts, Injection};
 use history::{Nanos, NodeId};
 use records::{Observation, Observed, Role, SURVIVED_PANIC};
-use serde::Deserialize;
 
-/// The fact of a check that has the [`FaultBar`]s of each explained violation.
-const FAULT_BARS: &str = "fault_bars";
 /// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;
 /// The maximum number of faults to name.
-const FAULTS_LIMIT: usize = 6;
+pub(super) const FAULTS_LIMIT: usize = 6;
 /// The maximum number of new leaders to name.
 const LEADERS_LIMIT: usize = 4;
 /// A poll that comes this long after an answer is too late to show the node's role at the time of the answer.
@@ -235,37 +232,3 @@ fn captions(violation: &Violation, injections: &[Injection]) -> Vec<String> {
     violation.faults[earlier..].iter().map(caption).collect()
 }
 
-/// The words, the start and the end of a fault in a drawing.
-type FaultBar = (String, Nanos, Option<Nanos>);
-
-/// Stores the faults to draw with each violation: those that its [`Origin`] names, or else the last ones.
-pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_>) {
-    let effects = effects(facts.injections, facts.observations);
-    for check in checks {
-        let is_named = Origin::fault_filter(check);
-        for number in 0..check.violations.len().min(EXPLAINED) {
-            let rows = needed_rows(check, number);
-            let from = rows.iter().map(|row| row.invoked).min();
-            let to = rows.iter().map(|row| row.completed.unwrap_or(row.invoked)).max();
-            let shown = effects.iter().filter(|fault| number > 0 || is_named(fault.start));
-            let mut bars = Vec::from_iter(shown.flat_map(Injection::bars));
-            bars.retain(|bar| from.zip(to).is_some_and(|(from, to)| bar.overlaps(from, to)));
-            let last = bars[bars.len().saturating_sub(FAULTS_LIMIT)..].iter();
-            let bars: Vec<FaultBar> = last.map(|bar| (bar.summary(), bar.start, bar.end)).collect();
-            if !facts.injections.is_empty() {
-                check.push_fact(FAULT_BARS, serde_json::json!(bars));
-            }
-        }
-    }
-}
-
-/// Returns the faults to draw with a violation. The verdict of an earlier release has only its overlaps.
-pub(crate) fn fault_bars(check: &Check, number: usize) -> Vec<FaultBar> {
-    if let Some(stored) = check.facts.get(FAULT_BARS) {
-        return Vec::deserialize(&stored[number]).unwrap_or_default();
-    }
-    let is_named = Origin::fault_filter(check);
-    let faults = check.violations[number].faults.iter();
-    let shown = faults.filter(|fault| number > 0 || is_named(fault.start)).take(FAULTS_LIMIT);
-    shown.map(|fault| (fault.released_injection().caption(), fault.start, fault.end)).collect()
-}

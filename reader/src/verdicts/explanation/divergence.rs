@@ -1,6 +1,6 @@
 //! Narrows down when replicas began to differ. A comparison may come long after that.
 
-use crate::verdicts::facts::Facts;
+use crate::verdicts::evidence::facts::Facts;
 use history::{Nanos, Operation, Outcome};
 use records::{Observation, Observed};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,7 @@
 //! which the node never starts has had an effect, a rolling crash takes down one node at a time, and a paused node may
 //! run again while it is still cut off.
 
-use crate::verdicts::facts::{Course, Injection};
+use crate::verdicts::evidence::facts::{Course, Injection};
 use faults::{Fault, Receipt, registry};
 use history::{Nanos, NodeId};
 use records::values::text::duration;

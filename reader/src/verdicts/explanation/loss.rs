@@ -5,10 +5,9 @@
 //! loss also needs evidence that no node had the change any more.
 
 use super::circumstances::{leader_at, role_at};
-use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
-use super::register::{observed, written};
+use super::proof::{Diagnosis, Proof, answer, has_failed, observed, precedes, shown, written};
 use super::{Recording, effects};
-use crate::verdicts::facts::{Course, Injection, completed};
+use crate::verdicts::evidence::facts::{Course, Injection, completed};
 use history::{Nanos, NodeId, Operation, Outcome};
 use records::{Observation, Observed};
 use serde_json::Value;

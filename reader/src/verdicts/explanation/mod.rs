@@ -6,13 +6,14 @@
 //! `effects` knows what each fault did. `circumstances` adds the roles of the nodes and the faults, and
 //! `shards` the leaders of groups and their handovers. `scene` says when and where a run failed, and `divergence`
 //! since when replicas may have differed. `origin` puts that into words, and `checks` says which checks are worth a row.
-//! Nothing here changes a verdict or guesses a cause.
+//! `fault_bars` chooses the faults to draw. Nothing here changes a verdict or guesses a cause.
 
 mod checks;
 mod circumstances;
 mod collections;
 mod divergence;
 mod effects;
+mod fault_bars;
 mod levels;
 mod loss;
 mod origin;
@@ -28,12 +29,14 @@ mod transactions;
 mod tests;
 
 pub(crate) use checks::ShownChecks;
-pub(crate) use circumstances::fault_bars;
-pub(super) use circumstances::{add_fault_bars, fault_sentence, role_sentence};
+pub(super) use circumstances::{fault_sentence, role_sentence};
 pub(crate) use divergence::may_store;
 pub(crate) use effects::effects;
+pub(super) use fault_bars::add_fault_bars;
+pub(crate) use fault_bars::fault_bars;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::Origin;
+pub(super) use promise::SANITIZER;
 pub use promise::promise;
 pub use scene::{Scene, scene};
 pub(super) use shards::add_shards;
@@ -42,7 +45,7 @@ use super::Verdict;
 use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
-use super::facts::Injection;
+use super::evidence::facts::Injection;
 use history::Operation;
 use proof::{Diagnosis, Proof};
 use records::Observation;

@@ -7,7 +7,7 @@ use super::circumstances::{followed, leaders_between};
 use super::divergence;
 use super::effects::{effects, listed};
 use super::proof::answer;
-use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, Reason, Verdict, Violation,
 };

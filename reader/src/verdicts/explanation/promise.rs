@@ -1,9 +1,11 @@
 //! What each check requires of a system, in one sentence.
 
-use crate::verdicts::crashes::is_from_sanitizer;
 use crate::verdicts::document::{Check, CheckName, Reason};
 use records::values::text::capitalized;
 use workloads::Workload;
+
+/// How the check `crashes` begins to tell the report of a sanitizer. Stored verdicts are recognised by these words.
+pub(crate) const SANITIZER: &str = "a sanitizer found a defect";
 
 /// Returns the promise that an invalid verdict of this check shows to be broken.
 pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
@@ -103,3 +105,11 @@ fn isolation(level: &str) -> String {
     };
     format!("Transactions {meaning} ({level}).")
 }
+
+/// Returns whether the first failure of the check `crashes` is the report of a sanitizer.
+fn is_from_sanitizer(check: &Check) -> bool {
+    let first = check.facts.get("unexplained").and_then(|all| all[0].as_str());
+    first.is_some_and(|text| text.starts_with(SANITIZER))
+}
+
+

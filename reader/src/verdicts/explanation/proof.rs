@@ -135,3 +135,23 @@ pub(super) fn has_failed(operation: &Operation) -> bool {
 pub(super) fn shown(value: &Value) -> String {
     label(&history::value_text(value), VALUE_LIMIT)
 }
+
+/// Returns the value that a successful operation observed.
+pub(super) fn observed(operation: &Operation) -> Option<&Value> {
+    match operation.f.as_str() {
+        "read" => answer(operation),
+        "cas" => answer(operation).and(operation.input.get(0)),
+        _ => None,
+    }
+}
+
+/// Returns the value that an operation stores if it takes effect.
+pub(super) fn written(operation: &Operation) -> Option<&Value> {
+    match operation.f.as_str() {
+        "write" => Some(&operation.input),
+        "cas" => operation.input.get(1),
+        "delete" => Some(&Value::Null),
+        _ => None,
+    }
+}
+

@@ -2,7 +2,7 @@
 
 use super::Recording;
 use super::loss;
-use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
+use super::proof::{Diagnosis, Proof, answer, has_failed, observed, precedes, shown, written};
 use history::Operation;
 use serde_json::Value;
 
@@ -147,21 +147,3 @@ pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<Strin
     })
 }
 
-/// Returns the value that a successful operation observed.
-pub(super) fn observed(operation: &Operation) -> Option<&Value> {
-    match operation.f.as_str() {
-        "read" => answer(operation),
-        "cas" => answer(operation).and(operation.input.get(0)),
-        _ => None,
-    }
-}
-
-/// Returns the value that an operation stores if it takes effect.
-pub(super) fn written(operation: &Operation) -> Option<&Value> {
-    match operation.f.as_str() {
-        "write" => Some(&operation.input),
-        "cas" => operation.input.get(1),
-        "delete" => Some(&Value::Null),
-        _ => None,
-    }
-}

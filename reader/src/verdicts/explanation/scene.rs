@@ -2,7 +2,7 @@
 
 use super::circumstances::leaders_between;
 use super::divergence::last_agreement;
-use crate::verdicts::facts::Injection;
+use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
 use records::{ExitCause, Observation, Observed};

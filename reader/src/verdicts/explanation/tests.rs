@@ -2,7 +2,7 @@
 
 use super::{Origin, Scene, scene};
 use crate::output::terminal::{style::Style, summary};
-use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::evidence::facts::{Facts, Injection};
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
 use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};
 use history::{Header, History, Nanos, NodeId, Order};
@@ -383,7 +383,8 @@ fn the_origin_names_the_files_that_lost_data_and_the_kinds_of_its_nodes() {
     let receipt = json!({"id": 16, "fault": "power-loss", "target": "all", "nodes": ["n1", "n2"], "injected": 16_000_000,
         "in_effect": 16_000_000, "healed": null, "evidence": {"files": files}, "effective": true, "reason": ""});
     let receipts = [serde_json::from_value(receipt).unwrap()];
-    let mut origin = origin(&crate::verdicts::injection::injections(&receipts, &[]), &receipts);
+    let mut origin =
+        origin(&crate::verdicts::evidence::injection::injections(&receipts, &[]), &receipts);
     let kind =
         |name, node| faults::NodeKind::new(name, vec![NodeId(node)], faults::Budget::majority(1));
     origin.name_kinds([kind("filer", 2), kind("volume", 3)].iter());
@@ -419,7 +420,7 @@ fn a_fault_is_told_as_far_as_it_had_come() {
         (pause, "n2 cut off and at first paused, starting 9.0 ms before the failure."),
         (resumed, "n2 paused, from 9.0 ms to 6.0 ms before the failure, and still cut off."),
     ] {
-        let injections = crate::verdicts::injection::injections(&[receipt], &[]);
+        let injections = crate::verdicts::evidence::injection::injections(&[receipt], &[]);
         assert_eq!(json!(origin(&injections, &[]))["fault"], text);
     }
 }
@@ -494,7 +495,8 @@ fn with_shards_a_fault_of_the_asked_node_comes_first() {
 fn a_full_list_of_files_gives_only_a_lower_bound() {
     let mut receipts = [receipt("power-loss", "n2", 16, 17)];
     receipts[0].evidence = json!({"files": {"n2": vec!["db"; 20]}});
-    let origin = origin(&crate::verdicts::injection::injections(&receipts, &[]), &receipts);
+    let origin =
+        origin(&crate::verdicts::evidence::injection::injections(&receipts, &[]), &receipts);
     assert!(json!(origin)["fault"].to_string().contains("and at least 18 more"), "{origin:?}");
 }
 

@@ -1,6 +1,6 @@
 //! The figures of a verdict document that no check decides: outcomes, durations, and the delays of the harness.
 
-use crate::verdicts::facts::Facts;
+use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{HarnessFacts, OutcomeCounts, Seconds};
 use history::{Nanos, Operation, Outcome};
 use records::Observed;

@@ -5,7 +5,7 @@
 
 use super::CheckOptions;
 use super::limited::{LimitedReader, ReadLimits};
-use super::open::Input;
+use super::open::{Input, STDIN};
 use history::{
     ForeignOptions, Format, History, HistoryError, LONGEST_LINE_BYTES, Name, Outcome, Unrecognised,
 };
@@ -21,9 +21,6 @@ const CHUNK_BYTES: u64 = 1 << 20;
 const SEARCHED_BYTES: usize = 16 << 20;
 /// Within how many bytes the first operation must end.
 const FIRST_OPERATION_BYTES: usize = (LONGEST_LINE_BYTES + CHUNK_BYTES) as usize;
-
-/// The path that means standard input.
-pub const STDIN: &str = "-";
 
 /// Returns the name that messages use for `path`.
 pub(crate) fn name(path: &Path) -> String {

@@ -11,7 +11,6 @@ pub mod certificate;
 pub mod crash_states;
 mod figures;
 mod input;
-mod leads;
 mod limited;
 mod load;
 mod marks;
@@ -23,7 +22,6 @@ mod stocktaking;
 mod streamed;
 
 pub(crate) use figures::counts;
-pub use input::STDIN;
 pub(crate) use input::name as input_name;
 pub(crate) use limited::ReadLimits;
 pub(crate) use load::recorded_directory;
@@ -31,13 +29,14 @@ pub use load::{CheckInput, FurtherRecords, original_directory, read_plan};
 pub use load::{locate, read_cluster_events};
 pub use memory::resident as resident_bytes;
 pub use model::{model_flag, try_model};
+pub use open::STDIN;
 
-use super::causes::advice;
-use super::coverage::{self, failover};
+use super::checks::coverage;
+use super::checks::power::note_unseen_answers;
 use super::evidence::Evidence;
-use super::power::note_unseen_answers;
+use super::evidence::facts::Facts;
+use super::evidence::injection::injections;
 use super::{annotations, checks};
-use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{self, Check, CheckName, Seconds, Verdict, VerdictDocument, Violation};
 use checker::{Halt, Limits, Order};
 use faults::disk::Confined;
@@ -312,8 +311,9 @@ fn judge_since(
 ) -> Result<(VerdictDocument, Vec<Order>), Failure> {
     let model = recorded.history.header.consistency.as_deref();
     let workload = workloads::under_model(find_workload(recorded, options)?, model);
-    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
-    let requested = requested_classes(recorded, &injections);
+    let injections = injections(&recorded.receipts, &recorded.history.nemesis);
+    let requested =
+        coverage::requested_classes(recorded.plan.as_ref(), &injections, &recorded.observations);
     let functions = match &recorded.plan {
         Some(plan) => plan.functions(workload),
         None => workload.functions().to_vec(),
@@ -348,7 +348,7 @@ fn judge_since(
         verdicts::planted(workload, facts.history, &judge_options(options, &stop))
     });
     if let Some(own) = &mut own {
-        own.warnings.extend(verdicts::power::unsuccessful(&facts, &counts));
+        own.warnings.extend(checks::power::unsuccessful(&facts, &counts));
         note_unseen_answers(own, workload.properties().needed_answers, facts.history, &counts);
     }
     let effects = model::effects(recorded, own.as_ref(), options);
@@ -374,19 +374,7 @@ fn judge_since(
     };
     document.checks[0].warnings.extend(recorded.notes.iter().cloned());
     annotations::add(&mut document, &evidence);
-    leads::add(&mut document, &evidence);
     Ok((document, orders.unwrap_or_default()))
-}
-
-/// Returns the classes of faults that the run had to test.
-fn requested_classes(recorded: &CheckInput, injections: &[Injection]) -> Vec<String> {
-    let Some(plan) = &recorded.plan else { return Vec::new() };
-    let [mut requested, _] = failover::required_classes(plan, injections, &recorded.observations);
-    // Nodes that fail over must talk to each other, so their silence is no excuse.
-    if plan.pacing.failover.is_none() {
-        requested.retain(|class| !advice::cannot_matter(class, injections, &recorded.observations));
-    }
-    requested
 }
 
 /// Returns the workload of a run, if it is not a built-in one.
@@ -434,7 +422,7 @@ fn check_workload(
     plan::workload::check_model(workload, facts.history.header.consistency.as_deref())?;
     let stop = stop(options, since);
     let judged =
-        verdicts::workload::workload(workload, facts, &judge_options(options, &stop), &|| {
+        checks::workload::workload(workload, facts, &judge_options(options, &stop), &|| {
             stop_reason(options)
         });
     judged.map_err(|error| match &error {

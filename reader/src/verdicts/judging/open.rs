@@ -1,6 +1,5 @@
 //! Opens a file, a pipe or standard input as a stream of bytes that is decompressed and keeps the limits of the check.
 
-use super::input::STDIN;
 use super::limited::{LimitedPipe, LimitedReader, ReadLimits};
 use flate2::read::MultiGzDecoder;
 use std::fs::File;
@@ -8,6 +7,9 @@ use std::io::{self, Cursor, Error, ErrorKind, Read};
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+
+/// The path that means standard input.
+pub const STDIN: &str = "-";
 
 /// How many leading bytes are used to detect the format.
 const BEGINNING_BYTES: u64 = 1 << 20;

@@ -4,7 +4,7 @@
 //! releases, the stored verdict and the other records tell much the same.
 
 use super::CheckInput;
-use crate::verdicts::damage::{Damage, Dependents};
+use crate::verdicts::evidence::damage::{Damage, Dependents};
 use crate::verdicts::{CheckName, Verdict, VerdictDocument};
 use history::{History, Outcome};
 use records::event::Phase;

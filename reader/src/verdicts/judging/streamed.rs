@@ -6,7 +6,7 @@
 use super::input;
 use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
-use crate::verdicts::facts::Facts;
+use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument};
 use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
 use std::collections::BTreeMap;
@@ -59,7 +59,9 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     }
     let facts = Facts { functions: workload.functions(), ..Facts::of(&history) };
     let (mut check, orders) =
-        verdicts::workload::isolation(workload, &facts, judged.isolation, &|| stop_reason(options));
+        verdicts::checks::workload::isolation(workload, &facts, judged.isolation, &|| {
+            stop_reason(options)
+        });
     check.warnings.extend(judged.warnings);
     // A weaker level would hide the loss.
     if judged.lost_writes > 0 || judged.is_durability_in_doubt {

@@ -1,7 +1,8 @@
 //! What the harness itself recorded, as lines to put between those of the logs.
 
+use crate::output::drawing::describe;
+use crate::output::report::Inputs;
 use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
-use crate::output::report::{Inputs, describe};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::values::exit_status::TO_BE_RESTARTED;
 use records::values::text::{duration, printable};

@@ -5,7 +5,7 @@
 
 use super::events::{EventKind, RunEvent, events, fault_text, nanos};
 use super::scan::{LINE_LIMIT_BYTES, LogScan, ShapeCount, ShapedLine};
-use super::text::{BINARY, shown, without_timestamp};
+use crate::output::log_text::{BINARY, seconds, shown, without_timestamp};
 use crate::output::report::Inputs;
 use crate::output::report::page::Page;
 use crate::verdicts::explanation::Scene;
@@ -325,9 +325,8 @@ fn situation(page: &Page, time: Nanos) -> Vec<String> {
     let faults = page.faults.iter().filter(|fault| {
         nanos(fault.start) < time && fault.end.is_none_or(|end| nanos(end) >= time)
     });
-    let faults = faults.map(|fault| {
-        format!("{} since {} s", fault_text(fault), super::seconds(nanos(fault.start)))
-    });
+    let faults = faults
+        .map(|fault| format!("{} since {} s", fault_text(fault), seconds(nanos(fault.start))));
     let leaders = page.nodes.iter().filter_map(|lane| {
         let last = lane.stretches.iter().rfind(|stretch| nanos(stretch.start) < time)?;
         let term = if last.term == 0 { String::new() } else { format!(" in term {}", last.term) };

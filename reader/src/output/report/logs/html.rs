@@ -2,7 +2,7 @@
 
 use super::events::EventKind;
 use super::excerpt::{Excerpt, LogRow, LogSummary};
-use super::seconds;
+use crate::output::log_text::seconds;
 use crate::output::report::markup::{paragraphs, prose};
 use crate::output::terminal::status::count;
 use crate::verdicts::explanation::Scene;

@@ -1,6 +1,6 @@
 //! The logs of a run beside its faults, roles and operations: on the page, and for `harness logs`.
 //!
-//! `text` makes a line safe to show and finds its shape. `events` turns what the harness recorded into lines. `scan`
+//! `log_text` makes a line safe to show and finds its shape. `events` turns what the harness recorded into lines. `scan`
 //! reads each log once and keeps a bounded part of it, `excerpt` chooses what the page embeds, marks and folds, and
 //! `html` renders that. Nothing here knows the format of any system's log.
 
@@ -10,7 +10,6 @@ mod html;
 mod scan;
 #[cfg(test)]
 pub(crate) mod tests;
-pub(crate) mod text;
 
 pub(super) use excerpt::Excerpt;
 
@@ -28,8 +27,3 @@ pub(crate) fn window(scene: &Scene) -> RangeInclusive<Nanos> {
         ..=Nanos(scene.until.0.saturating_add(MARGIN_NANOS))
 }
 
-/// Formats a time in seconds, without the unit.
-pub(crate) fn seconds(time: Nanos) -> String {
-    let millis = time.0 / 1_000_000;
-    format!("{}.{:03}", millis / 1_000, millis % 1_000)
-}

@@ -1,6 +1,6 @@
 //! Reads a log once: counts the shapes of its lines, and keeps a bounded number of the lines.
 
-use super::text::shape;
+use crate::output::log_text::shape;
 use crate::verdicts::explanation::Scene;
 use history::Nanos;
 use records::logs::{LogFile, LogLine, LogReader};

@@ -1,6 +1,6 @@
 //! Tests of the logs on the page. The recorded run has its wrong answer at about 2.9 s.
 
-use super::text::{shape, shown, without_timestamp};
+use crate::output::log_text::{shape, shown, without_timestamp};
 use crate::output::report::render;
 use records::RunFolder;
 use records::logs::LogLine;

@@ -43,6 +43,7 @@ fn settled_since(recorded: &CheckInput) -> Option<Nanos> {
     let final_reads = Observed::Phase { phase: Phase::FinalReads };
     let from =
         recorded.observations.iter().find(|observation| observation.what == final_reads)?.time;
-    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
+    let injections =
+        verdicts::evidence::injection::injections(&recorded.receipts, &recorded.history.nemesis);
     injections.iter().all(|fault| fault.end.is_some_and(|end| end <= from)).then_some(from)
 }

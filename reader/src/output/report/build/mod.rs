@@ -1,0 +1,154 @@
+//! Builds the contents of the report from the files of a run.
+//!
+//! `violation` prepares the proofs, `timeline` the faults and the nodes, and `measure` the rates. `operations` lays out
+//! what `sample` has chosen, and `words` has the sentences. Nothing here writes HTML.
+
+mod measure;
+mod operations;
+mod sample;
+pub(super) mod timeline;
+mod violation;
+mod words;
+
+use super::clock::micros;
+use super::load::Inputs;
+use super::page::{Fact, FileRow, Page};
+use crate::verdicts::judging::counts;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument, explanation};
+use std::collections::BTreeSet;
+
+/// The maximum size of a counterexample that is embedded in the page as a file.
+const COUNTEREXAMPLE_LIMIT_BYTES: usize = 400_000;
+
+/// Builds the page of a run.
+pub(crate) fn page(inputs: &Inputs) -> Page {
+    let workload = inputs.workload();
+    let end = end(inputs);
+    let clock = inputs.clock;
+    let history = inputs.history.as_ref();
+    let nemesis = history.map_or(&[][..], |history| &history.nemesis);
+    let all = history.map_or(&[][..], |history| &history.operations);
+    let missing = VerdictDocument::provisional(&inputs.run);
+    let verdict = inputs.verdict.as_ref().unwrap_or(&missing);
+    let headline = explanation::headline(verdict);
+    let broken = verdict.checks.iter().find(|check| check.verdict == Verdict::Invalid);
+    let violations = violation::panels(verdict, all, clock);
+    let proofs: BTreeSet<u64> = violations
+        .iter()
+        .flat_map(|violation| &violation.operations)
+        .map(|operation| operation.index)
+        .collect();
+    let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
+    let mut page = Page {
+        page: 1,
+        run: inputs.run.clone(),
+        verdict: verdict.verdict,
+        title: format!("{}: {headline}", verdict.verdict.to_string().to_uppercase()),
+        headline,
+        promise: broken.map(|check| explanation::promise(check, workloads::by_name(&workload))),
+        counterexample: inputs
+            .counterexample
+            .clone()
+            .filter(|file| file.len() <= COUNTEREXAMPLE_LIMIT_BYTES),
+        unit: clock.unit,
+        gaps: measure::gaps(all, clock, end),
+        paragraph: Vec::new(),
+        facts: words::facts(inputs, &workload),
+        checks: verdict
+            .checks
+            .iter()
+            .map(|check| Check { violations: Vec::new(), ..check.clone() })
+            .collect(),
+        // The verdict of a run that was killed has no counts.
+        counts: if verdict.counts.is_empty() { counts(all) } else { verdict.counts.clone() },
+        coverage: if is_judged_run { coverage(verdict) } else { Vec::new() },
+        fault_coverage: verdict.coverage.faults.clone(),
+        violations,
+        end,
+        phases: timeline::phases(&inputs.observations, end),
+        faults: timeline::faults(&inputs.receipts, &inputs.observations, nemesis, clock),
+        nodes: timeline::nodes(&inputs.observations),
+        rate: measure::rate(all, clock, end),
+        operations: history
+            .map(|history| operations::operations(history, &proofs, clock))
+            .unwrap_or_default(),
+        files: inputs.files.iter().map(|path| file(path)).collect(),
+        notes: Vec::new(),
+        workload,
+    };
+    page.notes = notes(inputs, &page, verdict.violations().count());
+    page.paragraph = words::paragraph(&page);
+    page
+}
+
+/// Returns notes on what is missing from the page.
+fn notes(inputs: &Inputs, page: &Page, violations: usize) -> Vec<String> {
+    let mut notes = inputs.notes.clone();
+    notes.extend(inputs.history.iter().flat_map(|history| history.warnings.iter().cloned()));
+    if inputs.is_history_cut() {
+        notes.push(
+            "The history has fewer operations than were judged; its end is missing.".to_owned(),
+        );
+    }
+    if violations > page.violations.len() {
+        notes.push(format!("The page shows {} of {violations} violations.", page.violations.len()));
+    }
+    if inputs.counterexample.is_some() && page.counterexample.is_none() {
+        notes.push("The counterexample file is too large for this page; `harness report --as counterexample` writes it.".to_owned());
+    }
+    notes
+}
+
+/// Returns the time of the last recorded event.
+fn end(inputs: &Inputs) -> u64 {
+    let clock = inputs.clock;
+    let history = inputs.history.iter().flat_map(|history| {
+        let faults =
+            history.nemesis.iter().map(move |event| clock.position(event.time, event.index));
+        let spans = history.operations.iter().map(move |operation| clock.span(operation));
+        spans.map(|(start, end)| end.unwrap_or(start)).chain(faults)
+    });
+    let observed = inputs.observations.iter().map(|observation| micros(observation.time));
+    history.chain(observed).max().unwrap_or_default().max(1)
+}
+
+/// Returns the coverage figures other than the counts of faults.
+fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
+    let coverage = &verdict.coverage;
+    let mut facts = vec![
+        words::fact("ok operations during faults", coverage.ok_during_faults),
+        words::fact("ok operations after the last heal", coverage.ok_after_heal),
+    ];
+    facts.extend(match verdict.leader_changes() {
+        Some(changes) => vec![
+            words::fact("leader changes observed", changes),
+            words::fact("ok reads across one", coverage.reads_across_leader_change),
+        ],
+        None => vec![words::fact("leader changes observed", "not reported by this system")],
+    });
+    for (name, count) in [
+        ("log truncations, at least", coverage.log_truncations),
+        ("snapshots installed, at least", coverage.snapshots_installed),
+        ("elections without a winner, at least", coverage.elections_without_winner),
+    ] {
+        let count =
+            count.map_or_else(|| "not reported by this system".to_owned(), |n| n.to_string());
+        facts.push(words::fact(name, count));
+    }
+    for (bug, mark) in coverage.marks.iter().filter(|(_, mark)| mark.reached > 0) {
+        let value = format!("code reached {} times, mattered {}", mark.reached, mark.triggered);
+        facts.push(words::fact(&format!("seeded bug {bug}"), value));
+    }
+    let harness = &verdict.harness;
+    let starved = if harness.starved { "; the machine was starved" } else { "" };
+    let stalls = format!(
+        "p99 {:.1} ms, worst {:.1} ms{starved}",
+        harness.stall_p99_ms, harness.stall_max_ms
+    );
+    facts.push(words::fact("stalls of the harness itself", stalls));
+    facts
+}
+
+fn file(path: &str) -> FileRow {
+    FileRow { path: path.to_owned(), about: records::about(path).to_owned() }
+}

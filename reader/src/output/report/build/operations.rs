@@ -1,0 +1,191 @@
+//! Chooses the operations that the report draws, and assigns each to a row of the drawing, called a
+//! lane.
+
+use super::sample::choose;
+use crate::output::drawing::describe;
+use crate::output::report::clock::Clock;
+use crate::output::report::page::{Lane, Operations, Row};
+use crate::output::terminal::status::thousands;
+use history::{History, Operation, Outcome, Process};
+use records::values::text::label;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The maximum length of a key or error, in characters.
+const NAME_LIMIT: usize = 48;
+
+/// The maximum number of lanes. Further processes share the last lane.
+const LANES_LIMIT: usize = 200;
+
+/// Returns the operations to draw, always including those whose index is in `proofs`.
+pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock) -> Operations {
+    let all = &history.operations;
+    let chosen = choose(all, proofs, clock);
+    let (lanes, lane_of) = lanes(chosen.keys().map(|&place| &all[place]), clock);
+    let mut page = Operations { total: all.len(), lanes, ..Operations::default() };
+    let mut key_places = BTreeMap::new();
+    let mut error_places = BTreeMap::new();
+    for operation in chosen.keys().map(|&place| &all[place]) {
+        let Process::Client(process) = operation.process else { continue };
+        let (start, end) = clock.span(operation);
+        let (outcome, error) = match &operation.outcome {
+            Outcome::Ok { .. } => (0, None),
+            Outcome::Fail { error, .. } => (1, error.as_ref()),
+            Outcome::Info { error, .. } => (2, error.as_ref()),
+        };
+        let key = operation.key.as_ref().map(|key| place(key, &mut key_places, &mut page.keys));
+        let error = error.map(|error| place(error, &mut error_places, &mut page.errors));
+        page.rows.push(Row(
+            operation.index,
+            lane_of.get(&process).copied().unwrap_or_default(),
+            process,
+            start,
+            end,
+            outcome,
+            key,
+            operation.node.map(|node| node.0),
+            describe(history, operation),
+            error,
+        ));
+    }
+    if page.rows.len() < page.total {
+        page.weights = chosen.into_values().collect();
+        page.sampled = format!(
+            "{} of {} operations are drawn and searched: the violations with their surroundings, the slowest \
+             operations, all with a rare error, and an even sample of the rest. `harness report --as trace` writes all.",
+            thousands(page.rows.len() as u64),
+            thousands(page.total as u64)
+        );
+    }
+    page
+}
+
+/// Interns `name` and returns its index in `names`.
+fn place(name: &str, places: &mut BTreeMap<String, usize>, names: &mut Vec<String>) -> usize {
+    if let Some(&place) = places.get(name) {
+        return place;
+    }
+    names.push(label(name, NAME_LIMIT));
+    places.insert(name.to_owned(), names.len() - 1);
+    names.len() - 1
+}
+
+/// Assigns processes to as few lanes as possible, so that the processes of a lane do not overlap. A worker gets a new
+/// process after each unknown outcome, so a lane usually shows one worker.
+fn lanes<'a>(
+    all: impl Iterator<Item = &'a Operation>,
+    clock: Clock,
+) -> (Vec<Lane>, BTreeMap<u64, usize>) {
+    let mut lives: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
+    for operation in all {
+        let Process::Client(process) = operation.process else { continue };
+        let (start, end) = clock.span(operation);
+        let end = end.unwrap_or(u64::MAX);
+        let (first, last) = lives.entry(process).or_insert((start, end));
+        *first = start.min(*first);
+        *last = end.max(*last);
+    }
+    let mut order: Vec<(u64, (u64, u64))> = lives.into_iter().collect();
+    order.sort_by_key(|&(process, (start, _))| (start, process));
+    let mut lanes: Vec<Lane> = Vec::new();
+    let mut free_from: Vec<u64> = Vec::new();
+    let mut lane_of = BTreeMap::new();
+    for (process, (start, end)) in order {
+        // Prefer the most recently freed lane, which most likely belongs to the same worker.
+        let free = (0..lanes.len())
+            .filter(|&lane| free_from[lane] <= start)
+            .max_by_key(|&lane| (free_from[lane], usize::MAX - lane));
+        let lane = match free {
+            Some(lane) => lane,
+            None if lanes.len() < LANES_LIMIT => {
+                lanes.push(Lane::default());
+                free_from.push(0);
+                lanes.len() - 1
+            }
+            None => LANES_LIMIT - 1,
+        };
+        free_from[lane] = end.max(free_from[lane]);
+        lanes[lane].processes.push(process);
+        lane_of.insert(process, lane);
+    }
+    // Sort the lanes by their first processes.
+    let mut order: Vec<usize> = (0..lanes.len()).collect();
+    order.sort_by_key(|&lane| lanes[lane].processes.first().copied());
+    let mut place_of = vec![0; lanes.len()];
+    for (place, &lane) in order.iter().enumerate() {
+        place_of[lane] = place;
+    }
+    for lane in lane_of.values_mut() {
+        *lane = place_of[*lane];
+    }
+    lanes.sort_by_key(|lane| lane.processes.first().copied());
+    (lanes, lane_of)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::Nanos;
+    use serde_json::Value;
+
+    fn operation(index: u64, process: u64, start: u64, end: Option<u64>) -> Operation {
+        Operation {
+            index,
+            process: Process::Client(process),
+            f: "read".into(),
+            key: Some("k1".into()),
+            input: Value::Null,
+            node: None,
+            invoked: Nanos(start * 1_000),
+            start,
+            end,
+            outcome: match end {
+                Some(end) => {
+                    Outcome::Ok { index: index + 1, time: Nanos(end * 1_000), value: Value::Null }
+                }
+                None => Outcome::Info {
+                    index: Some(index + 1),
+                    time: Some(Nanos((start + 5) * 1_000)),
+                    error: None,
+                },
+            },
+            unusual: None,
+        }
+    }
+
+    #[test]
+    fn a_retired_process_hands_its_lane_on() {
+        let all = [
+            operation(0, 0, 0, Some(10)),
+            operation(2, 1, 1, Some(3)),
+            operation(4, 1, 4, None),
+            operation(6, 2, 9, Some(12)),
+        ];
+        let (lanes, lane_of) = lanes(all.iter(), Clock::default());
+        assert_eq!(lanes.len(), 2);
+        assert_eq!(lanes[1].processes, [1, 2]);
+        assert_eq!(lane_of[&2], 1);
+    }
+
+    #[test]
+    fn a_sample_keeps_proofs_and_outliers_and_is_even() {
+        let end = |n| match n {
+            20_001..20_100 => Some(10 * n + 900),
+            _ if n % 1_000 == 7 => None,
+            _ => Some(10 * n + 5),
+        };
+        let all: Vec<Operation> =
+            (0..44_000).map(|n| operation(2 * n, n % 4, 10 * n, end(n))).collect();
+        let chosen = choose(&all, &BTreeSet::from([2 * 31, 2 * 43_999]), Clock::default());
+        assert_eq!((chosen.len(), chosen.values().sum()), (12_000, all.len()));
+        let certain =
+            (0..500).chain([43_999]).chain(20_001..20_100).chain((7..44_000).step_by(1_000));
+        for place in certain {
+            assert_eq!(chosen.get(&place), Some(&1), "{place}");
+        }
+        for client in 0..4 {
+            let own = chosen.range(8_000..16_000).filter(|(place, _)| *place % 4 == client);
+            let estimate: usize = own.map(|(_, weight)| weight).sum();
+            assert!((1_800..2_200).contains(&estimate), "{estimate}");
+        }
+    }
+}

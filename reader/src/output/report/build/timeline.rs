@@ -1,0 +1,196 @@
+//! Builds the time axis: phases, faults and the states of nodes.
+
+use crate::output::report::clock::{Clock, micros};
+use crate::output::report::page::{FaultBand, NodeLane, PhaseBand, RoleInterval};
+use crate::verdicts::checks::coverage::upgrades;
+use crate::verdicts::evidence::facts::Injection;
+use crate::verdicts::evidence::injection::injections;
+use faults::{Receipt, Trigger};
+use history::{Event, Nanos, NodeId};
+use records::plan::PlanRecord;
+use records::values::duration::short;
+use records::values::text::label;
+use records::{Observation, Observed, SURVIVED_PANIC};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The maximum number of nemesis events to draw for a foreign history.
+const FOREIGN_EVENTS_LIMIT: usize = 1_000;
+
+/// Returns the recorded phases. Each lasts until the next one begins, and the last one until `end`.
+pub(super) fn phases(observations: &[Observation], end: u64) -> Vec<PhaseBand> {
+    let mut bands: Vec<PhaseBand> = Vec::new();
+    for observation in observations {
+        let Observed::Phase { phase } = &observation.what else { continue };
+        let start = micros(observation.time);
+        if let Some(last) = bands.last_mut() {
+            last.end = start;
+        }
+        bands.push(PhaseBand { name: phase.to_string(), start, end: end.max(start) });
+    }
+    bands
+}
+
+/// Returns the faults, from their receipts. Faults without a receipt, as in a run that was killed, come from the
+/// history.
+pub(super) fn faults(
+    receipts: &[Receipt],
+    observations: &[Observation],
+    nemesis: &[Event],
+    clock: Clock,
+) -> Vec<FaultBand> {
+    let mut bands: BTreeMap<u64, FaultBand> = BTreeMap::new();
+    for event in nemesis {
+        let Some(id) = event.value.get("id").and_then(Value::as_u64) else { continue };
+        let phase = event.value.get("phase").and_then(Value::as_str);
+        let band = bands.entry(id).or_insert_with(|| from_event(id, event, clock));
+        if phase == Some("end") {
+            band.end = Some(clock.position(event.time, event.index));
+        }
+    }
+    for receipt in receipts {
+        bands.remove(&receipt.id);
+    }
+    let mut bands: Vec<FaultBand> = bands.into_values().collect();
+    bands.extend(receipts.iter().flat_map(|receipt| from_receipt(receipt, observations)));
+    let foreign = nemesis.iter().filter(|event| event.value.get("id").is_none());
+    bands.extend(foreign.take(FOREIGN_EVENTS_LIMIT).map(|event| from_foreign_event(event, clock)));
+    bands.sort_by_key(|band| (band.start, band.id));
+    bands
+}
+
+fn from_event(id: u64, event: &Event, clock: Clock) -> FaultBand {
+    let names = event.value.get("nodes").and_then(Value::as_array).map(Vec::as_slice);
+    let names: Vec<&str> = names.unwrap_or_default().iter().filter_map(Value::as_str).collect();
+    FaultBand {
+        id,
+        fault: event.f.clone(),
+        detail: names.join(" "),
+        planned: String::new(),
+        start: clock.position(event.time, event.index),
+        end: None,
+        effective: None,
+        reason: "no receipt was recorded".to_owned(),
+    }
+}
+
+/// Converts a foreign nemesis event to a zero-length band. Other tools do not record which event ends which fault.
+fn from_foreign_event(event: &Event, clock: Clock) -> FaultBand {
+    let band = from_event(event.index, event, clock);
+    let value =
+        if event.value.is_null() { String::new() } else { history::value_text(&event.value) };
+    let detail = label(&format!("{} {value}", event.f), 120);
+    FaultBand { fault: "nemesis".to_owned(), detail, end: Some(band.start), ..band }
+}
+
+/// Returns the planned target and time of a fault. Times count from the start of its schedule or round.
+fn planned(receipt: &Receipt, when: Trigger) -> String {
+    let target = receipt.target;
+    match when {
+        Trigger::At { time } => format!("{target}, {} into its schedule", short(time)),
+        Trigger::OnLeaderChange { armed, after, latest } => {
+            let armed = short(armed);
+            let after = short(after);
+            let latest = short(latest);
+            format!("{target}, {after} after a leader change between {armed} and {latest}")
+        }
+    }
+}
+
+/// Returns the bands of the fault with this receipt. A fault may have had an effect without counting as a test.
+fn from_receipt(receipt: &Receipt, observations: &[Observation]) -> Vec<FaultBand> {
+    let fault = &injections(std::slice::from_ref(receipt), &[])[0];
+    let effective = fault.had_effect(observations);
+    let is_uncounted = effective == Some(true) && !receipt.effective;
+    let prefix = if is_uncounted { "not counted as a test: " } else { "" };
+    let band = |bar: Injection| FaultBand {
+        id: receipt.id,
+        fault: bar.fault,
+        detail: bar.detail,
+        planned: receipt.planned.map_or_else(String::new, |when| planned(receipt, when)),
+        start: micros(bar.start),
+        end: bar.end.map(micros),
+        effective,
+        reason: format!("{prefix}{}", receipt.reason),
+    };
+    fault.as_observed(observations).iter().flat_map(Injection::bars).map(band).collect()
+}
+
+/// Returns the observed states of each node.
+pub(super) fn nodes(observations: &[Observation]) -> Vec<NodeLane> {
+    let mut lanes: BTreeMap<NodeId, Vec<RoleInterval>> = BTreeMap::new();
+    for observation in observations {
+        let Some((node, role, term)) = sample(&observation.what) else { continue };
+        extend(lanes.entry(node).or_default(), observation.time, role, term);
+    }
+    lanes.into_iter().map(|(node, stretches)| NodeLane { node, stretches }).collect()
+}
+
+/// Returns the periods in which each node ran each variant, for the scripts. Empty in a run without an upgrade.
+pub(crate) fn versions(plan: Option<&PlanRecord>, receipts: &[Receipt]) -> Value {
+    let Some(plan) = plan else { return json!([]) };
+    let Some(upgrade) = &plan.upgrade else { return json!([]) };
+    let changes = upgrades::changes(receipts);
+    let period = |start: u64, is_upgraded: bool| {
+        let version = &upgrade.versions[usize::from(is_upgraded)];
+        json!({ "start": start, "version": version, "is_upgraded": is_upgraded })
+    };
+    let lane = |node: NodeId| {
+        let mut periods = vec![period(0, false)];
+        for change in changes.iter().filter(|change| change.node == node) {
+            periods.push(period(micros(change.time), change.is_upgraded));
+        }
+        json!({ "node": node, "periods": periods })
+    };
+    (1..=plan.nodes).map(NodeId).map(lane).collect()
+}
+
+fn sample(what: &Observed) -> Option<(NodeId, &str, u64)> {
+    match what {
+        Observed::Status { node, role, term, .. } => Some((*node, role, *term)),
+        Observed::Silent { node } => Some((*node, RoleInterval::SILENT, 0)),
+        Observed::Exit { node, status, .. } if status != SURVIVED_PANIC => {
+            Some((*node, RoleInterval::DOWN, 0))
+        }
+        _ => None,
+    }
+}
+
+/// Extends the last period if the role and the term are still the same, or else starts a new one. A node without a
+/// process stays `down` while it does not answer.
+fn extend(stretches: &mut Vec<RoleInterval>, time: Nanos, role: &str, term: u64) {
+    let time = micros(time);
+    match stretches.last_mut() {
+        Some(last) if last.role == RoleInterval::DOWN && role == RoleInterval::SILENT => {
+            last.end = time
+        }
+        Some(last) if last.role == role && last.term == term => last.end = time,
+        _ => stretches.push(RoleInterval { start: time, end: time, role: role.to_owned(), term }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_samples_are_one_stretch_and_the_dead_stay_dead() {
+        let mut stretches = Vec::new();
+        for (at, role, term) in [
+            (1, "follower", 1),
+            (2, "follower", 1),
+            (3, "leader", 2),
+            (4, "down", 0),
+            (5, "silent", 0),
+            (6, "follower", 2),
+        ] {
+            extend(&mut stretches, Nanos(at * 1_000), role, term);
+        }
+        let drawn: Vec<_> =
+            stretches.iter().map(|s| (s.start, s.end, s.role.as_str(), s.term)).collect();
+        assert_eq!(
+            drawn,
+            [(1, 2, "follower", 1), (3, 3, "leader", 2), (4, 5, "down", 0), (6, 6, "follower", 2)]
+        );
+    }
+}

@@ -1,0 +1,117 @@
+//! Prepares the violations of a verdict document for the page.
+
+use crate::output::drawing::{Drawing, drawn_rows};
+use crate::output::report::clock::{Clock, micros};
+use crate::output::report::page::{Arrow, FaultBand, ProofOperation, ViolationPanel};
+use crate::verdicts::explanation::has_shorter_proof;
+use crate::verdicts::{Check, OperationRow, OutcomeKind, VerdictDocument, Violation};
+use history::Operation;
+use records::values::text::label;
+
+/// How much of the run is shown on each side of a violation that has no operations.
+const MOMENT_MARGIN_MICROS: u64 = 250_000;
+
+/// Returns the violations that have an explanation. `all` holds the operations of the history.
+pub(super) fn panels(
+    verdict: &VerdictDocument,
+    all: &[Operation],
+    clock: Clock,
+) -> Vec<ViolationPanel> {
+    let span = |row: &OperationRow| match all
+        .binary_search_by_key(&row.operation, |operation| operation.index)
+    {
+        Ok(place) => clock.span(&all[place]),
+        Err(_) => (micros(row.invoked), row.completed.map(micros)),
+    };
+    let numbered = verdict
+        .checks
+        .iter()
+        .flat_map(|check| (0..check.violations.len()).map(move |number| (check, number)));
+    numbered.filter_map(|(check, number)| panel(check, number, span)).collect()
+}
+
+/// Prepares the violation at index `number` of a check. Returns `None` if it has no explanation.
+fn panel(
+    check: &Check,
+    number: usize,
+    span: impl Fn(&OperationRow) -> (u64, Option<u64>),
+) -> Option<ViolationPanel> {
+    let violation = &check.violations[number];
+    let moment = check.moment(number).map(micros);
+    let explains_cycle = !has_shorter_proof(check, number);
+    let explanation = violation.explanation.clone()?;
+    let rows = drawn_rows(check, number, &explanation).into_iter();
+    let operations: Vec<ProofOperation> =
+        rows.map(|row| proof_operation(row, span(row), violation)).collect();
+    let first =
+        operations.iter().map(|operation| operation.start).min().or(moment).unwrap_or_default();
+    let last = operations.iter().map(|operation| operation.end.unwrap_or(operation.start)).max();
+    let last = last.unwrap_or(first);
+    // Add a margin, so that no bar touches the edge.
+    let margin = moment.map_or(last.saturating_sub(first) / 5 + 1, |_| MOMENT_MARGIN_MICROS);
+    Some(ViolationPanel {
+        key: violation.key.clone(),
+        exact: violation.exact,
+        begins_later: violation.earlier.is_some(),
+        sentences: violation.sentences.clone(),
+        // The arrows are numbered like the sentences of the violation, which a shorter proof may have replaced.
+        cycle: if explains_cycle { cycle(violation, &operations) } else { Vec::new() },
+        operations,
+        faults: faults(violation),
+        start: first.saturating_sub(margin),
+        end: last.saturating_add(margin),
+        drawing: Drawing::new(check, number, &explanation),
+        explanation,
+    })
+}
+
+/// Returns the arrows of a cycle. Empty if any of its operations is not drawn.
+fn cycle(violation: &Violation, drawn: &[ProofOperation]) -> Vec<Arrow> {
+    let row = |index| drawn.iter().position(|row| row.index == index);
+    let arrows = violation.cycle.iter().map(|edge| {
+        Some(Arrow { from: row(edge.from)?, to: row(edge.to)?, why: edge.why.clone() })
+    });
+    arrows.collect::<Option<_>>().unwrap_or_default()
+}
+
+fn proof_operation(
+    row: &OperationRow,
+    (start, end): (u64, Option<u64>),
+    violation: &Violation,
+) -> ProofOperation {
+    let step = violation.steps.iter().position(|step| step.operation == row.operation);
+    let states = step.and_then(|at| violation.steps.get(at));
+    let blocked = violation.blocked.iter().find(|blocked| blocked.operation == row.operation);
+    ProofOperation {
+        index: row.operation,
+        process: row.process.clone(),
+        node: row.node,
+        text: label(&row.text, 300),
+        outcome: match row.outcome {
+            OutcomeKind::Ok => "ok",
+            OutcomeKind::Fail => "fail",
+            OutcomeKind::Info => "info",
+        },
+        start,
+        end: if row.outcome == OutcomeKind::Info { None } else { end },
+        place: step.map(|at| at + 1),
+        states: states.map(|step| (label(&step.before, 100), label(&step.after, 100))),
+        blocked: blocked.map(|blocked| blocked.why.clone()),
+    }
+}
+
+/// Returns the faults that were in effect during the violation. Details from their receipts are
+/// only shown on the time axis of the whole run.
+fn faults(violation: &Violation) -> Vec<FaultBand> {
+    let band = |(id, overlap): (usize, &crate::verdicts::Overlap)| FaultBand {
+        id: id as u64,
+        fault: overlap.fault.clone(),
+        detail: overlap.detail.clone(),
+        planned: String::new(),
+        start: micros(overlap.start),
+        end: overlap.end.map(micros),
+        effective: None,
+        reason: String::new(),
+    };
+    violation.faults.iter().enumerate().map(band).collect()
+}

@@ -1,0 +1,117 @@
+//! The sentences of the page. They use the same words as the terminal, state only observed facts and do not guess
+//! causes.
+
+use crate::output::exhibits;
+use crate::output::report::load::Inputs;
+use crate::output::report::page::{Fact, Page};
+use crate::output::terminal::status::{count, thousands};
+use crate::verdicts::{OutcomeCounts, Verdict};
+use records::plan::PROGRAMS;
+
+pub(super) fn fact(name: &str, value: impl ToString) -> Fact {
+    Fact { name: name.to_owned(), value: value.to_string() }
+}
+
+/// Returns the settings of the run.
+pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    if !workload.is_empty() {
+        facts.push(fact("workload", workload));
+    }
+    let header = inputs.history.as_ref().map(|history| &history.header);
+    if let Some(plan) = &inputs.plan {
+        let version = plan
+            .version
+            .iter()
+            .filter(|version| *version != "unknown")
+            .map(|version| format!(" {version}"));
+        let system = match inputs.system.as_ref().filter(|name| **name != plan.system) {
+            Some(name) => format!("{name} ({})", plan.system),
+            None => plan.system.clone(),
+        };
+        facts.push(fact("system", system + &version.collect::<String>()));
+        facts.extend(plan.upgrade.iter().map(|upgrade| fact("upgraded to", &upgrade.versions[1])));
+        facts.push(fact("nodes", plan.nodes));
+        facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
+        facts.extend(plan.shards.map(|shards| fact("shards", shards)));
+        facts.extend(plan.relays.map(|relays| fact("relays", relays)));
+        facts.extend(plan.names_note().map(|how| fact("names", how)));
+        let images = plan.containers.iter().flat_map(|containers| &containers.images);
+        facts.extend(images.map(|(name, image)| fact("image", format!("{name} ({})", image.id))));
+        let shared = plan.shared_network.iter();
+        facts.extend(shared.map(|why| {
+            fact("network", format!("shared by the nodes: {why}; nothing was confined"))
+        }));
+        facts.push(fact("clients", plan.clients.total()));
+        facts.push(fact("rate", format!("{} operations/s", plan.rate_per_second)));
+        let (least, time) =
+            plan.pacing.min_time.map_or(("", plan.time), |time| ("at least ", time));
+        facts.push(fact("work", format!("{least}{} s", time.as_secs_f64())));
+        let faults =
+            if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
+        facts.push(fact("faults", faults));
+        facts.push(fact("seed", plan.seed));
+        let drawn = plan.drawn_arguments.join(" ");
+        facts.extend((!drawn.is_empty()).then(|| fact("chosen by the seed", drawn)));
+        facts.extend(plan.bug.iter().map(|bug| fact("seeded bug", bug)));
+        facts.extend(plan.slow_node.iter().map(|node| fact("slow node", node)));
+        let every = plan.snapshot_every.iter();
+        let varied = if plan.varies_snapshots { ", varied at each start of a node" } else { "" };
+        let every = every.map(|entries| format!("every {entries} entries{varied}"));
+        facts.extend(every.map(|text| fact("snapshots", text)));
+        facts.extend(plan.pre_vote.iter().map(|pre_vote| fact("pre-vote", pre_vote)));
+    } else if let Some(seed) = header.and_then(|header| header.seed.as_ref()) {
+        facts.push(fact("seed", seed));
+    }
+    let start = header.and_then(|header| header.start.as_ref()?.parse::<jiff::Timestamp>().ok());
+    facts.extend(start.map(|at| fact("started", at.strftime("%F %T UTC"))));
+    facts
+}
+
+/// Returns the summary paragraph: what the verdict means, what was recorded, and what to do next.
+pub(super) fn paragraph(page: &Page) -> Vec<String> {
+    let meaning = match page.verdict {
+        _ if page.checks.is_empty() => "`harness report` on this folder judges what was recorded.",
+        Verdict::Valid => {
+            "Every check passed. This shows that nothing went wrong here, not that nothing can."
+        }
+        Verdict::Unknown => {
+            "No violation was found, but this is not a pass: too little was tested or decided."
+        }
+        Verdict::Error => {
+            "The harness or its environment failed, so this says nothing about the system."
+        }
+        Verdict::Invalid => "No correct system behaves like this.",
+    };
+    let deciding = page.checks.iter().filter(|check| check.verdict == page.verdict);
+    let hints = deciding.flat_map(|check| &check.hints).map(|hint| format!("Hint: {hint}"));
+    // The figures would distract from a proof.
+    if !exhibits::stored(&page.checks).is_empty() {
+        return hints.collect();
+    }
+    let faults = page
+        .fault_coverage
+        .iter()
+        .map(|(class, counts)| format!("{class} {} of {}", counts.effective, counts.injected));
+    let faults = faults.collect::<Vec<_>>().join(", ");
+    let mut sentences = vec![meaning.to_owned()];
+    if page.workload != PROGRAMS {
+        sentences.push(recorded(page));
+    }
+    if !faults.is_empty() {
+        sentences.push(format!("Faults with a proven effect: {faults}."));
+    }
+    sentences.extend(hints);
+    sentences
+}
+
+fn recorded(page: &Page) -> String {
+    let sum = |of: fn(&OutcomeCounts) -> u64| page.counts.values().map(of).sum::<u64>();
+    format!(
+        "Clients recorded {}: {} succeeded, {} failed, and {} may or may not have happened.",
+        count(sum(OutcomeCounts::total), "operation"),
+        thousands(sum(|counts| counts.ok)),
+        thousands(sum(|counts| counts.fail)),
+        thousands(sum(|counts| counts.info)),
+    )
+}

@@ -1,0 +1,184 @@
+//! The last sections of the page: the shards, what was tested, the settings, and the files of the run.
+
+use crate::output::report::load::Inputs;
+use crate::output::report::markup::{facts, paragraphs, position, prose, table};
+use crate::output::report::page::Page;
+use crate::output::terminal::status::thousands;
+use faults::{Receipt, Shard, ShardMap};
+use maud::{Markup, html};
+use records::RunFolder;
+use records::shards::{self, GroupHistory, ShardEvent};
+use records::values::text::printable;
+use std::collections::BTreeMap;
+
+/// The maximum number of groups in the table, and of leaders in a row.
+const SHARD_ROWS_LIMIT: usize = 300;
+/// The maximum number of rows that show how the counts of moments grew.
+const GROWTH_ROWS_LIMIT: usize = 10;
+
+/// Returns the table of all groups with their handovers and leaders, or nothing in a run without shards.
+pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
+    let records = folder.and_then(|folder| shards::read(folder).present()).unwrap_or_default();
+    let groups = shards::groups(&records);
+    let last = records.iter().rev().find_map(|record| match &record.what {
+        ShardEvent::Map { map, .. } => Some(map),
+        _ => None,
+    });
+    let rows =
+        html! { @for group in groups.values().take(SHARD_ROWS_LIMIT) { (group_row(group, last)) } };
+    html! {
+        @if !groups.is_empty() {
+            section id="shards" {
+                h2 { "Shards" }
+                p class="note" {
+                    "The roles in the timeline are those of the group that keeps the map. These groups hold the keys. "
+                    "The client puts two letters before each key, which decide its shard."
+                    @if groups.len() > SHARD_ROWS_LIMIT { " Only the first groups are listed." }
+                }
+                (table(&["group", "first range", "range at the end", "nodes", "handover", "leaders"], rows))
+            }
+        }
+    }
+}
+
+/// Renders the row of one group. `last` is the last map of the run.
+fn group_row(
+    GroupHistory { shard, handover, leaders }: &GroupHistory,
+    last: Option<&ShardMap>,
+) -> Markup {
+    let kept = last.and_then(|map| map.shards.iter().find(|kept| kept.group == shard.group));
+    let seconds = |time: &history::Nanos| format!("{:.2} s", time.as_seconds());
+    let handover = handover.map_or("founded".to_owned(), |handover| {
+        let end = handover.end.as_ref().map_or("no end seen".to_owned(), seconds);
+        format!(
+            "{} from group {}, {} to {end}",
+            handover.verb(),
+            handover.source,
+            seconds(&handover.start)
+        )
+    });
+    let leader =
+        |(time, node, term): &(_, _, u64)| format!("{node} (term {term}, {})", seconds(time));
+    let more = (leaders.len() > SHARD_ROWS_LIMIT).then(|| "…".to_owned());
+    let leaders: Vec<String> =
+        leaders.iter().take(SHARD_ROWS_LIMIT).map(leader).chain(more).collect();
+    html! {
+        tr {
+            td { (shard.group) }
+            td { (printable(&shard.keys())) }
+            td { (printable(&kept.map_or("no keys".to_owned(), Shard::keys))) }
+            td { @for node in &shard.nodes { (node) " " } }
+            td { (handover) }
+            td { (leaders.join(", ")) }
+        }
+    }
+}
+
+pub(super) fn sections(page: &Page, inputs: &Inputs) -> Markup {
+    html! {
+        section id="coverage" {
+            h2 { "What was tested" }
+            (facts(&page.facts))
+            div class="columns" { (counts(page)) }
+            (paragraphs("note", page.fault_coverage.values().flat_map(|class| &class.ineffective)))
+            (facts(&page.coverage))
+            @if !page.faults.is_empty() { (faults(page, &inputs.receipts)) }
+            @if let Some(moments) = moments(inputs) { (moments) }
+        }
+        @if !page.files.is_empty() { (files(page)) }
+    }
+}
+
+fn counts(page: &Page) -> Markup {
+    let row = |name: &str, counts: &[u64]| {
+        html! { tr { td { (printable(name)) } @for count in counts { td { (thousands(*count)) } } } }
+    };
+    let functions = html! {
+        @for (f, count) in &page.counts { (row(f, &[count.ok, count.fail, count.info])) }
+    };
+    let classes = html! {
+        @for (class, count) in &page.fault_coverage {
+            (row(class, &[count.injected, count.effective, count.healed, count.overlapped]))
+        }
+    };
+    html! {
+        (table(&["function", "ok", "failed", "unknown"], functions))
+        (table(&["fault", "injected", "had an effect", "healed", "ok meanwhile"], classes))
+    }
+}
+
+/// Renders how many moments the faults struck, and how that grew. `None` if the nodes reached no moment.
+fn moments(inputs: &Inputs) -> Option<Markup> {
+    let moments = inputs.verdict.as_ref()?.moments().filter(|moments| moments.seen > 0)?;
+    let never = moments.seen.saturating_sub(moments.struck);
+    let named = moments.never_struck.len();
+    // The samples are thinned out from the end, so that the last one is always shown.
+    let step = moments.growth.len().div_ceil(GROWTH_ROWS_LIMIT).max(1);
+    let growth = html! {
+        @for sample in moments.growth.iter().rev().step_by(step).rev() {
+            tr { td { (sample.seconds) " s" } td { (sample.seen) } td { (sample.struck) } }
+        }
+    };
+    Some(html! {
+        h3 { "Moments" }
+        p { "Faults struck " (moments.struck) " of the " (moments.seen) " moments that the nodes reached." }
+        p class="note" {
+            "A moment is a disk operation, a kind of log line or a new connection. In a series, the counts include "
+            "the earlier runs. Once neither count grows, more time reaches nothing new."
+        }
+        (table(&["after", "seen", "struck"], growth))
+        @if never > 0 {
+            details {
+                summary { (never) " never struck" }
+                ul { @for moment in &moments.never_struck { li { code { (printable(&moment.to_string())) } } } }
+                @if never > named { p class="note" { "moments.json lists the other " (never - named) "." } }
+            }
+        }
+    })
+}
+
+fn faults(page: &Page, receipts: &[Receipt]) -> Markup {
+    let strikes: BTreeMap<_, _> =
+        receipts.iter().filter_map(|receipt| Some((receipt.id, receipt.strike()?))).collect();
+    let rows = html! {
+        @for fault in &page.faults {
+            @let effect = fault.effective.map_or("unknown", |had| if had { "yes" } else { "no" });
+            tr {
+                td {
+                    (printable(&format!("{} {}", fault.fault, fault.detail)))
+                    (paragraphs("note", strikes.get(&fault.id).map(|strike| format!("struck {} {}", strike.node, strike.describe()))))
+                }
+                td { (printable(&fault.planned)) }
+                td { (position(fault.start, page.unit)) }
+                td { @if let Some(end) = fault.end { (position(end, page.unit)) } @else { "never healed" } }
+                td { (effect) ": " (prose(&fault.reason)) }
+            }
+        }
+    };
+    html! {
+        details {
+            summary { "Every fault and its effect" }
+            (table(&["fault", "planned", "from", "to", "effect"], rows))
+        }
+    }
+}
+
+fn files(page: &Page) -> Markup {
+    let rows = html! {
+        @for file in &page.files {
+            @let path = printable(&file.path);
+            tr { td { a href=(path) { (path) } } td { (prose(&file.about)) } }
+        }
+    };
+    html! {
+        section id="files" {
+            h2 { "Files" }
+            (table(&["file", "contents"], rows))
+            // The commands use a placeholder, because the folder may have been moved.
+            p class="note" {
+                "With this folder as RUN, " code { "harness check RUN" } " judges the run again, and "
+                code { "harness run --replay RUN" } " repeats its plan. Only a run with " code { "--exact" } " repeats its timing too."
+            }
+        }
+    }
+}

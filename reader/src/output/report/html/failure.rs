@@ -1,0 +1,255 @@
+//! The first screen of the page: the headline, and below it the counterexample or the reason for the verdict. Also
+//! the table of checks and the other violations.
+
+use crate::output::drawing::Unit;
+use crate::output::exchanges;
+use crate::output::exhibits::{self, Exhibit};
+use crate::output::report::markup::{badge, paragraphs, position, prose, table};
+use crate::output::report::page::{Page, ProofOperation, ViolationPanel};
+use crate::output::terminal::status::{count, thousands};
+use crate::verdicts::explanation::{LevelTable, Origin, ShownChecks};
+use crate::verdicts::{Check, Explanation};
+use maud::{Markup, html};
+use records::values::text::{label, printable};
+use std::collections::BTreeSet;
+
+/// How many undecided keys of a check are listed.
+const UNDECIDED_LIMIT: usize = 20;
+
+pub(super) fn first_screen(page: &Page, commands: &[(&str, String)]) -> Markup {
+    let named = page
+        .facts
+        .iter()
+        .filter(|fact| ["workload", "system", "nodes", "seeded bug"].contains(&fact.name.as_str()));
+    let settings: String = named.map(|fact| format!("{}: {} · ", fact.name, fact.value)).collect();
+    let (id, content) = match page.violations.first() {
+        Some(violation) => ("violation", proof(0, violation, page.unit)),
+        None => ("verdict", paragraphs("summary", &page.paragraph)),
+    };
+    let exhibits = exhibits::stored(&page.checks);
+    html! {
+        section id=(id) class={ "top " (page.verdict.to_string()) } tabindex="-1" {
+            p class="run" { (badge(page.verdict)) " " (printable(&(settings + &page.run))) }
+            // Backticks in the headline of a violation may belong to a key or a value.
+            h1 { @if page.violations.is_empty() { (prose(&page.headline)) } @else { (printable(&page.headline)) } }
+            @if let Some(promise) = &page.promise {
+                p class="promise" { b { "Broken promise:" } " " (prose(promise)) }
+            }
+            @for (name, text) in Origin::lines(&page.checks) {
+                p class="origin" { b { (name) ":" } " " (prose(&text)) }
+            }
+            @if !exhibits.is_empty() { div class="exhibits" { @for shown in &exhibits { (exhibit(shown)) } } }
+            (content)
+            @if !commands.is_empty() {
+                dl class="commands" { @for (name, command) in commands { dt { (name) } dd { code { (command) } } } }
+            }
+            (actions(page))
+            (paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))))
+        }
+    }
+}
+
+fn exhibit(exhibit: &Exhibit) -> Markup {
+    html! {
+        div {
+            h2 { (printable(&exhibit.title)) }
+            @if let Some((heads, rows)) = exhibit.table.split_first() {
+                @let rows = html! { @for row in rows { tr { @for cell in row { td { (printable(cell)) } } } } };
+                (table(&Vec::from_iter(heads.iter().map(String::as_str)), rows))
+            } @else {
+                pre class="log" { (exhibit.text().join("\n")) }
+            }
+        }
+    }
+}
+
+pub(super) fn exchange_table(page: &Page) -> Markup {
+    let shown = exchanges::stored(&page.checks);
+    let rows = html! {
+        @for exchange in &shown {
+            tr {
+                td { (printable(&exchange.operation)) }
+                td class="log" { @for line in &exchange.lines { div { (label(line, exchanges::LINE_LIMIT)) } } }
+            }
+        }
+    };
+    html! {
+        @if !shown.is_empty() {
+            section id="exchanges" { h2 { (exchanges::TITLE) } (table(&["operation", "exchange"], rows)) }
+        }
+    }
+}
+
+pub(super) fn checks(page: &Page) -> Markup {
+    let ShownChecks { rows, warnings, skipped } = ShownChecks::new(&page.checks);
+    let rows = html! {
+        @for check in &rows {
+            tr { td { (printable(&check.name)) } td { (badge(check.verdict)) } td { (finding(check)) } }
+        }
+    };
+    let shown = page.violations.first().map(indexes).unwrap_or_default();
+    let warnings = warnings.iter().map(|warning| format!("Warning: {warning}"));
+    html! {
+        @if !page.checks.is_empty() {
+            section id="checks" {
+                h2 { "Checks" }
+                (table(&["check", "verdict", "finding"], rows))
+                (paragraphs("note", skipped.map(|line| line + ".").into_iter().chain(warnings)))
+                @for level_table in page.checks.iter().filter_map(|check| LevelTable::of(check, &shown)) { (levels(level_table)) }
+            }
+        }
+    }
+}
+
+fn indexes(violation: &ViolationPanel) -> Vec<u64> {
+    violation.operations.iter().map(|operation| operation.index).collect()
+}
+
+fn levels(LevelTable { title, rows, proof }: LevelTable) -> Markup {
+    let rows = html! {
+        @for row in &rows {
+            tr { td { (row.result()) } td { (printable(&row.text())) } }
+        }
+    };
+    html! { h3 { (title) } (table(&["result", "promises"], rows)) (paragraphs("note", proof.into_iter())) }
+}
+
+/// Renders a check's message with all its notes.
+fn finding(check: &Check) -> Markup {
+    let warnings = check.warnings.iter().map(|warning| format!("Warning: {warning}"));
+    let undecided = check.unknown.iter().take(UNDECIDED_LIMIT).map(|unknown| {
+        let key = unknown.key.as_ref().map_or_else(String::new, |key| format!("key {key}: "));
+        format!(
+            "{key}{}; {} states, {}",
+            unknown.reason,
+            thousands(unknown.explored),
+            unknown.reached
+        )
+    });
+    let strongest = check.strongest_level();
+    let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
+    let unreached = check.unreached().map(|text| format!("Not seen: {text}"));
+    let leads = check.leads().map(|text| format!("Lead: {text}"));
+    let notes = warnings.chain(leads).chain(unreached).chain(undecided).chain(strongest);
+    html! { (prose(&check.message)) (paragraphs("note", notes)) }
+}
+
+/// Renders the remaining violations. They are collapsed, because they often have the same cause as the first.
+pub(super) fn others(page: &Page) -> Markup {
+    // Several anomalies may come down to the same wrong answer, for the same reason.
+    let mut told = BTreeSet::new();
+    let distinct = page.violations.iter().enumerate().filter(|(_, violation)| {
+        let Explanation { culprit, contradicted, .. } = violation.explanation;
+        culprit.zip(contradicted).is_none_or(|pair| told.insert(pair))
+    });
+    let others = Vec::from_iter(distinct.skip(1));
+    html! {
+        @if !others.is_empty() {
+            section id="others" {
+                h2 { (count(others.len() as u64, "more violation")) }
+                @for (number, violation) in others {
+                    details id={ "violation-" (number + 1) } {
+                        summary { (printable(&violation.explanation.headline)) }
+                        (proof(number, violation, page.unit))
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Renders a violation: a place for its drawing, the reasons, and its operations. `number` counts from 0.
+fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
+    let Explanation { reasons, circumstances, .. } = &violation.explanation;
+    // The first sentences explain the edges of the cycle, and are numbered to match its arrows.
+    let (arrows, rest) = reasons.split_at(violation.cycle.len().min(reasons.len()));
+    let heading =
+        |title: &str| html! { @if number == 0 { h2 { (title) } } @else { h3 { (title) } } };
+    let heads = ["client", "operation", "from", "to", "state, counting only these operations"];
+    html! {
+        div class="proof" {
+            @if !violation.operations.is_empty() {
+                figure {
+                    div class="drawing" data-violation=(number) {}
+                    figcaption { (caption(violation)) }
+                }
+            }
+            div class="reasons" {
+                @if !reasons.is_empty() { (heading("Why this is wrong")) }
+                @if !arrows.is_empty() { ol { @for reason in arrows { li { (printable(reason)) } } } }
+                (paragraphs("reason", rest))
+                @if !circumstances.is_empty() { (heading("The cluster at that time")) }
+                (paragraphs("reason", circumstances))
+            }
+        }
+        @if !violation.operations.is_empty() {
+            details {
+                summary { "The operations as a table" }
+                (table(&heads, html! { @for operation in &violation.operations { (row(operation, unit)) } }))
+            }
+        }
+    }
+}
+
+fn caption(violation: &ViolationPanel) -> String {
+    let drawing = &violation.drawing;
+    let size = count((drawing.bars.len() + drawing.omitted) as u64, drawing.noun);
+    let size = format!("The proof has {size}.");
+    let legend = drawing.mark_legend();
+    let parts = [
+        (true, size.as_str()),
+        (drawing.omitted > 0, "Only the first ones are drawn."),
+        (!violation.exact, "A smaller proof may exist."),
+        (violation.begins_later, "It starts from the state that earlier operations had left."),
+        (drawing.unit != Unit::None, "A bar lasts from a client's request to the answer."),
+        (drawing.unit == Unit::Events, "The axis counts events; no clock was used."),
+        (legend.is_some(), legend.unwrap_or_default()),
+        (!violation.cycle.is_empty(), "An arrow means “must be ordered before”."),
+        (
+            (1..drawing.bars.len()).contains(&violation.cycle.len()),
+            "Grey transactions show the order of the writes.",
+        ),
+        (!drawing.gaps.is_empty(), "Hatched parts of the axis are compressed."),
+    ];
+    let parts: Vec<&str> =
+        parts.iter().filter(|(applies, _)| *applies).map(|(_, text)| *text).collect();
+    parts.join(" ")
+}
+
+fn row(operation: &ProofOperation, unit: Unit) -> Markup {
+    let node = operation.node.map_or_else(String::new, |node| format!(" → {node}"));
+    let state = match (&operation.blocked, operation.place, &operation.states) {
+        (Some(why), _, _) => format!("cannot come next: {why}"),
+        (None, Some(place), Some((before, after))) => format!("step {place}: {before} ⇒ {after}"),
+        _ => "–".to_owned(),
+    };
+    html! {
+        tr {
+            td { (printable(&operation.process)) (node) }
+            td { a href={ "#op-" (operation.index) } { (printable(&operation.text)) } " " (operation.outcome) }
+            td { (position(operation.start, unit)) }
+            td { @if let Some(end) = operation.end { (position(end, unit)) } @else { "unknown" } }
+            td { (printable(&state)) }
+        }
+    }
+}
+
+fn actions(page: &Page) -> Markup {
+    let has_drawing =
+        page.violations.first().is_some_and(|violation| !violation.operations.is_empty());
+    let buttons = [
+        (!page.violations.is_empty(), "in-run", "Show in the whole run"),
+        (true, "copy-markdown", "Copy as Markdown"),
+        (has_drawing, "copy-svg", "Copy SVG"),
+        (has_drawing, "save-svg", "Save SVG"),
+        (page.counterexample.is_some(), "save-counterexample", "Save counterexample"),
+    ];
+    html! {
+        div class="actions" {
+            @for (applies, id, text) in buttons {
+                @if applies { button type="button" id=(id) { (text) } }
+            }
+            span id="done" role="status" {}
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Renders the page as a single HTML document: the failure, the checks, the whole run, and the details.
+//!
+//! Text and tables are written here. The scripts draw everything else into empty elements, from data that the
+//! document contains as JSON. The document only refers to the files next to it and to nothing on the network.
+//!
+//! `failure` is the first screen, and `details` the last sections.
+
+mod details;
+mod failure;
+
+use super::build::timeline;
+use super::clock::micros;
+use super::load::Inputs;
+use super::logs::Excerpt;
+use super::markdown::markdown;
+use super::markup::{document, paragraphs};
+use super::messages;
+use super::page::Page;
+use maud::{Markup, PreEscaped, html};
+use records::values::text::printable;
+use serde_json::{Value, json};
+
+/// The scripts, in dependency order.
+const SCRIPTS: [&str; 13] = [
+    include_str!("../assets/data.js"),
+    include_str!("../assets/axis.js"),
+    include_str!("../assets/panels.js"),
+    include_str!("../assets/charts.js"),
+    include_str!("../assets/clients.js"),
+    include_str!("../assets/violation.js"),
+    include_str!("../assets/share.js"),
+    include_str!("../assets/detail.js"),
+    include_str!("../assets/logs.js"),
+    include_str!("../assets/timeline.js"),
+    include_str!("../assets/links.js"),
+    include_str!("../assets/messages.js"),
+    include_str!("../assets/page.js"),
+];
+
+/// Renders the whole document.
+pub(crate) fn html(inputs: &Inputs, page: &Page) -> String {
+    let title = format!("{} · {}", page.title, page.run);
+    let logs = Excerpt::load(inputs, page);
+    document(&title, body(page, &logs, inputs), Some(data(inputs, page, &logs)), &SCRIPTS.concat())
+}
+
+/// Renders everything that can be read without scripts.
+pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Markup {
+    let folder = inputs.folder.as_ref();
+    html! {
+        main {
+            (failure::first_screen(page, &inputs.commands()))
+            (failure::exchange_table(page))
+            (logs.section())
+            (messages::section(folder))
+            (failure::checks(page))
+            (failure::others(page))
+            section id="timeline" tabindex="-1" {
+                (PreEscaped(include_str!("../assets/timeline.html")))
+                (paragraphs("note", Some(&page.operations.sampled).filter(|note| !note.is_empty())))
+                (messages::links(folder))
+                (logs.panel())
+            }
+            (details::shards(folder))
+            (details::sections(page, inputs))
+            (PreEscaped(include_str!("../assets/legend.html")))
+        }
+    }
+}
+
+/// Returns the data for the scripts. All text is made printable, except the Markdown and the counterexample
+/// that the page exports.
+fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
+    let mut data = json!(page);
+    data["versions"] = timeline::versions(inputs.plan.as_ref(), &inputs.receipts);
+    let kinds = inputs.plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind);
+    data["kinds"] = kinds
+        .flat_map(|kind| kind.nodes.iter().map(|node| (node.to_string(), &*kind.name)))
+        .collect();
+    // Only the axis of a run is sure to show the recorded times.
+    if let (Some(_), Some(scene)) = (&inputs.folder, inputs.scene()) {
+        data["scene"] = json!({ "start": micros(scene.from), "end": micros(scene.to) });
+    }
+    make_printable(&mut data);
+    data["logs"] = logs.data();
+    data["markdown"] = markdown(inputs, page).into();
+    data["counterexample"] = page.counterexample.clone().into();
+    data
+}
+
+fn make_printable(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = printable(text),
+        Value::Array(items) => items.iter_mut().for_each(make_printable),
+        Value::Object(fields) => fields.values_mut().for_each(make_printable),
+        _ => {}
+    }
+}

@@ -1,0 +1,118 @@
+//! Adds to a finished verdict what helps its reader: the circumstances of a failure, and advice that fits all results.
+//!
+//! Nothing here changes the verdict of a check.
+//! `leads` looks for signs of a defect in a run that passed.
+
+mod leads;
+
+use super::causes::advice;
+use super::checks::coverage::{self, unreached};
+use super::evidence::Evidence;
+use super::explanation::{Origin, add_fault_bars, add_shards, effects, scene};
+use super::{Check, CheckName, Verdict, VerdictDocument};
+use records::plan::built_in::{self, KnownBug};
+
+pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
+    if let Some(plan) = evidence.plan {
+        let is_stalled = coverage::stall(evidence, plan).is_some();
+        advice::drop_useless_time(&mut document.checks, &evidence.facts, is_stalled);
+        unreached::note(document, plan, evidence.moments);
+    }
+    if let Some(shards) = evidence.shards {
+        add_shards(&mut document.checks, shards);
+    }
+    prefer_live_failure(&mut document.checks);
+    name_known_bugs(&mut document.checks, evidence);
+    complete_origin(document, evidence);
+    add_fault_bars(&mut document.checks, &evidence.facts);
+    leads::add(document, evidence);
+}
+
+/// Gives the headline to a failure of the live run rather than a crash state, because the report can show more of it.
+fn prefer_live_failure(checks: &mut [Check]) {
+    if checks.iter().filter(|check| check.verdict == Verdict::Invalid).count() < 2 {
+        return;
+    }
+    for check in checks.iter_mut().filter(|check| check.is(CheckName::States)) {
+        check.violations.clear();
+        check.facts.remove("origin");
+    }
+}
+
+/// Adds the known bugs of the tested version to the messages of the checks that they explain.
+fn name_known_bugs(checks: &mut [Check], evidence: &Evidence<'_>) {
+    let facts = &evidence.facts;
+    let Some(plan) = evidence.plan else { return };
+    let (Some(system), Some(version)) = (built_in::find(plan.adapter()), &plan.version) else {
+        return;
+    };
+    for bug in (system.known_bugs)(version) {
+        match (bug, evidence.revisions) {
+            (KnownBug::StaleReadAfterPause(bug), Some(revisions)) => {
+                super::checks::revisions::name_known_bug(checks, revisions, facts.injections, &bug);
+            }
+            (KnownBug::EarlyLeaseExpiry(bug), _) if !facts.leader_changes().is_empty() => {
+                super::name_lease_bug(checks, &bug);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Completes the [`Origin`] of the failure with its faults and the kinds of its nodes, and records the last strike.
+fn complete_origin(
+    document: &mut VerdictDocument,
+    Evidence { facts, receipts, plan, .. }: &Evidence<'_>,
+) -> Option<()> {
+    if facts.observations.is_empty() {
+        return None;
+    }
+    let scene = scene(document, facts.injections, facts.observations)?;
+    let invalid = document.checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid);
+    let check = invalid.min_by_key(|check| check.violations.is_empty())?;
+    let mut origin = Origin::of(check);
+    if let Some(violation) = check.violations.first_mut() {
+        origin.name_deposed(violation);
+    }
+    origin.name_faults(check, scene.to, facts, receipts);
+    origin.name_kinds(plan.iter().flat_map(|plan| &plan.kinds).map(|planned| &planned.kind));
+    origin.store(check);
+    let effects = effects(facts.injections, facts.observations);
+    let last = effects.iter().rfind(|fault| fault.start <= scene.to)?;
+    let receipt = receipts.iter().find(|receipt| receipt.id == last.id)?;
+    let sentence = last.strike_sentence(receipt, scene.to, facts.observations)?;
+    check.facts.insert("last_strike".to_owned(), serde_json::json!(receipt.strike()));
+    if check.violations.is_empty() {
+        check.warnings.insert(0, format!("before that, {sentence}"));
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdicts::evidence::facts::Facts;
+    use crate::verdicts::explanation::ShownChecks;
+    use history::{Header, History, NodeId, Order};
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn the_last_strike_is_a_warning_only_in_the_document() {
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let strike =
+            json!({"node": "n2", "moment": "connect", "in_restart": false, "waited_ms": 0});
+        let receipt = json!({"id": 1, "fault": "kill", "target": "one", "nodes": ["n2"], "injected": 1, "in_effect": 1,
+            "healed": 2, "evidence": {"strike": strike}, "effective": true, "reason": ""});
+        let receipts = &[from_value(receipt).unwrap()];
+        let exit =
+            json!({"time": 9, "type": "exit", "node": "n2", "status": "", "cause": "unexplained"});
+        let injections = &crate::verdicts::evidence::injection::injections(receipts, &[]);
+        let observations = &[from_value(exit).unwrap()];
+        let facts = Facts { injections, observations, ..Facts::of(&history) };
+        let crashes = Check::new("crashes", Verdict::Invalid, "n2 ended").at_nodes(&[NodeId(2)]);
+        let mut document = VerdictDocument::of("run", vec![crashes]);
+        complete_origin(&mut document, &Evidence { receipts, ..Evidence::of(facts) });
+        assert!(document.checks[0].warnings.concat().starts_with("before that, n2 was killed"));
+        assert_eq!(ShownChecks::new(&document.checks).all_warnings().count(), 0);
+    }
+}

@@ -1,0 +1,98 @@
+//! The check `clients`: external client programs must follow their protocol.
+
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::{Check, CheckName, Verdict};
+use records::Observed;
+
+/// The maximum length of a check's message that fits on a terminal line, in characters.
+const MESSAGE_LIMIT: usize = 80;
+/// How many characters of a client's output are quoted.
+const QUOTE_LIMIT: usize = 20;
+
+/// Judges the findings about client programs. The verdict is unknown if a client wrote something invalid or did not
+/// answer, because its other answers are then less reliable too.
+#[must_use]
+pub(crate) fn clients(facts: &Facts<'_>) -> Check {
+    let found = |observed: &Observed| match observed {
+        Observed::Finding { node, text } => {
+            let who = node.map_or("a client".to_owned(), |node| format!("a client of {node}"));
+            Some(format!("{who}: {text}"))
+        }
+        _ => None,
+    };
+    let findings: Vec<String> =
+        facts.observations.iter().filter_map(|observation| found(&observation.what)).collect();
+    let Some(first) = findings.first() else {
+        let message = "every client gave one answer per request";
+        return Check::of(CheckName::Clients, Verdict::Valid, message);
+    };
+    let more = match findings.len() {
+        1 => String::new(),
+        count => format!(" (and {} more)", count - 1),
+    };
+    let first = shorten(first, MESSAGE_LIMIT - more.len());
+    let mut check = Check::of(CheckName::Clients, Verdict::Unknown, format!("{first}{more}"));
+    check.hints.push(
+        "what clients wrote to their standard error is in clients.log; `harness help clients` says what they may write"
+            .to_owned(),
+    );
+    check.fact("findings", findings)
+}
+
+/// Shortens a finding to `room` characters. It omits the request that the client got, and quotes
+/// only the beginning of the client's output. The facts of the check contain the full text.
+fn shorten(finding: &str, room: usize) -> String {
+    let complaint = finding.split(records::WHEN_ASKED).next().unwrap_or(finding);
+    let pieces = complaint.split('`').enumerate().map(|(number, piece)| {
+        // Every second piece is a quotation.
+        if number % 2 == 1 { truncate(piece, QUOTE_LIMIT) } else { piece.to_owned() }
+    });
+    truncate(&pieces.collect::<Vec<_>>().join("`"), room)
+}
+
+fn truncate(text: &str, room: usize) -> String {
+    if text.chars().count() <= room {
+        return text.to_owned();
+    }
+    text.chars().take(room.saturating_sub(1)).chain(['…']).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Header, History, Nanos, NodeId, Order};
+    use records::Observation;
+
+    #[test]
+    fn the_first_finding_is_quoted_and_the_others_are_counted() {
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let check = |findings: &[(Option<NodeId>, &str)]| {
+            let observation = |(node, text): &(Option<NodeId>, &str)| Observation {
+                time: Nanos(1),
+                what: Observed::Finding { node: *node, text: (*text).to_owned() },
+            };
+            let observations: Vec<Observation> = findings.iter().map(observation).collect();
+            clients(&Facts {
+                nodes: 3,
+                own_clients: true,
+                observations: &observations,
+                ..Facts::of(&history)
+            })
+        };
+        assert_eq!(check(&[]).verdict, Verdict::Valid);
+        let single = check(&[(None, "it wrote `x`")]);
+        assert_eq!(single.verdict, Verdict::Unknown);
+        assert_eq!(single.message, "a client: it wrote `x`");
+        let two = check(&[(Some(NodeId(2)), "it ended"), (None, "x")]);
+        assert_eq!(two.message, "a client of n2: it ended (and 1 more)");
+        assert_eq!(two.facts["findings"].as_array().unwrap().len(), 2);
+        let long = format!("it wrote `{}`, which is not JSON; it was asked `x`", "a".repeat(150));
+        let cut = check(&[(Some(NodeId(2)), &long), (None, "x")]);
+        let a = "a".repeat(19);
+        let told = format!("a client of n2: it wrote `{a}…`, which is not JSON (and 1 more)");
+        assert_eq!(cut.message, told);
+        assert_eq!(cut.facts["findings"][0], format!("a client of n2: {long}"));
+        let endless = check(&[(None, &"b".repeat(500)), (None, "x")]).message;
+        assert!(endless.chars().count() == MESSAGE_LIMIT && endless.ends_with("b… (and 1 more)"));
+    }
+}

@@ -1,0 +1,72 @@
+//! Counts the classes that `--faults all` has tested, and names those for which a run without `--time` goes on.
+
+use super::Conditions;
+use super::parts::summary;
+use crate::verdicts::causes::advice::cannot_matter;
+use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
+use crate::verdicts::{Check, Verdict, VerdictDocument};
+use faults::Round;
+use records::LEFT_TO_OTHER_SEEDS;
+use records::plan::{Pacing, PlanRecord};
+use serde_json::json;
+
+/// The fact of the check `coverage` with the counts.
+const FACT: &str = "classes";
+
+impl VerdictDocument {
+    /// Says how many classes a pass with `--faults all` has tested.
+    pub(crate) fn tested_classes(&self) -> Option<String> {
+        let counts = self.checks.iter().find_map(|check| check.facts.get(FACT))?;
+        let text = format!("{} of {} fault classes tested", counts["tested"], counts["available"]);
+        (self.verdict == Verdict::Valid).then_some(text)
+    }
+}
+
+/// Returns whether the plan was drawn for `--faults all`. Only these rounds can be fast, and then have no pacing.
+fn is_of_all(plan: &PlanRecord) -> bool {
+    let Pacing { may_omit, fits_classes, scales_rounds, .. } = plan.pacing;
+    let is_drawn = plan.rounds.iter().any(|round| round.name != Round::WRITTEN);
+    is_drawn && plan.swarm.is_empty() && (may_omit || !fits_classes && !scales_rounds)
+}
+
+/// Returns whether the run goes on for classes that a pass does not need.
+pub(super) fn are_awaited(plan: &PlanRecord) -> bool {
+    is_of_all(plan) && plan.pacing.may_omit && plan.pacing.min_time.is_some()
+}
+
+fn is_tested(class: &str, plan: &PlanRecord, conditions: &Conditions<'_>) -> bool {
+    let faults = conditions.facts.injections.iter();
+    let mut effective = faults.filter(|fault| fault.fault == class && fault.ineffective.is_none());
+    effective.any(|fault| plan.has_only_programs() || conditions.unmet(fault).is_none())
+}
+
+pub(super) fn part(plan: &PlanRecord, conditions: &Conditions<'_>) -> Option<Check> {
+    if !is_of_all(plan) {
+        return None;
+    }
+    let tested = plan.faults.iter().filter(|class| is_tested(class, plan, conditions)).count();
+    let undrawn = plan.omitted.iter().filter(|class| class.reason.ends_with(LEFT_TO_OTHER_SEEDS));
+    let available = plan.faults.len() + undrawn.count();
+    Some(summary("").fact(FACT, json!({ "tested": tested, "available": available })))
+}
+
+/// Returns a shortfall for each untested class for which the run goes on.
+pub(in crate::verdicts) fn awaited(
+    plan: &PlanRecord,
+    conditions: &Conditions<'_>,
+) -> Vec<Shortfall> {
+    if !are_awaited(plan) {
+        return Vec::new();
+    }
+    let facts = conditions.facts;
+    let open = Vec::from_iter(plan.faults.iter().map(String::as_str).filter(|class| {
+        !is_tested(class, plan, conditions)
+            && !cannot_matter(class, facts.injections, facts.observations)
+    }));
+    let text = format!("there was no test of {}", open.join(", "));
+    let shortfall = |class: &str| Shortfall {
+        remedy: Remedy::OptionalRound(class.to_owned()),
+        text: text.clone(),
+    };
+    open.into_iter().map(shortfall).collect()
+}

@@ -1,0 +1,212 @@
+//! A class of faults or a claim counts as tested only if a wrong system could have failed. This file says when.
+//!
+//! The table in `docs/test/claims.md` has the same conditions. Most claims only allow classes, and are tested when these
+//! are: `survives`, `survives_damage`, and the bounds for clocks. `durable` and `survives_downgrade` need more.
+//! `consistency` and `recovery_limit` do not depend on a class, and the checks `power` and `recovery` ask for their evidence.
+
+use super::outages::has_no_syncs;
+use super::writes::WriteTrace;
+use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
+use crate::verdicts::evidence::facts::{Facts, Injection, completed};
+use checker::registers::Model;
+use faults::{Capability, Fault, OwnClass, Receipt, Round, Upgrade, registry};
+use history::{Nanos, Operation};
+use records::plan::PlanRecord;
+use workloads::Properties;
+
+/// What clients must have done around a fault with an effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Condition {
+    /// A write was acknowledged before the fault ended. Until then, every answer is right that shows nothing.
+    Write,
+    /// Besides that, an operation was open during the fault, which leaves nothing behind for a later one to find.
+    Overlap,
+    /// A write was acknowledged before the fault began, and was read after that.
+    Survivor,
+}
+
+impl Condition {
+    /// Returns the condition of a class. A crash of all nodes always needs a [`Self::Survivor`].
+    pub(super) fn of(class: &str) -> Self {
+        match registry::by_name(class).map(|fault| (fault, fault.power())) {
+            _ if class == OwnClass::WIPE || class == Upgrade.name() => Self::Survivor,
+            Some((fault, _)) if fault.needs_shards() => Self::Write,
+            Some((fault, _)) if fault.damages_files() => Self::Survivor,
+            Some((_, Capability::Membership)) => Self::Survivor,
+            Some((_, Capability::Cut | Capability::Message | Capability::Clock)) => Self::Overlap,
+            _ => Self::Write,
+        }
+    }
+}
+
+/// Returns whether a fault of the plan may count only if a write from before it is read after it.
+pub fn needs_surviving_writes(plan: &PlanRecord) -> bool {
+    let needs = |class: &String| {
+        Condition::of(class) == Condition::Survivor
+            || registry::by_name(class).is_some_and(Fault::tests_crashes)
+    };
+    plan.upgrade.is_some() || plan.faults.iter().any(needs)
+}
+
+/// Decides which faults of a run with operations have tested something.
+pub(in crate::verdicts) struct Conditions<'a> {
+    pub(super) facts: &'a Facts<'a>,
+    pub(super) receipts: &'a [Receipt],
+    pub(super) properties: Properties,
+    pub(super) plan: Option<&'a PlanRecord>,
+    writes: WriteTrace<'a>,
+    is_refuted: bool,
+}
+
+impl<'a> Conditions<'a> {
+    /// `is_refuted` says that the workload's check is invalid.
+    pub(in crate::verdicts) fn new(
+        facts: &'a Facts<'a>,
+        receipts: &'a [Receipt],
+        plan: Option<&'a PlanRecord>,
+        mut properties: Properties,
+        is_refuted: bool,
+    ) -> Self {
+        let model = plan.and_then(|plan| Model::from_name(plan.consistency.as_deref()?));
+        properties.shows_lost_writes &= model
+            .is_none_or(|model| model == Model::ReadAfterWrite || model.implies(Model::Causal));
+        let writes = WriteTrace::new(facts, &properties, is_refuted);
+        Self { facts, receipts, properties, plan, writes, is_refuted }
+    }
+
+    /// Returns why the run cannot be valid, although each class had an effect.
+    pub(super) fn shortfalls(&self) -> Vec<Shortfall> {
+        let mut lacks = self.untested_classes();
+        // If the user has not asked for any particular class, only a shortfall of every class counts.
+        if self.plan.is_some_and(|plan| plan.pacing.may_omit)
+            && lacks.len() < self.facts.requested.len()
+        {
+            lacks.clear();
+        }
+        if lacks.is_empty() {
+            lacks.extend(self.without_faults().or_else(|| self.untested_outage()));
+            lacks.extend(self.untested_downgrade());
+        }
+        lacks
+    }
+
+    /// Returns the requested classes that had an effect, but never met their condition.
+    pub(super) fn untested_classes(&self) -> Vec<Shortfall> {
+        let of_class = |class: &String| {
+            let faults = self.facts.injections.iter();
+            self.untested(
+                faults.filter(|fault| fault.fault == *class && fault.ineffective.is_none()),
+            )
+        };
+        self.facts.requested.iter().filter_map(of_class).collect()
+    }
+
+    /// Returns the crashes of all nodes at once. One that lost no bytes counts too, because all data may have been synced.
+    pub(super) fn outages(&self) -> impl Iterator<Item = &'a Injection> {
+        self.facts.injections.iter().filter(|fault| self.is_outage(fault))
+    }
+
+    /// The claim `durable`: returns whether this outage would have shown a lost write.
+    pub(super) fn tests_durability(&self, outage: &Injection) -> bool {
+        self.properties.shows_lost_writes && self.unmet(outage).is_none()
+    }
+
+    /// Returns how many nodes the fault had dead at once.
+    pub(super) fn crashed_at_once(&self, fault: &Injection) -> usize {
+        match self.receipts.iter().find(|receipt| receipt.id == fault.id) {
+            _ if !fault.tests_crashes() => 0,
+            Some(receipt) if receipt.in_effect.is_none() => 0,
+            Some(receipt) if receipt.how["kind"] == "rolling" => fault.nodes.len().min(1),
+            _ => fault.nodes.len(),
+        }
+    }
+
+    /// Returns whether the writes survived a power loss of all nodes although no disk was ever synced. The system then
+    /// keeps them elsewhere, or has kept them by chance.
+    pub(super) fn has_missed_data(&self, fault: &Injection) -> bool {
+        let receipt = self.receipts.iter().find(|receipt| receipt.id == fault.id);
+        self.properties.shows_lost_writes
+            && !self.is_refuted
+            && self.is_outage(fault)
+            && receipt.is_some_and(has_no_syncs)
+    }
+
+    fn is_outage(&self, fault: &Injection) -> bool {
+        let nodes = usize::from(self.facts.nodes);
+        fault.nodes.len() == nodes && self.crashed_at_once(fault) == nodes
+    }
+
+    /// Says what the fault lacks to meet its condition.
+    pub(super) fn unmet(&self, fault: &Injection) -> Option<String> {
+        let Injection { fault: class, start, end, .. } = fault;
+        let writes = &self.writes;
+        let is_outage = self.is_outage(fault);
+        let whom = if is_outage && self.facts.nodes > 1 { " of all nodes" } else { "" };
+        let overlaps = |operation: &Operation| {
+            fault.overlaps(operation.invoked, completed(operation).unwrap_or(Nanos(u64::MAX)))
+        };
+        let condition = if is_outage { Condition::Survivor } else { Condition::of(class) };
+        Some(match condition {
+            Condition::Survivor if !writes.has_write(Nanos(0), *start) => {
+                format!("no write of the workload was acknowledged before the last {class}{whom}")
+            }
+            Condition::Survivor if !writes.is_exposed_at(*start) => {
+                format!("no write from before the last {class}{whom} was read after it")
+            }
+            _ if self.has_missed_data(fault) => format!(
+                "no node synced a file in {{data}} before the last {class}, so the writes lie elsewhere or survived by chance"
+            ),
+            _ if !writes.has_write(Nanos(0), end.unwrap_or(Nanos(u64::MAX))) => {
+                format!("no write of the workload was acknowledged before the last {class} ended")
+            }
+            Condition::Overlap if !self.facts.history.operations.iter().any(overlaps) => {
+                format!("no operation was tried during the last {class}")
+            }
+            _ => return None,
+        })
+    }
+
+    /// Returns what the last of these faults lacks, unless one of them meets its condition.
+    fn untested(&self, faults: impl Iterator<Item = &'a Injection>) -> Option<Shortfall> {
+        let mut last = None;
+        for fault in faults {
+            let remedy = Remedy::Round(Some(fault.fault.clone()));
+            let text = self.unmet(fault)?;
+            last = Some(Shortfall { text, remedy });
+        }
+        last
+    }
+
+    /// A schedule with an outage asks for a test of durability. Crashes of single nodes cannot stand in for it.
+    fn untested_outage(&self) -> Option<Shortfall> {
+        let is_written = self.plan?.rounds.iter().all(|round| round.name == Round::WRITTEN);
+        if !is_written {
+            return None;
+        }
+        let of_class =
+            |class: &String| self.untested(self.outages().filter(|outage| outage.fault == *class));
+        self.facts.requested.iter().find_map(of_class)
+    }
+
+    /// The claim `survives_downgrade`: the old variant must meet data that the new one has written.
+    fn untested_downgrade(&self) -> Option<Shortfall> {
+        let steps = self
+            .receipts
+            .iter()
+            .filter(|receipt| receipt.fault == Upgrade.name() && receipt.effective);
+        let (back, forth): (Vec<_>, Vec<_>) =
+            steps.partition(|step| Upgrade::is_downgrade(&step.how));
+        let upgraded = forth.iter().filter_map(|step| step.healed).min()?;
+        let downgraded = back.iter().filter_map(|step| step.in_effect).max()?;
+        let text = "no write was acknowledged between the upgrade and the downgrade".to_owned();
+        (!self.writes.has_write(upgraded, downgraded))
+            .then_some(Shortfall { text, remedy: Remedy::Patience })
+    }
+
+    /// Earlier releases made plans in which `--faults all` had left out every class. These can be replayed.
+    fn without_faults(&self) -> Option<Shortfall> {
+        let text = "faults were asked for, but none was injected".to_owned();
+        (self.facts.injections.is_empty() && !self.plan?.omitted.is_empty())
+            .then_some(Shortfall { text, remedy: Remedy::Patience })
+    }
+}

@@ -1,0 +1,302 @@
+//! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
+//! test what happens when they do.
+
+use super::parts::summary;
+use super::warn_of_one_leader;
+use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::{Check, Verdict, VerdictDocument};
+use faults::Receipt;
+use records::event::Phase;
+use records::plan::PlanRecord;
+use records::recovery::time_between;
+use records::values::duration::{short, text};
+use records::{Observation, Observed};
+use std::time::Duration;
+
+/// The fact of the check `coverage` that is false if no node ever claimed to lead.
+const LEADERS_OBSERVED: &str = "leaders_observed";
+/// The field in the evidence of a receipt that holds the failover time measured during its fault.
+pub const FAILOVER_EVIDENCE: &str = "failover_ms";
+
+impl VerdictDocument {
+    /// Returns the number of leader changes, or `None` if it cannot be known.
+    #[doc(hidden)]
+    pub fn leader_changes(&self) -> Option<u64> {
+        let is_blind =
+            |check: &Check| check.facts.get(LEADERS_OBSERVED).is_some_and(|fact| *fact == false);
+        (!self.checks.iter().any(is_blind)).then_some(self.coverage.leader_changes)
+    }
+}
+
+/// Returns the classes that the run had to test, and those for which it had no time.
+///
+/// How many faults fit into rounds depends on how fast the system is. If the user did not name the classes, a
+/// class is left out if the run ended before its turn, or before a fault without an effect could be repeated. A command
+/// that failed has had its turn. A vain attempt after the planned time does not count, because the run was valid without it.
+pub(in crate::verdicts) fn required_classes(
+    plan: &PlanRecord,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> [Vec<String>; 2] {
+    let work = observations.iter().find(|seen| seen.what == Observed::Phase { phase: Phase::Work });
+    let is_optional = |fault: &Injection| {
+        let is_late = work.is_some_and(|work| time_between(work.time, fault.began) >= plan.time);
+        super::classes::are_awaited(plan) && is_late
+            || plan.pacing.explores && !had_a_chance(fault, injections)
+    };
+    let counted =
+        injections.iter().filter(|fault| fault.ineffective.is_none() || !is_optional(fault));
+    let may_omit =
+        plan.pacing.may_omit && injections.iter().any(|fault| fault.ineffective.is_none());
+    let had_its_turn = |class: &String| {
+        let faults = || counted.clone().filter(|fault| fault.fault == *class);
+        let is_settled =
+            |fault: &Injection| fault.ineffective.is_none() || fault.command_failure.is_some();
+        !may_omit || faults().count() > 1 || faults().any(is_settled)
+    };
+    let (required, omitted) = plan.faults.iter().cloned().partition(had_its_turn);
+    [required, omitted]
+}
+
+/// Returns whether a fault could show its own effect. Those of a theme may be too brief, or hinder each other.
+fn had_a_chance(fault: &Injection, all: &[Injection]) -> bool {
+    const BRIEF: Duration = Duration::from_millis(500);
+    let end = fault.end.unwrap_or(fault.start);
+    let is_alone =
+        all.iter().all(|other| other.id == fault.id || !other.overlaps(fault.began, end));
+    is_alone && (fault.command_failure.is_some() || length(fault) >= BRIEF)
+}
+
+/// Describes the failovers of the run. The part is unknown if the system is known to fail over, and no partition lasted
+/// that long.
+pub(in crate::verdicts) fn part(
+    facts: &Facts<'_>,
+    plan: &PlanRecord,
+    receipts: &[Receipt],
+) -> Check {
+    let mut check = summary("");
+    warn_of_omitted(&mut check, facts, plan);
+    if !facts.has_leaders() {
+        check.facts.insert(LEADERS_OBSERVED.to_owned(), false.into());
+    }
+    let mut times: Vec<Duration> = receipts.iter().filter_map(measured).collect();
+    times.sort_unstable();
+    let median = times.get(times.len() / 2).copied();
+    if let Some(median) = median {
+        check.facts.insert("failovers".to_owned(), times.len().into());
+        check.facts.insert("failover_ms".to_owned(), (median.as_millis() as u64).into());
+    }
+    let changes = facts.leader_changes();
+    if plan.pacing.is_leaderless {
+        let warning = "the leader changed, although the system states that it has no failover; \
+            faults last until a new leader is elected only without that statement";
+        check.warnings.extend((!changes.is_empty()).then(|| warning.to_owned()));
+        return check;
+    }
+    warn_of_one_leader(&mut check, facts);
+    let Some(longest) = partitions(facts).map(length).max() else { return check };
+    let known = plan.pacing.failover.or(median);
+    let has_failovers = known.is_some() || plan.pacing.scales_rounds && !changes.is_empty();
+    let has_outlasted = known.is_some_and(|time| longest >= time)
+        || receipts
+            .iter()
+            .any(|receipt| is_partition(&receipt.fault) && measured(receipt).is_some())
+        || partitions(facts)
+            .any(|partition| changes.iter().any(|(at, ..)| partition.overlaps(*at, *at)));
+    if has_failovers && !has_outlasted {
+        let time = known.map_or(String::new(), |time| format!(" of {}", short(time)));
+        check.verdict = Verdict::Unknown;
+        check.message =
+            format!("no partition outlasted a failover{time}; the longest took {}", short(longest));
+        check.hints.push(hint(plan, known));
+    } else if let Some(median) = median {
+        let plural = if times.len() == 1 { "" } else { "s" };
+        check.message = format!("{} failover{plural} of {}", times.len(), short(median));
+    } else if !facts.has_leaders() {
+        check.message = format!("no failover seen in up to {}", short(longest));
+    }
+    check
+}
+
+/// Warns of the classes that a pass does not require, because they had no turn or no effect.
+fn warn_of_omitted(check: &mut Check, facts: &Facts<'_>, plan: &PlanRecord) {
+    let [_, omitted] = required_classes(plan, facts.injections, facts.observations);
+    let mut unplayed = Vec::new();
+    for class in omitted {
+        let last = facts.injections.iter().rfind(|fault| fault.fault == class);
+        match last.and_then(|fault| fault.command_failure.as_ref().or(fault.ineffective.as_ref())) {
+            Some(why) => {
+                check.warn_of_time(format!("no {class} had an effect ({why}), so it is untested"))
+            }
+            None => unplayed.push(class),
+        }
+    }
+    if !unplayed.is_empty() {
+        check.warn_of_time(format!(
+            "the run had no time to test {}; name them in `--faults`, or give a longer `--time`",
+            unplayed.join(", ")
+        ));
+    }
+}
+
+/// Says how to get a partition that outlasts a failover.
+fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
+    match failover {
+        _ if !plan.pacing.scales_rounds => {
+            "let a partition of the `--schedule` last longer".to_owned()
+        }
+        Some(time) if plan.time < time * 4 => {
+            format!(
+                "`--time {}` leaves room for one",
+                text(Duration::from_secs((time * 4).as_secs() + 1))
+            )
+        }
+        _ => "a longer `--time` allows longer partitions".to_owned(),
+    }
+}
+
+/// Returns the failover time that was measured during a fault.
+pub fn measured(receipt: &Receipt) -> Option<Duration> {
+    receipt.evidence.get(FAILOVER_EVIDENCE)?.as_u64().map(Duration::from_millis)
+}
+
+fn is_partition(class: &str) -> bool {
+    class == "partition"
+}
+
+fn partitions<'a>(facts: &Facts<'a>) -> impl Iterator<Item = &'a Injection> + use<'a> {
+    facts
+        .injections
+        .iter()
+        .filter(|fault| is_partition(&fault.fault) && fault.ineffective.is_none())
+}
+
+fn length(injection: &Injection) -> Duration {
+    Duration::from_nanos(injection.end.map_or(0, |end| end.0.saturating_sub(injection.start.0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdicts::evidence::injection::injections;
+    use history::{Header, History, Order};
+    use records::plan::Pacing;
+    use serde_json::json;
+
+    fn plan(pacing: Pacing) -> PlanRecord {
+        let text = include_str!("../../../../testdata/report/valid/plan.json");
+        let faults = ["kill", "partition", "slow"].map(str::to_owned).to_vec();
+        PlanRecord { pacing, faults, ..serde_json::from_str(text).unwrap() }
+    }
+
+    fn receipt(id: u64, class: &str, seconds: u64, failover_ms: Option<u64>) -> Receipt {
+        let receipt = json!({
+            "id": id, "fault": class, "target": "one", "nodes": ["n2"], "injected": 0, "in_effect": 0,
+            "healed": seconds * 1_000_000_000, "evidence": { "failover_ms": failover_ms },
+            "effective": seconds > 0, "reason": "",
+        });
+        serde_json::from_value(receipt).unwrap()
+    }
+
+    fn judged(stated: Option<u64>, receipts: &[Receipt]) -> Check {
+        let failover = stated.map(Duration::from_secs);
+        judged_with(Pacing { failover, scales_rounds: true, ..Pacing::default() }, &[], receipts)
+    }
+
+    fn judged_with(pacing: Pacing, observations: &[Observation], receipts: &[Receipt]) -> Check {
+        let plan = plan(pacing);
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let facts = Facts {
+            requested: &plan.faults,
+            nodes: 3,
+            recovery_claimed: false,
+            injections: &injections(receipts, &[]),
+            observations,
+            ..Facts::of(&history)
+        };
+        super::super::parts::combine([summary("faults"), part(&facts, &plan, receipts)])
+    }
+
+    #[test]
+    fn partitions_must_outlast_a_failover_that_is_stated_or_seen() {
+        let brief = receipt(1, "partition", 2, None);
+        let killed = receipt(2, "kill", 9, Some(4000));
+        for (stated, receipts, verdict, part) in [
+            (
+                Some(5),
+                vec![brief.clone()],
+                Verdict::Unknown,
+                "no partition outlasted a failover of 5",
+            ),
+            (None, vec![brief.clone(), killed.clone()], Verdict::Unknown, "a failover of 4"),
+            (Some(5), vec![receipt(1, "partition", 6, None)], Verdict::Valid, "faults"),
+            (
+                Some(5),
+                vec![receipt(1, "partition", 2, Some(1500))],
+                Verdict::Valid,
+                "1 failover of 1.5",
+            ),
+            (Some(5), vec![killed], Verdict::Valid, "faults"),
+            (None, vec![brief], Verdict::Valid, "no failover seen in up to 2"),
+        ] {
+            let check = judged(stated, &receipts);
+            assert!(check.verdict == verdict && check.message.contains(part), "{check:?}");
+        }
+    }
+
+    #[test]
+    fn a_system_without_a_failover_need_not_show_one() {
+        let leads = |node: &str, seconds: u64| {
+            let status = json!({"time": seconds * 1_000_000_000, "type": "status", "node": node,
+                "role": "leader", "term": seconds, "commit": 0, "last": 0});
+            serde_json::from_value::<Observation>(status).unwrap()
+        };
+        let leaders = [leads("n1", 1), leads("n2", 5)];
+        let receipts = [receipt(1, "partition", 2, None)];
+        let judged = |is_leaderless, leaders: &[Observation]| {
+            let pacing = Pacing { is_leaderless, scales_rounds: true, ..Pacing::default() };
+            let check = judged_with(pacing, leaders, &receipts);
+            (check.verdict, check.warnings.len())
+        };
+        assert_eq!(judged(false, &leaders[..1]), (Verdict::Valid, 1));
+        assert_eq!(judged(true, &leaders[..1]), (Verdict::Valid, 0));
+        assert_eq!(judged(false, &leaders), (Verdict::Unknown, 0));
+        assert_eq!(judged(true, &leaders), (Verdict::Valid, 1), "the statement is false");
+    }
+
+    #[test]
+    fn leader_changes_are_unknown_if_no_node_ever_led() {
+        let mut document = VerdictDocument::provisional("run");
+        assert_eq!(document.leader_changes(), Some(0));
+        document.checks.push(judged(None, &[]));
+        assert_eq!(document.leader_changes(), None);
+    }
+
+    #[test]
+    fn only_a_class_that_was_not_named_and_had_no_fair_turn_is_left_out() {
+        let receipts = [
+            receipt(1, "partition", 2, None),
+            receipt(2, "slow", 0, None),
+            receipt(3, "slow", 0, None),
+        ];
+        let omitted = |may_omit, receipts: &[Receipt]| {
+            let plan = plan(Pacing { may_omit, ..Pacing::default() });
+            required_classes(&plan, &injections(receipts, &[]), &[])[1].join(" ")
+        };
+        assert_eq!(omitted(true, &receipts), "kill");
+        assert_eq!(omitted(true, &receipts[..2]), "kill slow");
+        assert_eq!(omitted(true, &receipts[1..]), "", "nothing was tested at all");
+        assert_eq!(omitted(false, &receipts), "");
+        let exploring = plan(Pacing { may_omit: true, explores: true, ..Pacing::default() });
+        let overlapping = injections(&receipts, &[]);
+        assert_eq!(required_classes(&exploring, &overlapping, &[])[1], ["kill", "slow"]);
+    }
+
+    #[test]
+    fn a_class_without_an_effect_is_no_lack_of_time() {
+        let receipts = [receipt(1, "partition", 2, None), receipt(2, "slow", 0, None)];
+        let check = judged_with(Pacing { may_omit: true, ..Pacing::default() }, &[], &receipts);
+        assert!(check.warnings[0].starts_with("no slow had an effect"), "{check:?}");
+        assert!(check.warnings[1].contains("no time to test kill;"), "{check:?}");
+    }
+}

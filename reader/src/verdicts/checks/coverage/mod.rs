@@ -1,0 +1,486 @@
+//! The check `coverage`: a run has tested only what could have failed.
+//!
+//! `assembly` puts the check together from the `parts` that the other files return.
+//!
+//! This file counts the faults that had an effect. `conditions` says what clients must have done around them, for
+//! which `writes` reads the history. `outages` reports on durability, and `unreached` on the states that a pass lacks.
+
+mod assembly;
+pub(super) mod classes;
+mod conditions;
+pub mod failover;
+pub(super) mod moments;
+pub(super) mod outages;
+mod parts;
+pub(super) mod programs;
+#[cfg(test)]
+mod tests;
+pub(crate) mod unreached;
+pub(crate) mod upgrades;
+mod writes;
+
+pub(in crate::verdicts) use assembly::{check, stall};
+pub(super) use conditions::Conditions;
+pub use conditions::needs_surviving_writes;
+
+use super::shortfall::{Remedy, Shortfall};
+use crate::verdicts::causes::advice;
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::{Facts, Injection, completed, ok_operations};
+use crate::verdicts::{Check, CheckName, Coverage, FaultCoverage, Mark, Overlap, Reason, Verdict};
+use history::{Nanos, NodeId};
+use records::event::Phase;
+use records::plan::PlanRecord;
+use records::recovery::{WaitRecord, time_between};
+use records::{Counters, Observation, Observed};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A round may wait this long for the cluster, however short the run is.
+pub(super) const USUAL_WAIT: Duration = Duration::from_secs(5);
+
+/// Judges how much a run tested. The verdict is unknown if a requested fault class never had an effect, or if no
+/// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
+/// only cause a warning.
+#[must_use]
+pub(crate) fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
+    let (mut check, coverage) =
+        coverage_of(&Conditions::new(facts, &[], None, facts.properties(), false));
+    warn_of_one_leader(&mut check, facts);
+    (check, coverage)
+}
+
+/// Like [`coverage`], for a workload that need not be built in.
+pub(super) fn coverage_of(conditions: &Conditions<'_>) -> (Check, Coverage) {
+    let facts = conditions.facts;
+    let coverage = measure(facts, conditions.properties.reads);
+    let mut missing = texts(facts, lacks(facts, &coverage, Some(conditions)));
+    if facts.last_heal().is_some() && coverage.ok_after_heal == 0 && !has_ended_in_work(facts) {
+        missing.push("no operation succeeded after the last heal".to_owned());
+    }
+    missing.extend(missing_part(facts).map(str::to_owned));
+    let work = match coverage.ok_during_faults {
+        1 => "1 ok operation during faults".to_owned(),
+        count => format!("{count} ok operations during faults"),
+    };
+    let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
+    if check.verdict == Verdict::Valid {
+        conditions.untested_classes().into_iter().for_each(|lack| check.warn_of_time(lack.text));
+    } else if check.hints.is_empty() && facts.phase(Phase::Settle).is_some() {
+        check.hints.extend(conditions.shortfalls().first().map(|_| advice::MORE_WORK.to_owned()));
+    }
+    let has_ended_early =
+        !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
+    check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
+    (check, coverage)
+}
+
+/// Like [`coverage`], for a run without operations. `missing` says what its work lacks, and `work` describes it.
+fn coverage_of_faults(facts: &Facts<'_>, missing: &[&str], work: &str) -> (Check, Coverage) {
+    let coverage = measure(facts, &[]);
+    let mut all = texts(facts, lacks(facts, &coverage, None));
+    let are_classes_tested = all.is_empty();
+    all.extend(missing.iter().map(|text| (*text).to_owned()));
+    let (mut check, coverage) = conclude(facts, coverage, &all, work);
+    // The advice is about faults and operations.
+    if are_classes_tested {
+        check.hints.clear();
+    }
+    (check, coverage)
+}
+
+/// Returns what the faults of a run in progress have yet to test. A run without operations has no `conditions`.
+pub(super) fn shortfalls(facts: &Facts<'_>, conditions: Option<&Conditions<'_>>) -> Vec<Shortfall> {
+    lacks(facts, &measure(facts, &[]), conditions)
+}
+
+/// Returns the requested classes without an effect, and a lack of answers during faults. If there are neither,
+/// returns the unmet `conditions`.
+fn lacks(
+    facts: &Facts<'_>,
+    coverage: &Coverage,
+    conditions: Option<&Conditions<'_>>,
+) -> Vec<Shortfall> {
+    let mut lacks = Vec::new();
+    for class in facts.requested {
+        let text = match coverage.faults.get(class) {
+            Some(counts) if counts.effective > 0 => continue,
+            Some(counts) if counts.injected > 0 => {
+                match (failed_command(facts, class), counts.ineffective.first()) {
+                    (Some(failure), _) => failure,
+                    (None, Some(why)) => format!("no {class} had an effect ({why})"),
+                    (None, None) => format!("no {class} had an effect"),
+                }
+            }
+            _ => format!("no {class} was injected"),
+        };
+        lacks.push(Shortfall { text, remedy: Remedy::Round(Some(class.clone())) });
+    }
+    let Some(conditions) = conditions else { return lacks };
+    let mut effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
+    // A single node serves nothing while it is down, and a cluster nothing while a majority is.
+    let could_serve =
+        effective.any(|fault| conditions.crashed_at_once(fault) * 2 <= usize::from(facts.nodes));
+    if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
+        let text = "no operation succeeded during a fault".to_owned();
+        lacks.push(Shortfall { remedy: Remedy::Round(None), text });
+    }
+    if lacks.is_empty() { conditions.shortfalls() } else { lacks }
+}
+
+/// Quotes the first command of a class that failed.
+fn failed_command(facts: &Facts<'_>, class: &str) -> Option<String> {
+    let mut faults = facts.injections.iter().filter(|fault| fault.fault == class);
+    let failure = faults.find_map(|fault| fault.command_failure.as_ref())?;
+    Some(format!("a command of {class} failed: {failure}"))
+}
+
+/// Returns the sentences that say what is missing.
+///
+/// No fault follows one that could not be healed, so that alone explains what is missing.
+fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
+    let Some(Injection { fault, ineffective, .. }) =
+        facts.injections.iter().find(|fault| fault.end.is_none())
+    else {
+        return lacks.into_iter().map(|lack| lack.text).collect();
+    };
+    let article = if fault.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
+    let why = ineffective.as_deref().and_then(|why| why.lines().next());
+    let why = why.map_or(String::new(), |why| format!(" ({why})"));
+    vec![format!("the faults ended with {article} {fault} that was not healed{why}")]
+}
+
+/// Builds the check: valid if nothing is `missing`, and otherwise unknown.
+fn conclude(
+    facts: &Facts<'_>,
+    coverage: Coverage,
+    missing: &[String],
+    work: &str,
+) -> (Check, Coverage) {
+    let check = if missing.is_empty() {
+        Check::of(CheckName::Coverage, Verdict::Valid, describe(facts, &coverage, work))
+    } else {
+        let mut check = Check::of(CheckName::Coverage, Verdict::Unknown, missing.join(", "));
+        check.hints = advice::for_coverage(facts, &coverage);
+        check
+    };
+    (with_warnings(check, facts), coverage)
+}
+
+/// Returns whether the run was stopped while clients worked, so that it never waited for a recovery.
+pub(super) fn has_ended_in_work(facts: &Facts<'_>) -> bool {
+    let later = facts.phase(Phase::Settle).or(facts.phase(Phase::FinalReads));
+    facts.phase(Phase::Work).is_some() && later.is_none()
+}
+
+/// Returns which part of the run is missing if the run ended early. Returns `None` for a history
+/// from a file, because it has no phases.
+fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
+    if facts.observations.is_empty() {
+        return None;
+    }
+    let Some(reads) = facts.phase(Phase::FinalReads) else {
+        return Some("the run ended before its final reads");
+    };
+    if facts.phase(Phase::Stop).is_none() {
+        return Some("the run ended in its final reads");
+    }
+    let answered = ok_operations(&facts.history.operations).filter(|(op, _)| op.invoked >= reads);
+    let answered: BTreeSet<_> = answered.map(|(op, _)| op.key.as_deref()).collect();
+    if answered.is_empty() {
+        return Some("no final read was answered");
+    }
+    // A system that has lost a whole key may answer only with errors.
+    let mut asked = facts.history.operations.iter().filter(|op| op.invoked >= reads);
+    asked
+        .any(|op| !answered.contains(&op.key.as_deref()))
+        .then_some("no node answered the final reads of some key, so its data may be lost")
+}
+
+/// Warns if nodes claimed to lead, but the faults never made another one take over.
+pub(super) fn warn_of_one_leader(check: &mut Check, facts: &Facts<'_>) {
+    let changed = facts.nodes < 2 || !facts.leader_changes().is_empty();
+    if !facts.requested.is_empty() && facts.has_leaders() && !changed {
+        check.warn_of_time(
+            "no change of leader was observed; a longer `--time` or other faults would show more"
+                .to_owned(),
+        );
+    }
+}
+
+/// Adds warnings about nodes that were never killed, the run's notes, and commands of faults that failed.
+fn with_warnings(mut check: Check, facts: &Facts<'_>) -> Check {
+    if !facts.has_leaders()
+        && let Some(warning) = never_killed(facts)
+    {
+        check.warn_of_time(warning);
+    }
+    let notes = facts.observations.iter().filter_map(|observation| match &observation.what {
+        Observed::Note { text } => Some(text.clone()),
+        _ => None,
+    });
+    check.warnings.extend(notes);
+    let effective = facts.injections.iter().filter(|fault| fault.ineffective.is_none());
+    let classes = BTreeSet::from_iter(effective.map(|fault| fault.fault.as_str()));
+    check.warnings.extend(classes.into_iter().filter_map(|class| failed_command(facts, class)));
+    check
+}
+
+/// Returns an unknown part if the next round kept waiting for the cluster to recover, so that most of
+/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time.
+pub(super) fn stalled_rounds(
+    facts: &Facts<'_>,
+    rounds: &[faults::Round],
+    planned: Duration,
+) -> Option<Check> {
+    let longest = rounds.iter().map(faults::Round::length).max();
+    let waiting_since = |wait: &WaitRecord| match wait {
+        WaitRecord::Round { from } => Some(*from),
+        WaitRecord::Machine(_) => None,
+    };
+    let (since, usual) = match facts.waits {
+        Some(waits) => {
+            (facts.last_heal().and(waits.iter().find_map(waiting_since)), Some(USUAL_WAIT))
+        }
+        // Earlier releases did not record the wait. Their last round may only have been too long to fit.
+        None => (facts.last_heal(), longest.map(|longest| longest + USUAL_WAIT)),
+    };
+    let usual = usual?;
+    let since = since?;
+    let start = facts.phase(Phase::Work)?;
+    let end = facts.phase(Phase::Heal)?;
+    let is_mostly_idle = time_between(since, end) > time_between(start, since).max(usual);
+    // A violation or a signal also ends the work early, but then the run does not settle.
+    let has_ended_early =
+        facts.phase(Phase::Settle).is_some() && time_between(start, end) < planned;
+    let healed = since.as_seconds();
+    let text = format!(
+        "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
+    );
+    (is_mostly_idle || has_ended_early).then(|| parts::lack(text))
+}
+
+/// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
+fn never_killed(facts: &Facts<'_>) -> Option<String> {
+    let kills = facts.injections.iter().filter(|fault| fault.tests_crashes());
+    let killed: Vec<&NodeId> = kills.flat_map(|kill| &kill.nodes).collect();
+    let spared = (1..=facts.nodes).map(NodeId).filter(|node| !killed.contains(&node));
+    let spared: Vec<String> = spared.map(|node| node.to_string()).collect();
+    (!killed.is_empty() && !spared.is_empty()).then(|| {
+        format!("no kill hit {}; a longer `--time` reaches more nodes", spared.join(" or "))
+    })
+}
+
+/// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 ok operations during faults`.
+fn describe(facts: &Facts<'_>, coverage: &Coverage, work: &str) -> String {
+    if facts.injections.is_empty() {
+        return "no faults were asked for".to_owned();
+    }
+    let mut counts = BTreeMap::new();
+    for (class, counted) in &coverage.faults {
+        counts.insert(class.as_str(), counted.effective);
+    }
+    for fault in facts.injections.iter().filter(|fault| fault.ineffective.is_none()) {
+        // A fault in a small form is counted under the name of that form instead of its class.
+        if let Some(form) = fault.form {
+            let class = fault.fault.as_str();
+            if let Some(count @ 2..) = counts.remove(class) {
+                counts.insert(class, count - 1);
+            }
+            *counts.entry(form.name()).or_default() += 1;
+        }
+    }
+    let mut classes = fault_counts(&counts);
+    let ineffective = facts.injections.iter().filter(|fault| fault.ineffective.is_some()).count();
+    if ineffective > 0 {
+        classes += &format!(" ({ineffective} more had no effect)");
+    }
+    let changes = match coverage.leader_changes {
+        1 => "1 leader change".to_owned(),
+        n => format!("{n} leader changes"),
+    };
+    let changes = facts.has_leaders().then_some(changes);
+    let counts = [
+        (coverage.log_truncations, ["log truncation", "log truncations"]),
+        (coverage.snapshots_installed, ["snapshot installed", "snapshots installed"]),
+        (
+            coverage.elections_without_winner,
+            ["election without winner", "elections without winner"],
+        ),
+    ];
+    let counts = counts.into_iter().filter_map(|(count, [singular, plural])| match count? {
+        0 => None,
+        1 => Some(format!("1 {singular}")),
+        n => Some(format!("{n} {plural}")),
+    });
+    let parts = std::iter::once(classes).chain(changes).chain(counts).chain([work.to_owned()]);
+    parts.collect::<Vec<_>>().join(" · ")
+}
+
+/// Lists how many faults of each name there were: `1 crash, 4 partitions`.
+pub(crate) fn fault_counts(counts: &BTreeMap<impl AsRef<str>, u64>) -> String {
+    let texts = counts.iter().map(|(name, count)| match name.as_ref() {
+        name if *count == 1 => format!("1 {name}"),
+        name if name.ends_with(['s', 'h', 'x']) => format!("{count} {name}es"),
+        name => format!("{count} {name}s"),
+    });
+    Vec::from_iter(texts).join(", ")
+}
+
+/// Returns the figures of the verdict document. A history from a file has none.
+pub(crate) fn figures(evidence: &Evidence<'_>) -> Coverage {
+    match evidence.plan {
+        Some(_) => measure(&evidence.watched, evidence.properties().reads),
+        None => Coverage::default(),
+    }
+}
+
+pub(super) fn reads_across_leader_change(facts: &Facts<'_>, reads: &[&str]) -> u64 {
+    let changes = facts.leader_changes();
+    let across = ok_operations(&facts.history.operations).filter(|(op, time)| {
+        reads.contains(&op.f.as_str())
+            && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
+    });
+    across.count() as u64
+}
+
+/// Computes the coverage figures. `reads` names the functions that count as reads.
+fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
+    let operations = &facts.history.operations;
+    let during = ok_operations(operations).filter(|(op, time)| {
+        let is_effective = |fault: &Injection| fault.ineffective.is_none();
+        facts
+            .injections
+            .iter()
+            .any(|fault| is_effective(fault) && fault.overlaps(op.invoked, *time))
+    });
+    let after =
+        |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
+    let totals = counter_totals(facts);
+    Coverage {
+        faults: by_class(facts),
+        log_truncations: totals.map(|totals| totals.truncations),
+        snapshots_installed: totals.map(|totals| totals.snapshots_installed),
+        elections_without_winner: totals.map(|totals| totals.leaderless_elections),
+        ok_during_faults: during.count() as u64,
+        ok_after_heal: facts.last_heal().map_or(0, after) as u64,
+        leader_changes: facts.leader_changes().len() as u64,
+        reads_across_leader_change: reads_across_leader_change(facts, reads),
+        marks: marks(facts),
+    }
+}
+
+/// Counts the faults of each class, and the ok operations that overlapped the effective ones.
+fn by_class(facts: &Facts<'_>) -> BTreeMap<String, FaultCoverage> {
+    let mut classes: BTreeMap<String, FaultCoverage> =
+        facts.requested.iter().map(|class| (class.clone(), FaultCoverage::default())).collect();
+    for fault in facts.injections {
+        let class = classes.entry(fault.fault.clone()).or_default();
+        class.injected += 1;
+        class.healed += u64::from(fault.end.is_some());
+        match &fault.ineffective {
+            None => class.effective += 1,
+            Some(why) if !class.ineffective.contains(why) => class.ineffective.push(why.clone()),
+            Some(_) => {}
+        }
+    }
+    for (name, class) in &mut classes {
+        let is_effective = |fault: &&Injection| fault.fault == *name && fault.ineffective.is_none();
+        let spans = merged_spans(facts.injections.iter().filter(is_effective));
+        let overlapped = ok_operations(&facts.history.operations)
+            .filter(|(op, time)| overlaps_any(&spans, op.invoked, *time));
+        class.overlapped = overlapped.count() as u64;
+    }
+    classes
+}
+
+/// Merges the active periods of the injections into sorted, disjoint intervals.
+fn merged_spans<'a>(injections: impl Iterator<Item = &'a Injection>) -> Vec<(Nanos, Nanos)> {
+    let mut all: Vec<(Nanos, Nanos)> =
+        injections.map(|fault| (fault.start, fault.end.unwrap_or(Nanos(u64::MAX)))).collect();
+    all.sort_unstable();
+    let mut apart: Vec<(Nanos, Nanos)> = Vec::new();
+    for (start, end) in all {
+        match apart.last_mut() {
+            Some((_, last_end)) if start <= *last_end => *last_end = end.max(*last_end),
+            _ => apart.push((start, end)),
+        }
+    }
+    apart
+}
+
+/// Returns whether any of the spans overlaps the time from `from` to `to`.
+fn overlaps_any(spans: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> bool {
+    let first = spans.partition_point(|(_, end)| *end < from);
+    spans.get(first).is_some_and(|(start, _)| *start <= to)
+}
+
+/// Returns the sums of the counters that the nodes reported, or `None` if no node reports counters. A node's counters
+/// reset when it restarts.
+fn counter_totals(facts: &Facts<'_>) -> Option<Counters> {
+    let mut nodes: BTreeMap<NodeId, Counters> = BTreeMap::new();
+    let mut sum = Counters::default();
+    let mut any = false;
+    let mut add = |counters: Counters| {
+        sum.truncations += counters.truncations;
+        sum.snapshots_installed += counters.snapshots_installed;
+        sum.leaderless_elections += counters.leaderless_elections;
+    };
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Status { node, counters: Some(counters), .. } => {
+                any = true;
+                nodes.insert(*node, *counters);
+            }
+            Observed::Ready { node } | Observed::Exit { node, .. } => {
+                if let Some(counters) = nodes.remove(node) {
+                    add(counters);
+                }
+            }
+            _ => {}
+        }
+    }
+    nodes.into_values().for_each(add);
+    any.then_some(sum)
+}
+
+/// Returns the last counters of each seeded bug, summed over all nodes.
+fn marks(facts: &Facts<'_>) -> BTreeMap<String, Mark> {
+    let mut last = BTreeMap::new();
+    for observation in facts.observations {
+        if let Observed::Mark { node, bug, reached, triggered } = &observation.what {
+            last.insert((bug.clone(), *node), Mark { reached: *reached, triggered: *triggered });
+        }
+    }
+    let mut sums: BTreeMap<String, Mark> = BTreeMap::new();
+    for ((bug, _), mark) in last {
+        let sum = sums.entry(bug).or_default();
+        sum.reached += mark.reached;
+        sum.triggered += mark.triggered;
+    }
+    sums
+}
+
+/// Returns the faults that were in effect during these operations.
+#[must_use]
+pub(super) fn overlapping(facts: &Facts<'_>, operations: &[u64]) -> Vec<Overlap> {
+    let among = || facts.history.operations.iter().filter(|op| operations.contains(&op.index));
+    let Some(from) = among().map(|op| op.invoked).min() else { return Vec::new() };
+    let to = among().map(|op| completed(op).unwrap_or(op.invoked)).max().unwrap_or(from);
+    facts.injections.iter().filter(|fault| fault.overlaps(from, to)).map(Overlap::from).collect()
+}
+
+/// Returns the classes of faults that the run had to test.
+pub(crate) fn requested_classes(
+    plan: Option<&PlanRecord>,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> Vec<String> {
+    let Some(plan) = plan else { return Vec::new() };
+    let [mut requested, _] = failover::required_classes(plan, injections, observations);
+    // Nodes that fail over must talk to each other, so their silence is no excuse.
+    if plan.pacing.failover.is_none() {
+        requested.retain(|class| !advice::cannot_matter(class, injections, observations));
+    }
+    requested
+}

@@ -1,0 +1,182 @@
+//! What the checks say about upgrades: `coverage` says which nodes were upgraded, and `crashes` names the upgrade that
+//! a node did not survive.
+
+use super::parts::summary;
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::{Check, Verdict};
+use faults::{Fault, Receipt, Upgrade};
+use history::{Nanos, NodeId};
+use records::event::Phase;
+use records::plan::PlanRecord;
+use records::{ExitCause, Observed};
+use std::collections::BTreeSet;
+
+/// From `time` on, `node` ran the new or the old variant.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct VariantChange {
+    pub(crate) time: Nanos,
+    pub(crate) node: NodeId,
+    pub(crate) is_upgraded: bool,
+}
+
+fn upgrades(receipts: &[Receipt]) -> impl Iterator<Item = &Receipt> {
+    receipts.iter().filter(|receipt| receipt.fault == Upgrade.name())
+}
+
+/// Returns the changes that took effect, in order.
+pub(crate) fn changes(receipts: &[Receipt]) -> Vec<VariantChange> {
+    let mut changes = Vec::new();
+    for receipt in upgrades(receipts).filter(|receipt| receipt.effective) {
+        let time = receipt.healed.unwrap_or(receipt.injected);
+        let is_upgraded = !Upgrade::is_downgrade(&receipt.how);
+        changes.extend(receipt.nodes.iter().map(|&node| VariantChange { time, node, is_upgraded }));
+    }
+    changes.sort_by_key(|change| change.time);
+    changes
+}
+
+/// Describes the progress of the upgrade. A node that was left out makes the part unknown, unless the user has chosen
+/// the nodes.
+pub(in crate::verdicts) fn part(
+    facts: &Facts<'_>,
+    plan: &PlanRecord,
+    receipts: &[Receipt],
+) -> Check {
+    let mut check = summary("");
+    if plan.upgrade.is_none() {
+        return check;
+    }
+    let changes = changes(receipts);
+    let end = facts.phase(Phase::Heal).unwrap_or_else(|| facts.end());
+    let mut kinds = Vec::from_iter(plan.kinds.iter().map(|planned| planned.kind.nodes.clone()));
+    kinds.extend(plan.kinds.is_empty().then(|| (1..=plan.nodes).map(NodeId).collect()));
+    let mut upgraded = BTreeSet::new();
+    let mut mixed_seconds = 0.0;
+    for (at, change) in changes.iter().enumerate() {
+        if change.is_upgraded {
+            upgraded.insert(change.node)
+        } else {
+            upgraded.remove(&change.node)
+        };
+        let is_mixed = |nodes: &Vec<NodeId>| {
+            (1..nodes.len()).contains(&nodes.iter().filter(|node| upgraded.contains(*node)).count())
+        };
+        if kinds.iter().any(is_mixed) {
+            let until = changes.get(at + 1).map_or(end, |next| next.time.min(end));
+            mixed_seconds += (until.as_seconds() - change.time.as_seconds()).max(0.0);
+        }
+    }
+    check.facts.insert("mixed_versions_seconds".to_owned(), mixed_seconds.into());
+    let goes_back = plan.timed_faults().iter().any(|step| Upgrade::is_downgrade(&step.how));
+    for (is_upgraded, what) in [(true, "upgraded"), (false, "downgraded")] {
+        let has_changed = |node: &NodeId| {
+            changes.iter().any(|change| (change.node, change.is_upgraded) == (*node, is_upgraded))
+        };
+        let left = Vec::from_iter((1..=plan.nodes).map(NodeId).filter(|node| !has_changed(node)));
+        let is_planned = is_upgraded || goes_back;
+        if left.is_empty() || !is_planned {
+            continue;
+        }
+        let names = Vec::from_iter(left.iter().map(NodeId::to_string)).join(" ");
+        let text = format!("not every node was {what}; missing: {names}");
+        if check.verdict == Verdict::Valid && left.iter().any(|node| plan.is_due_for_upgrade(*node))
+        {
+            check.verdict = Verdict::Unknown;
+            check.message = text;
+            check.hints.push(
+                "each step waits until the cluster has recovered; try a longer `--time`".to_owned(),
+            );
+        } else {
+            check.warnings.push(text);
+        }
+    }
+    if check.verdict == Verdict::Valid && mixed_seconds > 0.0 {
+        check.message = format!("{mixed_seconds:.1} s of mixed versions");
+    }
+    check
+}
+
+/// Names the upgrade in a failed check `crashes`, if an upgrade had started the first process that failed.
+pub(in crate::verdicts) fn name_in_crashes(
+    mut check: Check,
+    facts: &Facts<'_>,
+    plan: &PlanRecord,
+    receipts: &[Receipt],
+) -> Check {
+    let exits = facts.observations.iter().filter_map(|observation| match &observation.what {
+        Observed::Exit { node, cause, .. } => Some((observation.time, *node, cause)),
+        _ => None,
+    });
+    let failed = exits
+        .clone()
+        .find(|(.., cause)| matches!(cause, ExitCause::Unexplained | ExitCause::NotReady));
+    let (Some(upgrade), Some((time, node, _)), Verdict::Invalid) =
+        (&plan.upgrade, failed, check.verdict)
+    else {
+        return check;
+    };
+    let earlier = exits.take_while(|(at, ..)| *at < time);
+    let stopped = earlier.filter(|(_, exited, _)| *exited == node).last();
+    let has_stopped_it = |receipt: &&Receipt| {
+        let during = receipt.injected..=receipt.in_effect.unwrap_or(receipt.injected);
+        receipt.nodes.contains(&node) && stopped.is_some_and(|(at, ..)| during.contains(&at))
+    };
+    if let Some(receipt) = upgrades(receipts).find(has_stopped_it) {
+        let [old, new] = &upgrade.versions;
+        let step = match Upgrade::is_downgrade(&receipt.how) {
+            true => format!("downgrade from {new} to {old}"),
+            false => format!("upgrade from {old} to {new}"),
+        };
+        let symptom = format!("after its {step}, {}", check.symptom());
+        check = check.with_symptom(Some(symptom));
+        check.message = format!("after its {step}, {}", check.message);
+        check = check.fact("upgrade_step", step);
+    }
+    check
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Header, History, Order};
+    use serde_json::json;
+
+    /// Judges a run of three nodes in which these nodes were upgraded at second 1, 2 and so on.
+    fn judged(is_drawn: bool, steps: &[(&str, bool)]) -> Check {
+        let stored = include_str!("../../../../testdata/report/valid/plan.json");
+        let upgrade =
+            serde_json::from_value(json!({"versions": ["1", "2"], "is_drawn": is_drawn})).unwrap();
+        let step = json!({"id": 1, "fault": "upgrade", "trigger": {"at": {"ms": 1}}, "duration_ms": 1, "target": "one", "seed": 1});
+        let schedule = serde_json::from_value(json!({ "entries": [step] })).unwrap();
+        let plan =
+            PlanRecord { upgrade, schedule, nodes: 3, ..serde_json::from_str(stored).unwrap() };
+        let receipt = |(second, (node, effective)): (u64, &(&str, bool))| {
+            let time = second * 1_000_000_000;
+            let receipt = json!({"id": second, "fault": "upgrade", "target": "one", "nodes": [node], "injected": time,
+                "in_effect": time, "healed": time, "evidence": null, "effective": effective, "reason": ""});
+            serde_json::from_value(receipt).unwrap()
+        };
+        let receipts: Vec<Receipt> = (1..).zip(steps).map(receipt).collect();
+        let time = Nanos(9_000_000_000);
+        let history = History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap();
+        let observations =
+            &[records::Observation { time, what: Observed::Phase { phase: Phase::Heal } }];
+        let facts = Facts { nodes: 3, observations, ..Facts::of(&history) };
+        super::super::parts::combine([summary("faults"), part(&facts, &plan, &receipts)])
+    }
+
+    #[test]
+    fn a_node_that_was_not_upgraded_is_named() {
+        let all = judged(true, &[("n2", true), ("n1", true), ("n3", true)]);
+        assert_eq!(
+            (all.verdict, &*all.message),
+            (Verdict::Valid, "faults · 2.0 s of mixed versions")
+        );
+        let some = [("n2", true), ("n1", false)];
+        let text = "not every node was upgraded; missing: n1 n3";
+        let drawn = judged(true, &some);
+        let written = judged(false, &some);
+        assert_eq!((drawn.verdict, &*drawn.message), (Verdict::Unknown, text));
+        assert_eq!((written.verdict, written.warnings), (Verdict::Valid, vec![text.to_owned()]));
+    }
+}

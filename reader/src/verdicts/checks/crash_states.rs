@@ -1,0 +1,218 @@
+//! The check `states`: a server must recover from every crash state that the run has tried.
+
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::{Check, CheckName, Explanation, Reason, Verdict, Violation, explanation};
+use faults::Moment;
+use records::crash_states::{
+    CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
+};
+use records::values::text::{and_more, label, printable};
+use std::collections::BTreeSet;
+
+/// Returns the check, if some crash state was judged.
+pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+    let has_own_model = evidence.plan?.consistency == evidence.facts.history.header.consistency;
+    judge(evidence.states, has_own_model).ok()
+}
+
+/// Returns the warnings of `coverage` for a run that meant to try crash states, and has judged none.
+pub(super) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
+    match judge(evidence.states, true) {
+        Err(warnings) if evidence.tries_states => warnings,
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the check, or the reasons why no state was judged.
+/// `has_own_model` says that the history is judged by the consistency model of the run's plan.
+fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<String>> {
+    let mut started = 0_u64;
+    let mut read = 0_u64;
+    let mut failed = Vec::new();
+    let mut unconfirmed = None;
+    let mut moments = BTreeSet::new();
+    let mut unknown = Vec::new();
+    let mut given_up = None;
+    for record in records {
+        match record {
+            StateRecord::GivenUp { why } => given_up = given_up.or(Some(why.as_str())),
+            StateRecord::Trial { result: TrialResult::Unknown(why), .. } => unknown.push(why),
+            StateRecord::Trial { result: TrialResult::Unconfirmed(why), .. } => {
+                unconfirmed = unconfirmed.or(Some(why));
+                unknown.push(why);
+            }
+            StateRecord::Trial { state, result: TrialResult::Invalid(why) } => {
+                failed.push((StateFolder::name(failed.len()), state, why));
+            }
+            StateRecord::Trial { state, result } => {
+                started += 1;
+                read += u64::from(*result == TrialResult::Valid);
+                moments.insert(&state.moment);
+            }
+        }
+    }
+    let doubts = unknown
+        .first()
+        .map(|why| and_more(&format!("a crash state proves nothing: {why}"), unknown.len() - 1));
+    if started == 0 && failed.is_empty() {
+        let why = given_up.unwrap_or("no trial had a result before the run ended");
+        let mut warnings = vec![format!(
+            "no crash states (copies of a disk as a power loss would leave it) were judged: {why}"
+        )];
+        warnings.extend(doubts);
+        return Err(warnings);
+    }
+    let data = match read {
+        0 => "their data was not judged, which takes one node and final reads that do not depend on the time".to_owned(),
+        _ => format!("the data of {read} was read and is right"),
+    };
+    let message =
+        format!("a server started on {started} crash states of {} moments; {data}", moments.len());
+    let mut check = Check::of(CheckName::States, Verdict::Valid, message)
+        .fact("started", started)
+        .fact("read", read)
+        .fact("undecided", unknown.len());
+    // Wrong answers come last if the model that judged them is not available here.
+    failed.sort_by_key(|(.., why)| why.kind == StateFailureKind::WrongAnswer && !has_own_model);
+    if let [(folder, state, failure), further @ ..] = &failed[..] {
+        check.message = format!("on the files in {folder}/, {}", failure.what);
+        check.warnings.extend(further.iter().map(|(folder, _, failure)| {
+            format!("a further crash state failed: on the files in {folder}/, {}", failure.what)
+        }));
+        let is_answer = failure.kind == StateFailureKind::WrongAnswer;
+        if is_answer && !has_own_model {
+            let hint =
+                format!("the run judged that by its own model; check {folder}/trial.jsonl too");
+            check.verdict = Verdict::Unknown;
+            check.hints = vec![hint];
+        } else {
+            check.verdict = Verdict::Invalid;
+            check.set_reason(is_answer.then_some(Reason::WrongData));
+            let symptom = if is_answer { "a crash state has wrong data" } else { &failure.what };
+            check = check.at_nodes(&[state.node]).with_symptom(Some(symptom.to_owned()));
+            explain(&mut check, folder, state, failure);
+        }
+    } else if let Some(why) = unconfirmed {
+        check.verdict = Verdict::Unknown;
+        check.message = format!("on a crash state, {why}");
+    } else {
+        check.warnings.extend(doubts);
+    }
+    check.warnings.extend(given_up.map(|why| format!("crash states were given up: {why}")));
+    Ok(check)
+}
+
+/// Adds the violation of a failed crash state to the check, with the simulated power loss as its fault.
+fn explain(check: &mut Check, folder: &str, state: &CrashState, failure: &StateFailure) {
+    let promise = explanation::promise(check, None);
+    check.violations.push(violation(folder, state, failure, promise));
+    let node = state.node;
+    let moment = state.moment.describe();
+    let mut fault = format!("A power loss of {node} {moment}, simulated on a copy of its files.");
+    if state.form == CrashState::WHOLE && matches!(state.moment, Moment::Between(..)) {
+        fault += " No write was lost, so a plain kill at that moment is likely to do the same.";
+    }
+    explanation::Origin::of_fault(fault).store(check);
+}
+
+fn violation(
+    folder: &str,
+    state: &CrashState,
+    failure: &StateFailure,
+    promise: String,
+) -> Violation {
+    let CrashState { node, time, survived, .. } = state;
+    let mut reasons = vec![format!(
+        "At {:.3} s, the harness copied the files that a power loss of {node} could have left. {survived} A second server was started on the copy.",
+        time.as_seconds(),
+    )];
+    let is_answer = failure.kind == StateFailureKind::WrongAnswer;
+    let prefix = if is_answer { "" } else { "Its log: " };
+    reasons.extend(failure.details.iter().map(|line| format!("{prefix}{line}")));
+    reasons.push("That happened twice. The server passed on another state of the same instant, which differs only in unsynced data.".to_owned());
+    let history = if is_answer {
+        format!(" `harness check {folder}/trial.jsonl` draws the operations.")
+    } else {
+        String::new()
+    };
+    reasons.push(format!(
+        "In the run's folder, {folder}/nodes/{node}/data has the files, and {folder}/command starts the server on them.{history}"
+    ));
+    let sentences = Vec::from_iter(reasons.iter().map(|reason| printable(reason)));
+    let headline = label(&format!("Started on what a power loss can leave, {}", failure.what), 300);
+    let explanation =
+        Explanation { headline, promise, reasons: sentences.clone(), ..Explanation::default() };
+    Violation { exact: true, sentences, explanation: Some(explanation), ..Violation::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::verdicts::can_fail_from_missing_file;
+    use crate::verdicts::checks::crash_states::*;
+    use history::{Nanos, NodeId};
+
+    fn last_check(results: Vec<TrialResult>, has_own_model: bool) -> Check {
+        let moment = Moment::DuringWrite("a".to_owned());
+        let survived = String::new();
+        let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form: 0, survived };
+        let records =
+            results.into_iter().map(|result| StateRecord::Trial { state: state.clone(), result });
+        let coverage =
+            |warnings| Check { warnings, ..Check::of(CheckName::Coverage, Verdict::Valid, "") };
+        judge(&Vec::from_iter(records), has_own_model).unwrap_or_else(coverage)
+    }
+
+    #[test]
+    fn states_that_prove_nothing_neither_pass_nor_accuse() {
+        let unknown = || TrialResult::Unknown("no peers".to_owned());
+        let check = last_check(vec![unknown()], true);
+        assert!(
+            check.is(CheckName::Coverage) && check.warnings[1].ends_with("no peers"),
+            "{check:?}"
+        );
+        let check = last_check(vec![unknown(), TrialResult::Started], true);
+        assert_eq!((check.verdict, check.warnings.len()), (Verdict::Valid, 1));
+        assert!(check.facts["started"] == 1 && check.facts["read"] == 0, "{check:?}");
+        let results = vec![TrialResult::Valid, TrialResult::Unconfirmed(String::new())];
+        assert_eq!(last_check(results, true).verdict, Verdict::Unknown);
+    }
+
+    #[test]
+    fn a_wrong_answer_accuses_only_under_the_model_that_judged_it() {
+        let verdict = |kind, has_own_model| {
+            let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
+            last_check(vec![TrialResult::Invalid(failure)], has_own_model).verdict
+        };
+        assert_eq!(verdict(StateFailureKind::WrongAnswer, true), Verdict::Invalid);
+        assert_eq!(verdict(StateFailureKind::WrongAnswer, false), Verdict::Unknown);
+        assert_eq!(verdict(StateFailureKind::Exit, false), Verdict::Invalid);
+    }
+
+    #[test]
+    fn a_kill_is_suspected_only_if_no_write_was_lost_or_torn() {
+        let suspects_kill = |moment: &str, form| {
+            let moment = moment.to_owned().try_into().unwrap();
+            let survived = String::new();
+            let state = CrashState { node: NodeId(1), time: Nanos(1), moment, form, survived };
+            let kind = StateFailureKind::Exit;
+            let what = String::new();
+            let details = Vec::new();
+            let mut check = Check::of(CheckName::States, Verdict::Invalid, "");
+            explain(&mut check, "", &state, &StateFailure { kind, what, details });
+            explanation::Origin::lines(&[check])[0].1.contains("a plain kill")
+        };
+        assert!(suspects_kill("before sync a", CrashState::WHOLE));
+        assert!(!suspects_kill("before sync a", 0));
+        assert!(!suspects_kill("during write a", CrashState::WHOLE));
+    }
+
+    #[test]
+    fn a_missing_file_can_explain_an_exit_but_no_wrong_data() {
+        let kinds = [StateFailureKind::Exit, StateFailureKind::WrongAnswer];
+        let excused = kinds.map(|kind| {
+            let failure = StateFailure { kind, what: String::new(), details: Vec::new() };
+            can_fail_from_missing_file(&last_check(vec![TrialResult::Invalid(failure)], true))
+        });
+        assert_eq!(excused, [true, false]);
+    }
+}

@@ -1,0 +1,221 @@
+//! The check `crashes`: no node may exit unless a fault explains it.
+
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::explanation::SANITIZER;
+use crate::verdicts::{Check, CheckName, Verdict};
+use faults::{DiskError, Fault, Membership, registry};
+use history::{Nanos, NodeId};
+use records::fatal_error;
+use records::recovery::Wait;
+use records::values::exit_status::TO_BE_RESTARTED;
+use records::values::text::first_of;
+use records::{ExitCause, Observed};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a node of a built-in system may take to become ready after a restart.
+const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
+
+const UNRELATED: &str = "a fault let it stop, but may not have caused this uncaught error";
+
+/// Parts of the errors that a failed sync or a damaged file causes, in lower case.
+const STORAGE_ERRORS: [&str; 14] = [
+    "input/output",
+    "i/o",
+    "io error",
+    "ioexception",
+    "sync",
+    "disk",
+    "corrupt",
+    "checksum",
+    "crc",
+    "damage",
+    "truncat",
+    "eof",
+    "storage",
+    "flush",
+];
+
+/// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message
+/// then quotes the node's own fatal error. An exit that a fault permits is only listed, but an uncaught
+/// error that may have another cause makes the verdict unknown. If a node did not become
+/// ready after a restart, the verdict is invalid too, or unknown if a busy machine explains that.
+#[must_use]
+pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
+    let mut unexplained = Vec::new();
+    let mut doubtful = Vec::new();
+    let mut ready = 0_u64;
+    let mut by_fault = 0_u64;
+    let mut permitted = Vec::new();
+    let mut errors = Vec::<String>::new();
+    let mut restarts = 0_u64;
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Ready { .. } => ready += 1,
+            Observed::Exit { node, status, cause, log } => {
+                let at = observation.time.as_seconds();
+                let exit = format!("{node} ended by itself at {at:.1} s ({status})");
+                match cause {
+                    ExitCause::Stop => {}
+                    ExitCause::Fault => by_fault += 1,
+                    ExitCause::Permitted if status.ends_with(TO_BE_RESTARTED) => restarts += 1,
+                    ExitCause::Permitted => match uncaught_error(log) {
+                        Some(error) if !is_related(facts, *node, observation.time, &error) => {
+                            doubtful.push(format!("{exit}: {error}; {UNRELATED}"));
+                        }
+                        error => {
+                            errors.extend(error.map(|error| format!("{exit}, as it may: {error}")));
+                            permitted.push(exit);
+                        }
+                    },
+                    ExitCause::NotReady => {
+                        let late = late_start(*node, status, at);
+                        if is_excused(facts, observation.time) {
+                            doubtful.push(format!("{late}; but a machine of the run was starved"));
+                        } else {
+                            unexplained.push((*node, late));
+                        }
+                    }
+                    ExitCause::Unexplained if is_sanitizer_report(log) => {
+                        let report = format!("{SANITIZER} in {node} at {at:.1} s");
+                        unexplained.push((*node, with_reason(report, log)));
+                    }
+                    ExitCause::Unexplained => unexplained.push((*node, with_reason(exit, log))),
+                }
+            }
+            _ => {}
+        }
+    }
+    doubtful.extend(left_down(facts));
+    let (mut nodes, unexplained): (Vec<_>, Vec<_>) = unexplained.into_iter().unzip();
+    nodes.truncate(1);
+    let (verdict, message) = if let Some(message) = first_of(&unexplained) {
+        (Verdict::Invalid, message)
+    } else if let Some(first) = doubtful.first() {
+        (Verdict::Unknown, first.clone())
+    } else if ready == 0 {
+        (Verdict::Unknown, "nothing was recorded of the nodes".to_owned())
+    } else {
+        (Verdict::Valid, explained_exits(by_fault, permitted.len(), restarts))
+    };
+    let check = Check {
+        hints: Vec::from_iter(restart_hint(facts)),
+        warnings: Vec::from_iter(first_of(&errors)),
+        ..Check::of(CheckName::Crashes, verdict, message)
+    }
+    .at_nodes(&nodes)
+    .with_symptom(unexplained.first().cloned())
+    .fact("by_fault", by_fault)
+    .fact("permitted", permitted)
+    .fact("unexplained", unexplained);
+    if restarts > 0 { check.fact("restarts", restarts) } else { check }
+}
+
+/// Describes a node that has exited in order to be started again, and never became ready.
+fn left_down(facts: &Facts<'_>) -> Option<String> {
+    let mut awaited = BTreeSet::new();
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Exit { node, status, .. } if status.ends_with(TO_BE_RESTARTED) => {
+                awaited.insert(*node)
+            }
+            Observed::Ready { node } => awaited.remove(node),
+            _ => continue,
+        };
+    }
+    awaited
+        .first()
+        .map(|node| format!("{node} did not return after an exit that `restart_on` allows"))
+}
+
+fn late_start(node: NodeId, status: &str, seconds: f64) -> String {
+    match status.strip_suffix(TO_BE_RESTARTED) {
+        Some(status) => format!(
+            "{node} did not stay up: it ended again and again ({status}) until {seconds:.1} s"
+        ),
+        None => format!("{node} did not become ready after a restart, at {seconds:.1} s"),
+    }
+}
+
+fn explained_exits(by_fault: u64, permitted: usize, restarts: u64) -> String {
+    if by_fault == 0 && permitted == 0 && restarts == 0 {
+        return "no node ended before it was stopped".to_owned();
+    }
+    let mut message = format!("every exit was injected ({by_fault})");
+    if permitted > 0 {
+        message += &format!(" or permitted by a fault ({permitted})");
+    }
+    if restarts > 0 {
+        message += &format!(" or allowed by `restart_on` ({restarts})");
+    }
+    message
+}
+
+/// Names the key that would allow the first unexplained exit, unless that exit was a panic.
+fn restart_hint(facts: &Facts<'_>) -> Option<String> {
+    let (status, log) =
+        facts.observations.iter().find_map(|observation| match &observation.what {
+            Observed::Exit { status, log, cause: ExitCause::Unexplained, .. } => {
+                Some((status, log))
+            }
+            _ => None,
+        })?;
+    let code: u8 = status.strip_prefix("exit code ")?.parse().ok()?;
+    // A Rust program that panics ends with 101, and a shell reports a signal by a code above 128.
+    let is_panic = matches!(code, 101 | 129..160)
+        || fatal_error::uncaught(log) == Some(fatal_error::Uncaught::Panic);
+    if facts.own_clients || is_panic {
+        return None;
+    }
+    Some(format!(
+        "if the server exits on purpose, for a service manager to start it again, write `restart_on = [{code}]` in its system file"
+    ))
+}
+
+pub(crate) fn is_sanitizer_report(log: &[String]) -> bool {
+    log.first().is_some_and(|line| fatal_error::is_sanitizer_report(line))
+}
+
+fn with_reason(exit: String, log: &[String]) -> String {
+    let reason = fatal_error::find(log).map(|error| error.message).or_else(|| log.last().cloned());
+    reason.map(|reason| format!("{exit}: {reason}")).unwrap_or(exit)
+}
+
+fn uncaught_error(log: &[String]) -> Option<String> {
+    fatal_error::uncaught(log).and(fatal_error::find(log)).map(|error| error.message)
+}
+
+/// Returns whether a fault explains an uncaught error: the node had just been removed or its files damaged, or its disk
+/// has had a fault and the error is about storage.
+fn is_related(facts: &Facts<'_>, node: NodeId, time: Nanos, error: &str) -> bool {
+    // The source location in parentheses names a file, and not the error.
+    let words = error.rsplit_once(" (").map_or(error, |(words, _)| words).to_lowercase();
+    // These contain "sync", but say nothing about storage.
+    let words = words.replace("async", " ").replace(": sync: ", " ");
+    // The built-in etcd logs the error of the disk apart from the panic.
+    let is_of_storage = STORAGE_ERRORS.iter().any(|part| words.contains(part))
+        || facts.own_clients && words.contains("failed to");
+    facts.injections.iter().any(|fault| {
+        if !fault.nodes.contains(&node) || fault.began > time {
+            return false;
+        }
+        let damages = registry::by_name(&fault.fault).is_some_and(Fault::damages_files);
+        // The harness keeps polling a removed member of a built-in system, which no operator would.
+        let removes = facts.own_clients && fault.fault == Membership.name();
+        // A node may refuse its files before the fault counts as in effect.
+        let is_unhealed = fault.end.is_none_or(|end| time <= end);
+        let may_end_node = (damages || removes) && is_unhealed;
+        let breaks_storage = damages || fault.fault == DiskError.name();
+        may_end_node || (is_of_storage && breaks_storage)
+    })
+}
+
+/// Returns whether a busy machine explains that a restart was given up at `time`.
+fn is_excused(facts: &Facts<'_>, time: Nanos) -> bool {
+    let is_claimed = !facts.own_clients && !facts.lacks_opening();
+    let limit = if is_claimed { facts.recovery_limit } else { BUILT_IN_RESTART_LIMIT };
+    let lost = facts.lost_time();
+    let wait =
+        if is_claimed { lost.given_up(Nanos(0), time, limit) } else { Wait::until(time, limit) };
+    lost.explains(wait, limit)
+}

@@ -1,0 +1,37 @@
+//! The check `records`: a file of the run that is missing, cut short or unreadable may hide a failure, or its excuse.
+//!
+//! Such a run is never valid, and the checks that depend on the file are unknown.
+
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::damage::Damage;
+use crate::verdicts::{Check, CheckName, Verdict};
+
+pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+    if evidence.damage.is_empty() {
+        return None;
+    }
+    let files = Vec::from_iter(evidence.damage.iter().map(|damage| damage.file.as_str()));
+    let problems =
+        evidence.damage.iter().map(|damage| format!("{} {}", damage.file, damage.problem));
+    let mut check =
+        Check::of(CheckName::Records, Verdict::Unknown, Vec::from_iter(problems).join("; "));
+    check.hints.push("copy the whole run folder again, and check it with a harness that is at least as new as the run".to_owned());
+    Some(check.fact("files", files))
+}
+
+/// Withdraws a result that depends on a damaged record.
+pub(super) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
+    if check.is(CheckName::Records) || check.is(CheckName::Run) {
+        return check;
+    }
+    let Some(Damage { file, .. }) =
+        evidence.damage.iter().find(|damage| damage.dependents.include(&check))
+    else {
+        return check;
+    };
+    let message = match check.verdict {
+        Verdict::Invalid => format!("{}; but the whole {file} might explain that", check.message),
+        _ => format!("needs the whole {file}"),
+    };
+    Check::new(&check.name, Verdict::Unknown, message)
+}

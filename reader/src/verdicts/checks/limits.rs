@@ -1,0 +1,580 @@
+//! The limits of the harness. A result that one of them may have caused or hidden is unknown.
+//!
+//! [`RULES`] has a row for each limit, and `docs/reference/limits.md` has the same table.
+
+use super::coverage::outages::never_synced;
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::{Check, CheckName, Reason, Verdict};
+use faults::disk::Limitation;
+use faults::{Capability, Fault, PowerLoss, Upgrade, registry};
+use history::{Nanos, NodeId};
+use records::limits::Limit;
+use records::logs::{LogFile, LogReader, cross_device};
+use records::plan::built_in;
+use records::values::exit_status::ExitStatus;
+use records::{ExitCause, Observed, fatal_error};
+
+/// How much later than its event a note may be dated.
+const NOTE_DELAY_NANOS: u64 = 1_500_000_000;
+/// How much of each line of a log is searched.
+const LINE_BYTES: u64 = 512;
+/// The errors with which the kernel refuses calls on a simulated disk without asking it, in lower case.
+const REFUSALS: [&str; 4] = [
+    "operation not supported",
+    "function not implemented",
+    "inappropriate ioctl",
+    "interrupted system call",
+];
+/// How the harness, shells and runtimes report an instruction that the processor lacks, in lower case.
+const ILLEGAL_INSTRUCTION: [&str; 3] = ["sigill", "illegal instruction", "exit code 132"];
+/// Words that tell the report of a signal from a mention, such as a list of handlers.
+const SIGNAL_REPORTS: [&str; 14] = [
+    "at pc",
+    "by signal",
+    "caught",
+    "core dumped",
+    "crashed",
+    "died",
+    "exit code",
+    "exited",
+    "got sig",
+    "killed",
+    "received",
+    "signal: 4",
+    "signal: sigill",
+    "terminated",
+];
+const USE_REAL_DISK: &str =
+    "a run without disk faults, such as `--faults kill`, uses the real disk";
+const ADD_FILES: &str = "name the missing files with `--exact-files`";
+
+const RULES: &[Rule] = &[
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::NoSpace)),
+        effect: Effect::Causes(|_| true),
+        remedy: "a shorter `--time` or a lower `--rate` needs less space",
+    },
+    Rule { sign: Sign::RefusedCall, effect: Effect::Causes(is_of_nodes), remedy: USE_REAL_DISK },
+    Rule {
+        sign: Sign::Found(cross_device_rename),
+        effect: Effect::Causes(is_of_nodes),
+        remedy: "set `TMPDIR` to `{data}` in `environment`",
+    },
+    Rule {
+        sign: Sign::Found(logged_refusal),
+        effect: Effect::Causes(is_of_nodes),
+        remedy: USE_REAL_DISK,
+    },
+    Rule {
+        sign: Sign::Found(fixed_timers),
+        effect: Effect::Causes(is_of_nodes),
+        remedy: "with `-- clock_drift_ppm=0`, clocks only jump",
+    },
+    Rule {
+        sign: Sign::Found(forced_stop),
+        effect: Effect::Causes(|_| true),
+        remedy: "let the node stop at SIGTERM or by `stop`; if it must survive a kill, add `kill` to the faults",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::MissingFile),
+        effect: Effect::Causes(can_fail_from_missing_file),
+        remedy: ADD_FILES,
+    },
+    Rule {
+        sign: Sign::Found(missing_files),
+        effect: Effect::Causes(can_fail_from_missing_file),
+        remedy: ADD_FILES,
+    },
+    Rule {
+        sign: Sign::Found(missing_instruction),
+        effect: Effect::Causes(|_| true),
+        remedy: "build the program for x86-64-v3 or older, or run without `--exact`",
+    },
+    Rule {
+        sign: Sign::Found(removed_wal),
+        effect: Effect::Causes(|check| check.is(CheckName::Recovery)),
+        remedy: "with a lower `--rate` or shorter faults, a replica misses less",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::OutsideData),
+        effect: Effect::HidesLoss(|_, _| true),
+        remedy: "keep that file in {data}, or in the node's /tmp if it need not outlive a reboot",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::UnknownRange)),
+        effect: Effect::HidesLoss(precedes_power_loss),
+        remedy: "if the server has a setting for it, let it sync with `fsync` or `fdatasync`",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::ForeignSync)),
+        effect: Effect::HidesLoss(|evidence, _| never_synced(evidence.receipts).is_some()),
+        remedy: "outside containers and from Linux 5.19, the disk sees which process syncs",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::UnalignedWrite)),
+        effect: Effect::Hides(|_| true, "which a real disk refuses"),
+        remedy: USE_REAL_DISK,
+    },
+    Rule {
+        sign: Sign::Noted(Limit::Disk(Limitation::MappedOverflow)),
+        effect: Effect::Hides(|_| true, "for which a real disk may send SIGBUS"),
+        remedy: "let the server allocate its mapped files, or add `disk-full` to `does_not_survive`",
+    },
+    Rule {
+        sign: Sign::Noted(Limit::UnixSocket),
+        effect: Effect::Hides(has_network_faults, "which no fault of the network reaches"),
+        remedy: "let the nodes call each other at their addresses",
+    },
+];
+
+struct Rule {
+    sign: Sign,
+    effect: Effect,
+    remedy: &'static str,
+}
+
+/// How the records show that a run has touched a limit.
+enum Sign {
+    Noted(Limit),
+    /// A note of any call that only a simulated disk refuses.
+    RefusedCall,
+    Found(fn(&Evidence<'_>, &Check) -> Option<Contact>),
+}
+
+enum Effect {
+    /// The limit may cause a later failure of these checks.
+    Causes(fn(&Check) -> bool),
+    /// Under this condition, `coverage` does not pass. The text says why.
+    Hides(fn(&Evidence<'_>) -> bool, &'static str),
+    /// Like `Hides`, and the power losses have tested no more than kills.
+    HidesLoss(fn(&Evidence<'_>, &Contact) -> bool),
+}
+
+/// An occasion on which a run touched a limit.
+struct Contact {
+    time: Nanos,
+    /// The only node that the limit can have ended or spared.
+    node: Option<NodeId>,
+    text: String,
+}
+
+impl Contact {
+    fn at(time: Nanos, text: impl Into<String>) -> Self {
+        Self { time, node: None, text: text.into() }
+    }
+}
+
+impl Sign {
+    /// Returns each occasion on which the run touched the limit.
+    fn contacts(&self, evidence: &Evidence<'_>, check: &Check) -> Vec<Contact> {
+        if let Self::Found(find) = self {
+            return Vec::from_iter(find(evidence, check));
+        }
+        let notes = evidence.limits.iter().filter(|note| match self {
+            Self::Noted(limit) => note.limit == *limit,
+            _ => matches!(note.limit, Limit::Disk(limitation) if limitation.is_refusal()),
+        });
+        let contacts = notes.map(|note| Contact {
+            time: Nanos(note.time.0.saturating_sub(NOTE_DELAY_NANOS)),
+            // A node that has run out of space may mislead its peers.
+            node: if note.limit == Limit::Disk(Limitation::NoSpace) { None } else { note.node },
+            text: note.detail.clone(),
+        });
+        contacts.collect()
+    }
+}
+
+/// Makes a result unknown if a limit may have caused its failure, or hidden one.
+pub(in crate::verdicts) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
+    RULES.iter().fold(check, |check, rule| rule.apply(check, evidence))
+}
+
+impl Rule {
+    /// Makes the check unknown if this rule's limit bears on it. A check that is unknown already gets a warning.
+    fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
+        let contacts = || self.sign.contacts(evidence, &check).into_iter();
+        let message = match self.effect {
+            Effect::Causes(can_fail) if check.verdict == Verdict::Invalid && can_fail(&check) => {
+                let cause =
+                    contacts().find(|contact| precedes_failure(contact, &check, &evidence.facts));
+                cause.map(|cause| format!("{}; but {}", check.message, cause.text))
+            }
+            Effect::Hides(applies, why) if check.is(CheckName::Coverage) && applies(evidence) => {
+                contacts().next().map(|contact| format!("{}, {why}", contact.text))
+            }
+            Effect::HidesLoss(applies) if check.is(CheckName::Coverage) => {
+                let why = "so data may have survived that a real disk would lose";
+                let contact = contacts().find(|contact| applies(evidence, contact));
+                contact.map(|contact| format!("{}, {why}", contact.text))
+            }
+            _ => None,
+        };
+        let Some(message) = message else { return check };
+        if matches!(self.effect, Effect::HidesLoss(_))
+            && let Some(tested) = check.facts.get_mut("durability")
+            && *tested == PowerLoss.name()
+        {
+            *tested = "crash".into();
+        }
+        if check.verdict == Verdict::Unknown {
+            check.warnings.push(message);
+            check.hints.insert(0, self.remedy.to_owned());
+            return check;
+        }
+        let hints = vec![self.remedy.to_owned()];
+        Check { verdict: Verdict::Unknown, message, hints, violations: Vec::new(), ..check }
+    }
+}
+
+/// Returns whether a check can fail merely because a node gave up.
+///
+/// A node may give up after a refused call, but must not give wrong answers.
+fn is_of_nodes(check: &Check) -> bool {
+    use CheckName::{Assertions, Crashes, Programs, Recovery};
+    matches!(check.known_name(), Some(Assertions | Crashes | Programs | Recovery))
+}
+
+/// Returns whether a missing file can make this check fail. It is no excuse for a wrong answer.
+pub fn can_fail_from_missing_file(check: &Check) -> bool {
+    use CheckName::{Crashes, Programs, Recovery, States};
+    matches!(check.known_name(), Some(Crashes | Programs | Recovery | States))
+        && check.reason() != Some(Reason::WrongData)
+}
+
+fn precedes_power_loss(evidence: &Evidence<'_>, contact: &Contact) -> bool {
+    let follows = |fault: &Injection| {
+        fault.fault == PowerLoss.name()
+            && contact.time <= fault.start
+            && contact.node.is_none_or(|node| fault.nodes.contains(&node))
+    };
+    // Crash states are power losses at any time.
+    evidence.tries_states || evidence.facts.injections.iter().any(follows)
+}
+
+fn has_network_faults(evidence: &Evidence<'_>) -> bool {
+    evidence.facts.injections.iter().any(|fault| registry::needs(&fault.fault, Capability::Cut))
+}
+
+/// Returns whether a contact may have come before the earliest failure of a check was complete.
+fn precedes_failure(contact: &Contact, check: &Check, facts: &Facts<'_>) -> bool {
+    if check.is(CheckName::Crashes) {
+        return first_crash(facts).is_none_or(|crash| {
+            contact.time <= crash.time && contact.node.is_none_or(|node| node == crash.node)
+        });
+    }
+    let ends = check.violations.iter().enumerate().filter_map(|(at, violation)| {
+        let times = violation.operations.iter().map(|row| row.completed.unwrap_or(row.invoked));
+        times.max().or_else(|| check.moment(at))
+    });
+    ends.min().is_none_or(|failed| contact.time <= failed)
+}
+
+struct Crash<'a> {
+    time: Nanos,
+    node: NodeId,
+    status: &'a str,
+    log: &'a [String],
+}
+
+/// Returns the first exit that counts as a crash. Later ones may be its consequences.
+fn first_crash<'a>(facts: &Facts<'a>) -> Option<Crash<'a>> {
+    facts.observations.iter().find_map(|observation| match &observation.what {
+        Observed::Exit {
+            node,
+            cause: ExitCause::Unexplained | ExitCause::NotReady,
+            log,
+            status,
+        } => Some(Crash { time: observation.time, node: *node, status, log }),
+        _ => None,
+    })
+}
+
+/// Finds a failed rename across devices in the log of the first crash.
+///
+/// The node may have met the error long before it ended.
+fn cross_device_rename(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    Some(Contact::at(Nanos(0), cross_device::advice(first_crash(&evidence.facts)?.log)?))
+}
+
+/// Finds an error in the log of the first crash that a simulated disk may have caused.
+fn logged_refusal(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    let log = first_crash(&evidence.facts)?.log;
+    let error = fatal_error::find(log).map(|error| error.message);
+    let text = (error.unwrap_or_default() + log.last()?).to_lowercase();
+    let refusal = REFUSALS.iter().find(|refusal| text.contains(**refusal))?;
+    let text = format!("the simulated disk may have caused the error `{refusal}`");
+    evidence.has_simulated_disks.then(|| Contact::at(Nanos(0), text))
+}
+
+/// Finds a clock drift before the first crash that the timers of the crashed node could not follow.
+///
+/// Such a timer can also expire early after the heal, because it may have been set while the clock was ahead.
+fn fixed_timers(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    let Crash { node, time, .. } = first_crash(&evidence.facts)?;
+    let mut faults = evidence.facts.injections.iter();
+    let drift = faults.find(|fault| fault.fixed_timers.contains(&node) && fault.began <= time)?;
+    let text = format!(
+        "{node} has timers that cannot follow a clock drift, and one may have expired early"
+    );
+    Some(Contact::at(drift.began, text))
+}
+
+/// Finds an upgrade that had to kill its node, unless the system must survive kills anyway: the run asked for some, or
+/// it is a durable cluster.
+fn forced_stop(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    killed_in_upgrade(&evidence.facts, evidence.plan?.fault_budget.crash)
+}
+
+fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> {
+    let kills = |class: &String| registry::by_name(class).is_some_and(Fault::tests_crashes);
+    let is_durable_cluster = facts.nodes > 1 && crash_budget >= usize::from(facts.nodes);
+    if is_durable_cluster || facts.requested.iter().any(kills) {
+        return None;
+    }
+    let killed = ExitStatus::Signal(libc::SIGKILL).to_string();
+    facts.observations.iter().find_map(|observation| {
+        let Observed::Exit { node, cause: ExitCause::Fault, status, .. } = &observation.what else {
+            return None;
+        };
+        let is_its_upgrade = |step: &Injection| {
+            step.fault == Upgrade.name()
+                && step.nodes.contains(node)
+                && (step.began..=step.start).contains(&observation.time)
+        };
+        let is_forced = *status == killed && facts.injections.iter().any(is_its_upgrade);
+        let text = format!("{node} did not shut down in time for its upgrade, and was killed");
+        is_forced.then(|| Contact::at(observation.time, text))
+    })
+}
+
+/// Finds an error of the run about missing files.
+///
+/// Runs of earlier releases have this only in their verdict.
+fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+    let lacks =
+        evidence.run_errors.iter().any(|error| error.reason() == Some(Reason::MissingFiles));
+    lacks.then(|| Contact::at(Nanos(0), "the machine lacked files"))
+}
+
+/// Finds an illegal instruction in an emulated machine. Behind a wrapper, only a log shows it.
+fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+    evidence.limits.iter().find(|note| note.limit == Limit::Emulated)?;
+    let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));
+    let crash =
+        first_crash(&evidence.facts).filter(|crash| names_illegal_instruction(crash.status));
+    times.extend(crash.map(|crash| crash.time));
+    times.extend(names_illegal_instruction(&check.message).then_some(Nanos(0)));
+    let text = "the emulated processor lacks some instructions, such as those of AVX-512";
+    Some(Contact::at(times.into_iter().min()?, text))
+}
+
+fn names_illegal_instruction(text: &str) -> bool {
+    let text = text.to_lowercase();
+    ILLEGAL_INSTRUCTION.iter().any(|sign| text.contains(sign))
+}
+
+fn reports_illegal_instruction(line: &str) -> bool {
+    let line = line.to_lowercase();
+    // Shells and runtimes print the description alone, after a process ID or after a colon.
+    let is_bare = line.split_once("illegal instruction").is_some_and(|(before, _)| {
+        before.trim_end().chars().next_back().is_none_or(|c| c == ':' || c.is_ascii_digit())
+    });
+    is_bare
+        || names_illegal_instruction(&line) && SIGNAL_REPORTS.iter().any(|word| line.contains(word))
+}
+
+/// Finds a replica of the built-in PostgreSQL that has missed more of the log than its primary keeps.
+fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+    let system = built_in::find(&evidence.plan?.system)?;
+    if system.has_limited_wal { logged_wal_removal(evidence, check) } else { None }
+}
+
+/// Finds a log line about a removed WAL segment.
+///
+/// The replica stands still before it asks for the segment, so a line counts until the failed period ends.
+fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+    let logged = first_logged(evidence, |line| line.contains("has already been removed"))?;
+    let end = check.facts.get("period_seconds").and_then(|period| period[1].as_f64());
+    let text =
+        "a replica asked for a removed part of the WAL, of which the harness keeps only 256 MB";
+    let is_before_end = end.is_none_or(|end| logged.as_seconds() <= end);
+    is_before_end.then(|| Contact::at(Nanos(0), text))
+}
+
+/// Returns the earliest time at which any log may have got such a line.
+fn first_logged(evidence: &Evidence<'_>, is_wanted: fn(&str) -> bool) -> Option<Nanos> {
+    let first = |log: LogFile| {
+        let mut reader = LogReader::open(&log, LINE_BYTES).ok()?;
+        loop {
+            let line = reader.next_line().ok()??;
+            if is_wanted(&String::from_utf8_lossy(&line.bytes)) {
+                return Some(line.time.unwrap_or_default());
+            }
+        }
+    };
+    let time = evidence.folder?.logs().into_iter().filter_map(first).min()?;
+    Some(Nanos(time.0.saturating_sub(NOTE_DELAY_NANOS)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Header, History, Order};
+    use records::Observation;
+    use records::limits::LimitNote;
+
+    fn at(seconds: u64) -> Nanos {
+        Nanos(seconds * 1_000_000_000)
+    }
+
+    fn history() -> History {
+        History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap()
+    }
+
+    fn note(limit: Limit, node: u16, seconds: u64) -> LimitNote {
+        LimitNote { time: at(seconds), node: Some(NodeId(node)), limit, detail: String::new() }
+    }
+
+    /// Returns an exit of n1 at 5 s.
+    fn exit(cause: ExitCause, text: &str) -> Observation {
+        let log = vec![text.to_owned()];
+        let what = Observed::Exit { node: NodeId(1), status: text.to_owned(), cause, log };
+        Observation { time: at(5), what }
+    }
+
+    /// Returns a fault of n1 that takes effect at 6 s.
+    fn fault(class: &str) -> Injection {
+        Injection {
+            fault: class.to_owned(),
+            nodes: vec![NodeId(1)],
+            start: at(6),
+            ..Injection::default()
+        }
+    }
+
+    /// Returns whether a crash and a wrong answer are excused.
+    fn excused(evidence: &Evidence<'_>) -> [bool; 2] {
+        let checks = ["crashes", "linearizable"].map(|name| Check::new(name, Verdict::Invalid, ""));
+        checks.map(|check| qualify(check, evidence).verdict == Verdict::Unknown)
+    }
+
+    #[test]
+    fn a_limit_excuses_only_later_failures_that_it_can_cause() {
+        let history = history();
+        let disk = |limitation, node, seconds| Some(note(Limit::Disk(limitation), node, seconds));
+        let of_run = |limit| Some(LimitNote::of_run(limit, ""));
+        for (note, line, expected) in [
+            (disk(Limitation::NoSpace, 2, 4), "", [true, true]),
+            (disk(Limitation::Ioctl, 1, 4), "", [true, false]),
+            (disk(Limitation::Ioctl, 1, 9), "", [false, false]),
+            (disk(Limitation::Ioctl, 2, 4), "", [false, false]),
+            (disk(Limitation::UnknownRange, 1, 4), "", [false, false]),
+            (disk(Limitation::UnknownRange, 1, 4), "Operation not supported", [true, false]),
+            (None, "Operation not supported", [false, false]),
+            (None, "Invalid cross-device link", [true, false]),
+            (of_run(Limit::MissingFile), "", [true, false]),
+            (of_run(Limit::Emulated), "SIGILL", [true, true]),
+            (of_run(Limit::Emulated), "SIGSEGV", [false, false]),
+            (None, "SIGILL", [false, false]),
+        ] {
+            let observations = &[exit(ExitCause::Unexplained, line)];
+            let mut evidence = Evidence::of(Facts { observations, ..Facts::of(&history) });
+            evidence.limits = note.as_slice();
+            evidence.has_simulated_disks = note.is_some();
+            assert_eq!(excused(&evidence), expected, "{note:?} {line}");
+        }
+    }
+
+    #[test]
+    fn a_limit_withdraws_a_pass_if_it_has_weakened_a_fault() {
+        let history = history();
+        let range = Limit::Disk(Limitation::UnknownRange);
+        for (note, class, verdict, durability) in [
+            (note(range, 1, 4), "power-loss", Verdict::Unknown, "crash"),
+            (note(range, 1, 9), "power-loss", Verdict::Valid, "power-loss"),
+            (note(range, 2, 4), "power-loss", Verdict::Valid, "power-loss"),
+            (note(range, 1, 4), "disk-slow", Verdict::Valid, "power-loss"),
+            (note(Limit::OutsideData, 1, 6), "power-loss", Verdict::Unknown, "crash"),
+            (note(Limit::UnixSocket, 1, 0), "partition", Verdict::Unknown, "power-loss"),
+            (note(Limit::UnixSocket, 1, 0), "kill", Verdict::Valid, "power-loss"),
+        ] {
+            let facts = Facts { injections: &[fault(class)], ..Facts::of(&history) };
+            let limits = &[note];
+            let pass = Check::new("coverage", Verdict::Valid, "").fact("durability", "power-loss");
+            let check = qualify(pass, &Evidence { limits, ..Evidence::of(facts) });
+            assert_eq!(check.verdict, verdict, "{limits:?} {class}");
+            assert_eq!(check.facts["durability"], durability, "{limits:?} {class}");
+        }
+    }
+
+    #[test]
+    fn only_an_error_from_missing_files_excuses_a_crash() {
+        let history = history();
+        for reason in [Some(Reason::MissingFiles), None] {
+            let mut error = Check::of(CheckName::Run, Verdict::Error, "");
+            error.set_reason(reason);
+            let evidence = Evidence { run_errors: &[error], ..Evidence::of(Facts::of(&history)) };
+            assert_eq!(excused(&evidence), [reason.is_some(), false]);
+        }
+    }
+
+    #[test]
+    fn a_timer_that_could_not_follow_a_drift_accuses_no_node() {
+        let history = history();
+        let observations = &[exit(ExitCause::Unexplained, "")];
+        for (node, began, expected) in [(1, 4, true), (1, 6, false), (2, 4, false)] {
+            let fixed_timers = vec![NodeId(node)];
+            let injections = &[Injection { fixed_timers, began: at(began), ..fault("clock") }];
+            let facts = Facts { injections, observations, ..Facts::of(&history) };
+            assert_eq!(excused(&Evidence::of(facts)), [expected, false], "n{node} at {began}");
+        }
+    }
+
+    #[test]
+    fn only_a_durable_cluster_must_survive_the_kill_in_an_upgrade() {
+        let history = history();
+        let injections = &[fault("upgrade")];
+        for (status, budget, expected) in
+            [("SIGKILL", 1, true), ("SIGTERM", 1, false), ("SIGKILL", 3, false)]
+        {
+            let observations = &[exit(ExitCause::Fault, status)];
+            let facts = Facts { nodes: 3, injections, observations, ..Facts::of(&history) };
+            assert_eq!(killed_in_upgrade(&facts, budget).is_some(), expected, "{status} {budget}");
+        }
+    }
+
+    #[test]
+    fn a_mention_of_an_illegal_instruction_is_no_report() {
+        for (line, expected) in [
+            ("Illegal instruction", true),
+            ("start.sh: line 3:  71 Illegal instruction  ./server", true),
+            ("SIGILL: illegal instruction", true),
+            ("#  SIGILL (0x4) at pc=0x7f01", true),
+            ("Command 'server' died with <Signals.SIGILL: 4>.", true),
+            ("installed handlers for SIGSEGV, SIGILL and SIGBUS", false),
+            ("handling SIGILL (Illegal instruction)", false),
+            ("killed by SIGTERM", false),
+        ] {
+            assert_eq!(reports_illegal_instruction(line), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_removed_wal_segment_is_found_in_the_logs() {
+        let history = history();
+        let root = tempfile::tempdir().unwrap();
+        let folder = records::RunFolder::at(root.path());
+        std::fs::create_dir_all(folder.node(NodeId(2))).unwrap();
+        let evidence = Evidence { folder: Some(&folder), ..Evidence::of(Facts::of(&history)) };
+        let check = Check::of(CheckName::Recovery, Verdict::Invalid, "");
+        for (line, expected) in [
+            ("ERROR:  requested WAL segment 0001 has already been removed\n", true),
+            ("LOG:  invalid contrecord length 7\n", false),
+        ] {
+            std::fs::write(folder.node_log(NodeId(2)), line).unwrap();
+            assert_eq!(logged_wal_removal(&evidence, &check).is_some(), expected, "{line}");
+            assert!(removed_wal(&evidence, &check).is_none(), "the system is not built in");
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The list of checks. A check reads the evidence and returns its result, or `None` if it does not apply to the run.
+//!
+//! No check sees or edits the result of another. Only two tables may change a verdict afterwards, and only to unknown:
+//! the limits of the harness in `limits`, and the damaged records in `damage`.
+//!
+//! `progress` asks the checks for each `shortfall` of a run that has not ended. Every other module holds a check.
+
+pub(crate) mod clients;
+#[doc(hidden)]
+pub mod coverage;
+mod crash_states;
+pub(crate) mod crashes;
+mod damage;
+pub(super) mod limits;
+pub(super) mod planted;
+pub(crate) mod power;
+pub(super) mod progress;
+mod promises;
+pub(crate) mod protocol;
+pub(crate) mod recovery;
+pub(crate) mod replicas;
+mod restores;
+pub(crate) mod revisions;
+pub(super) mod shards;
+pub(super) mod shortfall;
+mod spread;
+pub(crate) mod workload;
+
+#[cfg(test)]
+mod tests;
+
+use super::Check;
+use super::evidence::Evidence;
+use super::evidence::facts::Facts;
+use records::Observation;
+use records::plan::built_in;
+use shards::map_only_warning;
+
+/// All checks, in the order in which they are shown.
+const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
+    |evidence| evidence.search.cloned(),
+    |evidence| promises::assertions::check(evidence.statements, &evidence.facts),
+    |evidence| promises::programs::check(evidence.statements, &evidence.facts),
+    crashes,
+    recovery,
+    coverage::check,
+    power,
+    replicas,
+    restores,
+    clients,
+    protocol,
+    revisions,
+    |evidence| evidence.planted.cloned(),
+    spread::check,
+    shards,
+    crash_states::check,
+    damage::check,
+    |evidence| evidence.run_errors.first().cloned(),
+];
+
+/// Returns the results of all checks that apply.
+pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
+    CHECKS
+        .iter()
+        .filter_map(|check| check(evidence))
+        .map(|result| limits::qualify(result, evidence))
+        .map(|result| damage::qualify(result, evidence))
+        .collect()
+}
+
+fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
+    let plan = evidence.plan?;
+    let check = crashes::crashes(&evidence.facts);
+    Some(coverage::upgrades::name_in_crashes(check, &evidence.facts, plan, evidence.receipts))
+}
+
+fn recovery(evidence: &Evidence<'_>) -> Option<Check> {
+    let kinds = &evidence.plan_with_clients()?.kinds;
+    let shards = evidence.shards.unwrap_or_default();
+    Some(recovery::recovery_of(&evidence.facts, &evidence.properties(), shards, kinds))
+}
+
+fn power(evidence: &Evidence<'_>) -> Option<Check> {
+    evidence.plan_with_clients()?;
+    let reads =
+        coverage::reads_across_leader_change(&evidence.watched, evidence.properties().reads);
+    Some(power::power(&evidence.watched, reads))
+}
+
+/// Compares the replicas kind by kind, because indexes and digests mean nothing between kinds.
+fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
+    let kinds = &evidence.plan?.kinds;
+    if kinds.is_empty() {
+        return replicas::replicas(&evidence.facts);
+    }
+    let results = kinds.iter().rev().filter_map(|profile| {
+        let observations = &Observation::of_kind(evidence.facts.observations, Some(&profile.kind));
+        replicas::replicas(&Facts { observations, ..evidence.facts })
+    });
+    results.max_by_key(|result| result.verdict)
+}
+
+fn restores(evidence: &Evidence<'_>) -> Option<Check> {
+    evidence.plan_with_clients()?;
+    restores::restores(&evidence.facts, evidence.receipts)
+}
+
+fn clients(evidence: &Evidence<'_>) -> Option<Check> {
+    let plan = evidence.plan_with_clients()?;
+    plan.has_client_program().then(|| clients::clients(&evidence.facts))
+}
+
+fn protocol(evidence: &Evidence<'_>) -> Option<Check> {
+    let system = built_in::find(&evidence.plan?.system)?;
+    system.has_protocol_check.then(|| protocol::protocol(&evidence.facts))
+}
+
+fn revisions(evidence: &Evidence<'_>) -> Option<Check> {
+    evidence.search?;
+    evidence.revisions.map(revisions::revisions)
+}
+
+fn shards(evidence: &Evidence<'_>) -> Option<Check> {
+    let plan = evidence.plan?;
+    let mut check = shards::shards(evidence.shards?, plan.nodes);
+    check.warnings.extend(map_only_warning(plan));
+    Some(check)
+}

@@ -1,0 +1,84 @@
+//! The check `planted` (`--prove`): a history that would hide most violations does not pass.
+
+use crate::verdicts::{Check, CheckName, Verdict};
+use history::{History, Outcome};
+use serde_json::{Map, json};
+use workloads::{JudgeOptions, PlantedCounts, Workload};
+
+/// The minimum number of planted violations for a meaningful result.
+const LEAST_PLANTED: u64 = 20;
+/// Below this detection rate, the verdict is unknown.
+const LEAST_PERCENT: u64 = 50;
+/// Below this detection rate, the check warns.
+const GOOD_PERCENT: u64 = 90;
+
+/// Plants violations into copies of a valid history, and judges how many of them the workload's check catches.
+#[must_use]
+pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOptions<'_>) -> Check {
+    let counts = workloads::plant_violations(workload, history, options);
+    let unknown = history
+        .operations
+        .iter()
+        .filter(|operation| matches!(operation.outcome, Outcome::Info { .. }))
+        .count();
+    let advice = match workload.properties().advice_if_weak {
+        _ if (options.stop)() => "time ran out; `harness check RUN --prove --budget 10m` allows more".to_owned(),
+        _ if history.initial_assumed && history.workload_assumed => {
+            "the file states no promise; `--workload` and `--initial` do".to_owned()
+        }
+        Some(advice) => advice.to_owned(),
+        _ if unknown > 0 => format!(
+            "{unknown} operations of unknown outcome can explain wrong answers; a run with a longer `--attempt` leaves fewer"
+        ),
+        _ => "concurrent operations can explain wrong answers; a run with fewer `--clients` or more `--keys` has fewer".to_owned(),
+    };
+    judge_counts(&counts, advice, (options.stop)())
+}
+
+/// Judges the share of planted violations that were caught. `is_stopped` says that the planting was cut short.
+fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> Check {
+    let planted: u64 = counts.iter().map(|count| count.planted).sum();
+    let caught: u64 = counts.iter().map(|count| count.caught).sum();
+    let mut message = format!("caught {caught} of {planted} planted violations");
+    let mut kinds = Map::new();
+    for PlantedCounts { kind, planted, caught } in counts {
+        message += &format!(" · {kind} {caught}/{planted}");
+        kinds.insert((*kind).to_owned(), json!({ "planted": planted, "caught": caught }));
+    }
+    let mut check = Check::of(CheckName::Planted, Verdict::Unknown, message);
+    if planted < LEAST_PLANTED && !is_stopped {
+        check.message = format!(
+            "the history has places for only {planted} violations; {LEAST_PLANTED} are needed"
+        );
+        check.hints.push(
+            "record more reads of changing values: `harness run` with a longer `--time` or fewer `--keys`".to_owned(),
+        );
+    } else if planted < LEAST_PLANTED || caught * 100 < planted * LEAST_PERCENT {
+        check.hints.push(advice);
+    } else {
+        check.verdict = Verdict::Valid;
+        if is_stopped || caught * 100 < planted * GOOD_PERCENT {
+            check.warnings.push(advice);
+        }
+    }
+    check.fact("planted", planted).fact("caught", caught).fact("kinds", kinds)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_places_or_few_catches_are_no_pass() {
+        for (planted, caught, expected) in [
+            (100, 90, (Verdict::Valid, 0, 0)),
+            (100, 50, (Verdict::Valid, 1, 0)),
+            (100, 49, (Verdict::Unknown, 0, 1)),
+            (19, 19, (Verdict::Unknown, 0, 1)),
+        ] {
+            let counts = [PlantedCounts { kind: "stale read", planted, caught }];
+            let check = judge_counts(&counts, "advice".to_owned(), false);
+            assert_eq!((check.verdict, check.warnings.len(), check.hints.len()), expected);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Finds nodes that do not answer clients. Such a node can give no wrong answer, so the run has not tested it.
+//!
+//! A refusal is an answer: the followers of a correct system may refuse every request. During the work, faults may keep
+//! a node from answering. After the last heal, each node is asked again and again, and must answer every function.
+//! If a client program follows a redirect, both nodes have answered.
+//!
+//! Drivers have countless names for a node that they cannot reach, such as `OperationalError`. So the error of a client
+//! program is a refusal only if it says so.
+
+use crate::verdicts::checks::recovery::asked;
+use crate::verdicts::evidence::facts::Facts;
+use history::{NodeId, Outcome};
+use records::UNKNOWN_ERROR;
+use records::event::Phase;
+use records::recovery::is_redirect;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The advice for a run with such a node.
+pub(super) const HINT: &str = "the node's log may say why; a node that cannot serve a request should refuse it, \
+    and its client should report `fail` with the error `redirect` or `rejected`";
+
+/// Parts of errors that a client reports without having heard from a node, in lower case.
+const NOT_FROM_NODE: [&str; 12] = [
+    "timeout",
+    "timed",
+    "deadline",
+    "conn",
+    "socket",
+    "oserror",
+    "broken",
+    "unreach",
+    "not-sent",
+    "unspeakable",
+    "unsupported",
+    "client-",
+];
+
+/// Parts of the errors by which a client program reports a refusal, in lower case. Redirects are refusals too.
+const REFUSALS: [&str; 9] = [
+    "reject",
+    workloads::MISMATCH,
+    workloads::CONFLICT,
+    "leader",
+    "quorum",
+    "backup",
+    "loading",
+    "starting",
+    "busy",
+];
+
+/// Names the nodes that answered nothing at all, or else those that left a function unanswered after the last heal.
+/// Returns `None` if there are none, or if the run ended before every node was asked.
+pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
+    let settle = facts.phase(Phase::Settle)?;
+    let mut heard = BTreeSet::new();
+    // For each function and node, whether any operation after the last heal was answered.
+    let mut at_end: BTreeMap<(&str, NodeId), bool> = BTreeMap::new();
+    for operation in &facts.history.operations {
+        let node = if facts.own_clients { operation.node } else { asked(operation) };
+        let Some(node) = node else { continue };
+        // A client that names another node has followed a redirect, whatever that node said.
+        let is_from_node = facts.own_clients || operation.node != Some(node);
+        let is_answered = is_answer(&operation.outcome, is_from_node);
+        if is_answered {
+            heard.insert(node);
+            heard.extend(operation.node);
+        }
+        let is_of_recovery =
+            operation.key.as_deref().is_some_and(|key| key.starts_with("recovery-"));
+        if operation.invoked >= settle && (is_of_recovery || !facts.may_wait(&operation.f)) {
+            *at_end.entry((&operation.f, node)).or_default() |= is_answered;
+        }
+    }
+    at_end.retain(|_, is_answered| !*is_answered);
+    let (first_function, _) = *at_end.keys().next()?;
+    let mute = listed(at_end.keys().map(|(_, node)| *node).filter(|node| !heard.contains(node)));
+    if !mute.is_empty() {
+        return Some(format!("{mute} never answered a client"));
+    }
+    let nodes = listed(at_end.keys().filter(|(f, _)| *f == first_function).map(|(_, node)| *node));
+    Some(format!("{nodes} answered no {first_function} at the end of the run"))
+}
+
+/// Returns whether the outcome shows that the node answered. With `is_from_node`, an error need not name a refusal.
+fn is_answer(outcome: &Outcome, is_from_node: bool) -> bool {
+    match outcome {
+        Outcome::Ok { .. } => true,
+        Outcome::Fail { error, .. } => {
+            let error = error.as_deref().unwrap_or_default().to_lowercase();
+            let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+            let may_be_refusal = is_from_node || has(&REFUSALS);
+            is_redirect(&error) || (may_be_refusal && !has(&NOT_FROM_NODE))
+        }
+        // Nodes may refuse with error codes of their own, which are indefinite.
+        Outcome::Info { error, .. } => error.as_deref() == Some(UNKNOWN_ERROR),
+    }
+}
+
+fn listed(nodes: impl Iterator<Item = NodeId>) -> String {
+    let nodes: BTreeSet<NodeId> = nodes.collect();
+    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
+}

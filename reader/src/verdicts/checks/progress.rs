@@ -1,0 +1,61 @@
+//! Finds what a run in progress has yet to test, by the rules of the checks that will judge it.
+
+use super::coverage::{self, failover, moments, upgrades};
+use super::crashes::crashes;
+use super::shortfall::{Remedy, Shortfall};
+use super::{power, promises};
+use crate::verdicts::Verdict;
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::Facts;
+use faults::Receipt;
+use history::Nanos;
+use records::event::Phase;
+use records::plan::PlanRecord;
+use records::recovery::time_between;
+
+/// Returns what the run has yet to test. Its next round has been waiting for the cluster since `waiting_since`.
+pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) -> Vec<Shortfall> {
+    let Some(plan) = evidence.plan else { return Vec::new() };
+    let facts = &evidence.facts;
+    let receipts = evidence.receipts;
+    let stated = promises::checks(evidence.statements, facts);
+    let has_failed =
+        stated.iter().chain([&crashes(facts)]).any(|check| check.verdict == Verdict::Invalid);
+    if has_failed || facts.injections.iter().any(|fault| fault.end.is_none()) {
+        return Vec::new();
+    }
+
+    let mut lacks = Vec::new();
+    if !plan.has_only_programs() {
+        lacks.extend(power::shortfall(facts));
+    }
+    let is_refuted = false;
+    let conditions =
+        coverage::Conditions::new(facts, receipts, Some(plan), evidence.properties(), is_refuted);
+    lacks.extend(coverage::shortfalls(facts, (!plan.has_only_programs()).then_some(&conditions)));
+    lacks.extend(unplayed(facts, plan, receipts));
+    if let Some(check) = stated.into_iter().find(promises::has_unseen_case) {
+        let remedy = if plan.rounds.is_empty() { Remedy::Operations } else { Remedy::Round(None) };
+        lacks.push(Shortfall { remedy, text: check.message });
+    }
+    // Half of the time that `coverage` allows, because the wait goes on while the files are read.
+    let start = facts.phase(Phase::Work).unwrap_or_default();
+    let allowed = |since| time_between(start, since).max(coverage::USUAL_WAIT) / 2;
+    if waiting_since.is_some_and(|since| time_between(since, facts.end()) > allowed(since)) {
+        let text = "the cluster was not seen to recover".to_owned();
+        lacks.push(Shortfall { remedy: Remedy::Patience, text });
+    }
+    lacks.extend(coverage::classes::awaited(plan, &conditions));
+    lacks
+}
+
+/// Returns the failovers, upgrades and moments that the plan calls for, and that have not come.
+fn unplayed(facts: &Facts<'_>, plan: &PlanRecord, receipts: &[Receipt]) -> Vec<Shortfall> {
+    let mut parts = vec![
+        (failover::part(facts, plan, receipts), Remedy::Round(Some("partition".to_owned()))),
+        (upgrades::part(facts, plan, receipts), Remedy::Patience),
+    ];
+    parts.extend(moments::missed(plan, receipts).map(|part| (part, Remedy::Round(None))));
+    let unknown = parts.into_iter().filter(|(part, _)| part.verdict != Verdict::Valid);
+    unknown.map(|(check, remedy)| Shortfall { remedy, text: check.message }).collect()
+}

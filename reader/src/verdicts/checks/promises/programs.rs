@@ -1,0 +1,84 @@
+//! The check `programs`. A check that fails after the last heal is a violation. A driver that fails may only have met a
+//! fault that it does not handle, so the verdict is then unknown.
+
+use super::{Breach, invalid, source};
+use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::{Check, CheckName, Verdict};
+use faults::{Capability, registry};
+use records::values::text::{first_of, label};
+use records::{Ending, ProgramRun, Stated, Statement};
+
+/// The maximum length of the sentence about a program whose end leaves the verdict unknown.
+const DOUBT_CHARACTERS: usize = 300;
+const DRIVER_HINT: &str = "a program that runs beside the faults must handle their errors; to report a violation, \
+    it states an `always` that is false (`harness help promises`)";
+
+pub(crate) fn runs(statements: &[Statement]) -> impl Iterator<Item = (&Statement, &ProgramRun)> {
+    statements.iter().filter_map(|statement| match &statement.what {
+        Stated::Program(run) => Some((statement, run)),
+        _ => None,
+    })
+}
+
+/// Returns whether the program ended by itself, with an exit code.
+pub(crate) fn has_result(run: &ProgramRun) -> bool {
+    matches!(run.ending, Ending::Passed | Ending::Failed { .. })
+}
+
+/// Judges how the programs ended. Returns `None` if no program ran.
+pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
+    runs(statements).next()?;
+    let mut breaches = Vec::new();
+    let mut doubts = Vec::new();
+    let mut drivers = 0;
+    let mut checks = 0;
+    let mut has_failed_driver = false;
+    for (statement, run) in runs(statements) {
+        drivers += usize::from(run.role.works());
+        checks += usize::from(run.role.checks());
+        let text = || format!("{} {}", source(statement), run.ending);
+        match &run.ending {
+            Ending::Passed => {}
+            Ending::Failed { .. } if run.role.checks() => breaches.push(breach(statement, run)),
+            Ending::Stopped if run.role.works() => {}
+            _ if facts.injections.iter().any(|fault| stops(fault, statement, run)) => {}
+            _ => {
+                has_failed_driver |= run.role.works();
+                doubts.push(label(&text(), DOUBT_CHARACTERS));
+            }
+        }
+    }
+    let failed: Vec<String> = breaches.iter().map(|breach| breach.headline.clone()).collect();
+    let check = if let Some(message) = first_of(&failed) {
+        invalid(CheckName::Programs, message, breaches, facts).with_symptoms(failed)
+    } else if let Some(message) = first_of(&doubts) {
+        let mut check = Check::of(CheckName::Programs, Verdict::Unknown, message);
+        check.hints.extend(has_failed_driver.then(|| DRIVER_HINT.to_owned()));
+        check
+    } else {
+        let message =
+            format!("none failed: {drivers} beside the faults, {checks} after the last heal");
+        Check::of(CheckName::Programs, Verdict::Valid, message)
+    };
+    Some(check.fact("drivers", drivers).fact("checks", checks))
+}
+
+/// Returns whether the fault killed or paused the node in whose container the program ran.
+fn stops(fault: &Injection, statement: &Statement, run: &ProgramRun) -> bool {
+    /// A fault is in effect only once the engine has confirmed it, and a program notices it earlier.
+    const CONFIRMATION_NANOS: u64 = 2_000_000_000;
+    let until = history::Nanos(statement.time.0.saturating_add(CONFIRMATION_NANOS));
+    let capabilities = [Capability::Kill, Capability::Pause, Capability::Disk];
+    // An unknown class is one of the system's own, whose commands may stop a node.
+    registry::by_name(&fault.fault).is_none_or(|class| capabilities.contains(&class.power()))
+        && statement.node.is_some_and(|node| fault.nodes.contains(&node))
+        && fault.overlaps(run.began, until)
+}
+
+fn breach<'a>(statement: &'a Statement, run: &ProgramRun) -> Breach<'a> {
+    let source = source(statement);
+    let began = run.began.as_seconds();
+    let reasons =
+        vec![format!("It began at {began:.2} s, after all faults had ended, and {}", run.ending)];
+    Breach { statement, headline: format!("the check {source} failed"), reasons }
+}

@@ -1,0 +1,173 @@
+//! The check `recovery`: whenever no fault is in effect, the system must serve again within its limit.
+//!
+//! The state machine in `records::recovery` finds the delays. `replay` feeds it, and `proof` puts a delay into words.
+//! This file adds what only the last calm period must show: that every node was seen to serve.
+
+mod proof;
+mod rejoin;
+mod replay;
+#[cfg(test)]
+mod tests;
+
+pub(super) use replay::asked;
+
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::{Check, CheckName, Verdict};
+use history::NodeId;
+use records::event::Phase;
+use records::plan::KindProfile;
+use records::recovery::{Access, Claim, Duty, Recovery, Service, Streak, time_between};
+use records::shards::ShardRecord;
+use records::values::duration::short;
+use std::collections::BTreeMap;
+use workloads::Properties;
+
+/// Checks that the system recovered within its limit in every calm period. The verdict is unknown if a busy machine
+/// explains a delay, the run ended too soon, no operation was invoked, or the system states no limit.
+pub(crate) fn recovery(facts: &Facts<'_>) -> Check {
+    recovery_of(facts, &facts.properties(), &[], &[])
+}
+
+/// Like [`recovery`], for a workload that need not be built in, and with the lines of `shards.jsonl`. `kinds` is
+/// empty if all nodes are alike.
+pub(super) fn recovery_of(
+    facts: &Facts<'_>,
+    properties: &Properties,
+    shards: &[ShardRecord],
+    kinds: &[KindProfile],
+) -> Check {
+    let machine = replay::replay(facts, claim(facts, properties, kinds), shards);
+    let required = required(facts, properties, &machine);
+    // After the work, a node is asked until its limit has passed, even if its client then hangs.
+    let settle = facts.phase(Phase::Settle);
+    let end = facts.end();
+    let asked_since = settle.or(facts.phase(Phase::Work).map(|_| end)).unwrap_or_default();
+    let given_up = machine.services().filter(|(_, streak)| {
+        streak.took().is_none()
+            && streak.wait().length() < facts.recovery_limit
+            && time_between(streak.from.max(asked_since), end) >= facts.recovery_limit
+    });
+    let mut last = machine.delays(true);
+    last.extend(given_up.map(|(service, streak)| streak.delay(Duty::Serve(service))));
+    let last = (machine.period(), last);
+    let periods = machine.earlier_delays().iter().chain([&last]);
+    let late = periods
+        .clone()
+        .filter_map(|(period, delays)| proof::judge(facts, *period, delays, &required));
+    // The earliest of the periods with the worst verdict is reported.
+    let mut check = late
+        .reduce(|first, next| if next.verdict > first.verdict { next } else { first })
+        .unwrap_or_else(|| last_period(facts, &machine, &required));
+    for (period, delays) in periods {
+        proof::add_reasons(&mut check, facts, *period, delays);
+    }
+    check.fact("limit_seconds", facts.recovery_limit.as_secs_f64())
+}
+
+/// Returns what the system must do to count as recovered.
+fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> Claim {
+    let without_clients = KindProfile::without_clients(kinds);
+    Claim {
+        limit: facts.recovery_limit,
+        is_stated: facts.recovery_claimed,
+        serving: (1..=facts.nodes)
+            .map(NodeId)
+            .filter(|node| !without_clients.contains(node))
+            .collect(),
+        replicas: Vec::new(),
+        kinds: match kinds {
+            [] => vec![(1..=facts.nodes).map(NodeId).collect()],
+            _ => kinds.iter().map(|profile| profile.kind.nodes.clone()).collect(),
+        },
+        reads: properties.reads,
+        subscriptions: properties.subscriptions,
+        waiting: facts.effects.map(|effects| effects.waiting.clone()),
+        may_redirect: !facts.own_clients && !facts.lacks_opening(),
+    }
+}
+
+/// Returns what must be seen to succeed after the last heal. A workload may be read-only or write-only.
+fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> Vec<Service> {
+    let has_writes = facts.functions.iter().any(|f| !properties.reads.contains(f));
+    let has_reads =
+        facts.functions.iter().any(|f| properties.reads.contains(f) && !facts.may_wait(f));
+    let mut services = Vec::new();
+    for node in (1..=facts.nodes).map(NodeId).filter(|node| machine.must_serve(*node)) {
+        if has_writes {
+            services.push(Service::Through(node, Access::Write));
+        }
+        if has_reads {
+            services.push(Service::Through(node, Access::Read));
+        }
+    }
+    services
+}
+
+/// Judges a run without delays.
+fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> Check {
+    let check = |verdict, message: String| Check::of(CheckName::Recovery, verdict, message);
+    if facts.has_no_work() {
+        return check(Verdict::Unknown, "the run ended before its work began".to_owned());
+    }
+    if facts.injections.is_empty() {
+        return check(Verdict::Valid, "nothing was broken, so nothing had to recover".to_owned());
+    }
+    let Some(healed) = facts.last_heal() else { return check(Verdict::Unknown, unhealed(facts)) };
+    let streaks = BTreeMap::from_iter(machine.services());
+    let limit = facts.recovery_limit;
+    let services_where = |applies: &dyn Fn(&Streak) -> bool| {
+        Vec::from_iter(
+            streaks.iter().filter(|(_, streak)| applies(streak)).map(|(service, _)| *service),
+        )
+    };
+    // A client program may take long to start, also because it waits for the node.
+    let settle = if facts.own_clients { None } else { facts.phase(Phase::Settle) };
+    let unseen = services_where(&|streak| {
+        let began_late = settle.is_some_and(|settle| time_between(settle, streak.from) > limit);
+        began_late || streak.took().is_some_and(|took| took > limit)
+    });
+    let open = services_where(&|streak| streak.took().is_none());
+    let mut untried = required.to_vec();
+    if streaks.contains_key(&Service::Anywhere(Access::Write)) {
+        untried.push(Service::Change);
+    }
+    untried.retain(|service| !streaks.contains_key(service));
+    let down = Vec::from_iter(machine.left_down().map(|node| node.to_string()));
+    let limit = short(limit);
+    let is_unproven = !open.is_empty() || !untried.is_empty();
+    let message = if is_unproven && super::coverage::has_ended_in_work(facts) {
+        "the run was stopped early, before a recovery could be seen".to_owned()
+    } else if !open.is_empty() {
+        let watched = short(time_between(healed, facts.end()));
+        let open = proof::list("no", &open);
+        format!("too soon to tell, the run ended {watched} after the last heal ({open})")
+    } else if !untried.is_empty() {
+        format!("{} was tried after the last heal", proof::list("no", &untried))
+    } else if !unseen.is_empty() {
+        let what = proof::list("a", &unseen);
+        format!("no client was ready to see {what} within {limit} of the last heal")
+    } else if !down.is_empty() {
+        format!("{} still down at the end, due to an injected fault", down.join(", "))
+    } else if let Some((function, count)) = machine.failing_function() {
+        format!("{function} worked before, but its last {count} attempts without a fault failed")
+    } else if let Some(took) = streaks.values().filter_map(|streak| streak.took()).max() {
+        let mut message = format!("{} after the last heal, limit {limit}", short(took));
+        if machine.longest_earlier > took.max(facts.recovery_limit / 2) {
+            message += &format!(" · {} after an earlier one", short(machine.longest_earlier));
+        }
+        return check(Verdict::Valid, message).fact("seconds", took.as_secs_f64());
+    } else {
+        "no node was left to serve after the last heal".to_owned()
+    };
+    check(Verdict::Unknown, message)
+}
+
+/// Returns a sentence about the faults that were not healed: `kill n2 at 5.0 s was never healed`.
+fn unhealed(facts: &Facts<'_>) -> String {
+    let open = facts.injections.iter().filter(|fault| fault.end.is_none());
+    let open = open.map(|fault| {
+        let at = fault.start.as_seconds();
+        format!("{} {} at {at:.1} s was never healed", fault.fault, fault.detail)
+    });
+    open.collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,243 @@
+//! Puts the delays of a calm period into words.
+
+use super::rejoin;
+use crate::verdicts::causes::errors::ErrorCounts;
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+use history::NodeId;
+use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
+use records::values::duration::short;
+use records::values::text::{capitalized, label, printable};
+use std::collections::BTreeSet;
+
+/// The maximum length of the keys in a sentence, in characters.
+const KEYS_LIMIT: usize = 60;
+
+/// Returns the check for a period with delays. It has a proof if a delay is a violation.
+pub(super) fn judge(
+    facts: &Facts<'_>,
+    period: CalmPeriod,
+    delays: &[Delay],
+    required: &[Service],
+) -> Option<Check> {
+    let limit = facts.recovery_limit;
+    let lost = facts.lost_time();
+    let is_doubtful = |delay: &&Delay| delay.is_doubtful() || rejoin::doubt(facts, delay).is_some();
+    // Of the delays that a starved machine does not explain, prefer one that is beyond doubt.
+    let unexcused =
+        delays.iter().filter(|delay| !lost.explains(delay.wait, limit)).min_by_key(is_doubtful);
+    let delay = unexcused.or(delays.first())?;
+    let excuse = if unexcused.is_none() {
+        "; but a machine of the run was starved"
+    } else if !facts.recovery_claimed {
+        "; but the system claims no limit"
+    } else {
+        rejoin::doubt(facts, delay).or(delay.doubt()).unwrap_or_default()
+    };
+    let is_proven = excuse.is_empty() && !delay.is_doubtful();
+    let verdict = if is_proven { Verdict::Invalid } else { Verdict::Unknown };
+    let from = period.from.as_seconds();
+    let limit = short(limit);
+    let heal = match period.to {
+        Some(_) => format!("the heal at {from:.1} s"),
+        None => "the last heal".to_owned(),
+    };
+    let (reason, message, evidence) =
+        describe(facts, delay, delays, required, &format!("within {limit} of {heal}"));
+    let span = vec![from, period.to.unwrap_or_else(|| facts.end()).as_seconds()];
+    let mut check =
+        Check::of(CheckName::Recovery, verdict, message + excuse).fact("period_seconds", span);
+    check.set_reason(Some(reason));
+    if verdict != Verdict::Invalid {
+        check.warnings = evidence;
+        return Some(check);
+    }
+    let claim = format!(
+        "the system claims to recover within {limit}, and nothing disturbed it {}",
+        when(facts, period)
+    );
+    let machine = "the machine was not busy enough to explain the delay".to_owned();
+    let sentences = [claim].into_iter().chain(evidence).chain([machine]);
+    let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
+    let violation = Violation { exact: true, sentences, ..Violation::default() };
+    check.add_violation_at(delay.wait.from, violation);
+    Some(check.at_nodes(&delayed_nodes(delays)))
+}
+
+/// Returns the nodes of the delays in order, without repetitions.
+fn delayed_nodes(delays: &[Delay]) -> Vec<NodeId> {
+    let node = |delay: &Delay| match delay.duty {
+        Duty::Serve(Service::Through(node, _))
+        | Duty::CatchUp { node, .. }
+        | Duty::Rejoin(node, _)
+        | Duty::Replace(node) => Some(node),
+        Duty::Function { ref function, .. } => function.node,
+        _ => None,
+    };
+    let mut nodes = Vec::from_iter(delays.iter().filter_map(node));
+    let mut named = BTreeSet::new();
+    nodes.retain(|node| named.insert(*node));
+    nodes
+}
+
+/// Records the reason of each delay that is a violation, so that a known failure hides no other.
+pub(super) fn add_reasons(
+    check: &mut Check,
+    facts: &Facts<'_>,
+    period: CalmPeriod,
+    delays: &[Delay],
+) {
+    let judged = delays.chunks(1).filter_map(|delay| judge(facts, period, delay, &[]));
+    let proven = judged.filter(|late| late.verdict == Verdict::Invalid);
+    let mut reasons = Vec::from_iter(proven.filter_map(|late| late.reason()));
+    // An outage also stops the keys.
+    if reasons.contains(&Reason::NotServed) {
+        reasons.retain(|reason| *reason != Reason::StuckKey);
+    }
+    reasons.into_iter().for_each(|reason| check.add_reason(reason));
+}
+
+/// Describes the times of a period, and the fault before it unless the period is the last.
+fn when(facts: &Facts<'_>, period: CalmPeriod) -> String {
+    let from = period.from.as_seconds();
+    let Some(to) = period.to else { return format!("after {from:.1} s") };
+    let fault = facts.injections.iter().find(|fault| Some(fault.id) == period.after);
+    let fault =
+        fault.map_or(String::new(), |fault| format!(", after {} {},", fault.fault, fault.detail));
+    format!("from {from:.1} s{fault} to {:.1} s", to.as_seconds())
+}
+
+/// Returns the reason, the message, and what was seen as sentences without capitals and full stops.
+fn describe(
+    facts: &Facts<'_>,
+    delay: &Delay,
+    all: &[Delay],
+    required: &[Service],
+    within: &str,
+) -> (Reason, String, Vec<String>) {
+    let errors = |what: &str| {
+        Vec::from_iter(delay.attempts.as_ref().and_then(|streak| {
+            let from = streak.from.as_seconds();
+            let to = streak.failed_until.as_seconds();
+            let attempts = format!("attempts at a {what} from {from:.1} s to {to:.1} s");
+            ErrorCounts::of_failures(&streak.errors).describe(&attempts)
+        }))
+    };
+    match &delay.duty {
+        Duty::Serve(service) => (
+            Reason::NotServed,
+            format!("{} {within}", unserved(all, required)),
+            errors(&name(*service)),
+        ),
+        Duty::Function { function, .. } => (
+            Reason::NotServed,
+            format!("no {function} succeeded {within}, although it had worked before"),
+            errors(&function.to_string()),
+        ),
+        Duty::Key(keys, access) => {
+            let what = match keys.join(", ") {
+                keys if keys.is_empty() => noun(*access).to_owned(),
+                keys => format!("{} of key {}", noun(*access), label(&keys, KEYS_LIMIT)),
+            };
+            let message = format!("no {what} succeeded for {}", short(delay.wait.length()));
+            (Reason::StuckKey, message, errors(&what))
+        }
+        Duty::CatchUp { .. } | Duty::Rejoin(..) => rejoin::describe(facts, delay, all, within),
+        Duty::Replace(node) => {
+            (Reason::StuckChange, format!("{node} could not be replaced {within}"), Vec::new())
+        }
+        Duty::Shard(duty) => describe_shards(duty, delay.wait, within),
+    }
+}
+
+fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, String, Vec<String>) {
+    let from = wait.from.as_seconds();
+    let to = wait.to.as_seconds();
+    match duty {
+        ShardDuty::Transaction { node, replica, idle } => {
+            let group = replica.group;
+            let idle = short(*idle);
+            let open = format!(
+                "from {from:.1} s to {to:.1} s, the leader of group {group} reported open transactions in every \
+                 answer, also while no client worked for {idle}"
+            );
+            let last = format!(
+                "at the end, {node} had {} prepared, whose keys are locked, and {} decided but not delivered",
+                replica.prepared, replica.undelivered
+            );
+            let message = format!("a transaction in group {group} did not end {within}");
+            (Reason::StuckTransaction, message, vec![open, last])
+        }
+        ShardDuty::Handover { node, span, target } => {
+            let kind = if span.is_split { "split" } else { "move" };
+            let start = span.start.as_seconds();
+            let keys = printable(&target.keys());
+            let seen = format!(
+                "the {kind} began at {start:.1} s, and at {to:.1} s {node} reported that {keys} were still in \
+                 transit to {target}"
+            );
+            let message = format!("the {kind} of group {} did not end {within}", span.source);
+            (Reason::StuckHandover, message, vec![seen])
+        }
+        ShardDuty::Rest(what) => {
+            let seen = "after the clients had stopped, all nodes answered every poll for the whole limit, and that did not change";
+            (Reason::StuckShard, format!("{what} {within}"), vec![seen.to_owned()])
+        }
+    }
+}
+
+/// Says which operations were late or never succeeded.
+fn unserved(delays: &[Delay], required: &[Service]) -> String {
+    let late = delays.iter().filter_map(|delay| match delay.duty {
+        Duty::Serve(service) => {
+            let attempts = delay.attempts.as_ref()?;
+            let took = if delay.wait.has_ended { attempts.took() } else { None };
+            Some((service, took))
+        }
+        _ => None,
+    });
+    let late = Vec::from_iter(late);
+    if !required.is_empty() && required.iter().all(|service| late.contains(&(*service, None))) {
+        return "nothing was answered".to_owned();
+    }
+    let services = Vec::from_iter(late.iter().map(|(service, _)| *service));
+    let texts = late.iter().filter(|(service, _)| !is_implied(*service, &services)).map(
+        |(service, took)| {
+            let took =
+                took.map_or(String::new(), |took| format!(" (the first took {})", short(took)));
+            format!("no {}{took}", name(*service))
+        },
+    );
+    Vec::from_iter(texts).join(", ")
+}
+
+/// Names the services, each after `article`.
+pub(super) fn list(article: &str, services: &[Service]) -> String {
+    let named = services.iter().filter(|service| !is_implied(**service, services));
+    Vec::from_iter(named.map(|service| format!("{article} {}", name(*service)))).join(", ")
+}
+
+/// Returns whether one of `others` says the same more precisely.
+fn is_implied(service: Service, others: &[Service]) -> bool {
+    others.iter().any(|other| match (service, *other) {
+        (Service::Anywhere(access), Service::Through(_, same)) => access == same,
+        (Service::ConditionalChange, Service::Change) => true,
+        (
+            Service::Change | Service::ConditionalChange,
+            Service::Anywhere(access) | Service::Through(_, access),
+        ) => access == Access::Write,
+        _ => false,
+    })
+}
+
+fn name(service: Service) -> String {
+    match service {
+        Service::Through(node, access) => format!("{} through {node}", noun(access)),
+        Service::Anywhere(access) => format!("{} through any node", noun(access)),
+        Service::Change | Service::ConditionalChange => "change".to_owned(),
+    }
+}
+
+fn noun(access: Access) -> &'static str {
+    if access == Access::Read { "read" } else { "write" }
+}

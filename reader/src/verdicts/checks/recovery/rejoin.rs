@@ -1,0 +1,81 @@
+//! Puts into words, for the check `recovery`, that nodes did not take their places in the cluster again.
+
+use crate::verdicts::Reason;
+use crate::verdicts::checks::replicas::listed;
+use crate::verdicts::evidence::facts::Facts;
+use faults::{Fault, registry};
+use history::NodeId;
+use records::recovery::{Deficit, Delay, Duty};
+use std::collections::BTreeSet;
+
+/// Returns the end of a message that says why the delay is no violation, if a correct system may look like this.
+pub(in crate::verdicts) fn doubt(facts: &Facts<'_>, delay: &Delay) -> Option<&'static str> {
+    let Duty::Rejoin(node, deficit) = delay.duty else { return None };
+    let was_damaged = facts.injections.iter().any(|fault| {
+        fault.nodes.contains(&node)
+            && fault.start <= delay.wait.from
+            && registry::by_name(&fault.fault).is_some_and(Fault::damages_files)
+    });
+    match deficit {
+        Deficit::RivalLeader => Some("; but they may lead different shards, or be fenced"),
+        Deficit::Slow { .. } => Some("; but it may only be slow"),
+        _ => was_damaged.then_some("; but a node with damaged files need not return"),
+    }
+}
+
+/// Returns the reason, the message and the evidence for `delay`. The message names all nodes that failed alike.
+pub(in crate::verdicts) fn describe(
+    facts: &Facts<'_>,
+    delay: &Delay,
+    all: &[Delay],
+    within: &str,
+) -> (Reason, String, Vec<String>) {
+    let (first, failure, seen) = words(facts, delay).unwrap_or((NodeId(0), "", String::new()));
+    let mut nodes = BTreeSet::from([first]);
+    let mut evidence = Vec::new();
+    for other in all.iter().filter(|other| other.is_doubtful() == delay.is_doubtful()) {
+        let Some((node, other_failure, seen)) = words(facts, other) else { continue };
+        nodes.extend((other_failure == failure).then_some(node));
+        if matches!(other.duty, Duty::Rejoin(..)) {
+            let from = other.wait.from.as_seconds();
+            let to = other.wait.to.as_seconds();
+            evidence.push(format!("at least from {from:.1} s to {to:.1} s, {node} {seen}"));
+        } else if facts.has_revisions {
+            evidence.push(format!(
+                "a revision counts changes and is no index of the log, so {node} either lags or has skipped entries"
+            ));
+        }
+    }
+    let subject = if nodes.len() == 1 { "it".to_owned() } else { first.to_string() };
+    let nodes = listed(nodes.iter().map(ToString::to_string));
+    (Reason::NodeBehind, format!("{nodes} did not {failure} {within}: {subject} {seen}"), evidence)
+}
+
+/// Returns the node, what it failed to do, and what it did. Returns `None` for other duties.
+fn words(facts: &Facts<'_>, delay: &Delay) -> Option<(NodeId, &'static str, String)> {
+    // The target is what the node owed. The others may have gone further, and the wait may outlast the limit.
+    let end = delay.wait.to.as_seconds();
+    let behind = |verb, position, index, target| {
+        format!("{verb} {position} {index}, and others had reached at least {target} by {end:.1} s")
+    };
+    let (node, deficit) = match delay.duty {
+        Duty::Rejoin(node, deficit) => (node, deficit),
+        Duty::CatchUp { node, index, target } => {
+            let seen = behind("reached only", facts.position(), index, target);
+            return Some((node, "catch up", seen));
+        }
+        _ => return None,
+    };
+    let (failure, seen) = match deficit {
+        Deficit::Silent => ("rejoin", "reported no role to its probe".to_owned()),
+        Deficit::Role(role) => ("rejoin", format!("kept reporting the role `{role}`")),
+        Deficit::RivalLeader => ("agree on one leader", "kept claiming to lead".to_owned()),
+        Deficit::Stalled { index, target } => {
+            ("catch up", behind("stood still at", "index", index, target))
+        }
+        Deficit::Slow { index, target } => {
+            ("catch up", behind("reached only", "index", index, target))
+        }
+    };
+    Some((node, failure, seen))
+}

@@ -1,0 +1,396 @@
+//! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
+
+use super::{claim, recovery_of, replay::replay};
+use crate::verdicts::Check;
+use crate::verdicts::causes::advice::drop_useless_time;
+use crate::verdicts::checks::coverage::coverage;
+use crate::verdicts::checks::power::power;
+use crate::verdicts::evidence::facts::{Facts, Injection};
+use history::{Event, Header, History, Nanos, NodeId, Order};
+use records::event::Phase;
+use records::recovery::{Loss, RecoveryState, WaitRecord};
+use records::shards::samples::split;
+use records::shards::{ReplicaReport, ShardEvent, ShardRecord};
+use records::{ExitCause, Observation, Observed};
+use serde_json::json;
+use std::ops::Range;
+use std::time::Duration;
+use workloads::{ModelEffects, Properties};
+
+fn at(second: u64) -> Nanos {
+    Nanos(second * 1_000_000_000)
+}
+
+fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
+    let fault = class.to_owned();
+    let detail = "n1".to_owned();
+    Injection {
+        id: start,
+        fault,
+        detail,
+        start: at(start),
+        end: end.map(at),
+        ..Injection::default()
+    }
+}
+
+struct Run {
+    /// Each operation with its second, as `function key type detail`. The detail is an error, or the answer of an `ok`.
+    operations: Vec<(u64, &'static str)>,
+    injections: Vec<Injection>,
+    observations: Vec<Observation>,
+    shards: Vec<ShardRecord>,
+    is_claimed: bool,
+    waits: Option<Vec<WaitRecord>>,
+    effects: Option<ModelEffects>,
+}
+
+impl Run {
+    /// Returns a run in which key `a` is served before the fault, and key `b` after it.
+    fn new() -> Self {
+        Self {
+            operations: vec![(1, "write a ok"), (9, "write b ok"), (9, "read b ok")],
+            injections: vec![fault("kill", 5, Some(9))],
+            observations: Vec::new(),
+            shards: Vec::new(),
+            is_claimed: true,
+            waits: None,
+            effects: None,
+        }
+    }
+
+    /// Adds an operation in each of the seconds.
+    fn with(mut self, seconds: Range<u64>, operation: &'static str) -> Self {
+        self.operations.extend(seconds.map(|second| (second, operation)));
+        self
+    }
+
+    fn seen(mut self, second: u64, what: Observed) -> Self {
+        self.observations.push(Observation { time: at(second), what });
+        self
+    }
+
+    fn line(mut self, second: u64, what: ShardEvent) -> Self {
+        self.shards.push(ShardRecord { time: at(second), what });
+        self
+    }
+
+    fn judge<T>(&self, judge: impl Fn(&Facts<'_>) -> T) -> T {
+        let mut events: Vec<Event> = Vec::new();
+        for (process, (second, operation)) in self.operations.iter().enumerate() {
+            let words: Vec<&str> = operation.split(' ').collect();
+            let steps = words[1].split(',').map(|key| json!(["r", key, null]));
+            let input = json!((words[0] == "txn").then(|| Vec::from_iter(steps)));
+            for (late, kind, detail) in [(0, "invoke", None), (1000, words[2], words.get(3))] {
+                let (value, error) = match detail {
+                    Some(answer) if kind == "ok" => (json!(answer), None),
+                    error => (input.clone(), error),
+                };
+                let event = json!({"index": 0, "time": at(*second).0 + late, "process": process, "type": kind,
+                    "f": words[0], "key": words[1], "value": value, "node": "n1", "error": error});
+                events.push(serde_json::from_value(event).unwrap());
+            }
+        }
+        events.sort_by_key(|event| event.time);
+        events.iter_mut().zip(0..).for_each(|(event, index)| event.index = index);
+        judge(&Facts {
+            has_revisions: false,
+            requested: &["kill".to_owned(), "pause".to_owned()],
+            nodes: 1,
+            own_clients: true,
+            recovery_limit: Duration::from_secs(10),
+            recovery_claimed: self.is_claimed,
+            functions: &["read", "write"],
+            history: &History::from_events(Header::new("kv"), events, Order::Time).unwrap(),
+            injections: &self.injections,
+            observations: &self.observations,
+            waits: self.waits.as_deref(),
+            effects: self.effects.as_ref(),
+        })
+    }
+
+    fn check(&self) -> Check {
+        self.judge(|facts| recovery_of(facts, &Properties::DEFAULT, &self.shards, &[]))
+    }
+
+    fn state(&self) -> RecoveryState {
+        self.judge(|facts| replay(facts, claim(facts, &Properties::DEFAULT, &[]), &[]).state())
+    }
+
+    /// Returns the verdict and the reason.
+    fn result(&self) -> String {
+        let check = self.check();
+        format!("{} {}", check.verdict, check.code().unwrap_or("-"))
+    }
+}
+
+#[test]
+fn a_key_that_fails_for_the_whole_limit_is_stuck() {
+    let stuck = || Run::new().with(10..21, "read a info timeout");
+    assert_eq!(stuck().result(), "invalid stuck-key");
+    assert_eq!(stuck().check().message, "no read of key a succeeded for 10.0 s");
+    assert!(stuck().check().violations[0].sentences[1].starts_with("11 of 11 attempts"));
+    let writes = Run::new().with(10..21, "write a fail locked").with(10..21, "read a ok");
+    assert_eq!(writes.result(), "invalid stuck-key");
+    let longer = writes.with(22..40, "read a info timeout").check().message;
+    assert_eq!(longer, "no read of key a succeeded for 17.0 s");
+    assert_eq!(Run { is_claimed: false, ..stuck() }.result(), "unknown stuck-key");
+    assert_eq!(Run { injections: Vec::new(), ..stuck() }.result(), "invalid stuck-key");
+    assert_eq!(stuck().state(), RecoveryState::Overdue);
+    assert_eq!(
+        Run { injections: Vec::new(), ..stuck() }.state(),
+        RecoveryState::Healthy,
+        "the final reads may succeed"
+    );
+    let stall_p99_ms = 900.0;
+    let stall_max_ms = 900.0;
+    let cpu_idle = None;
+    let cpu_steal = None;
+    let starved =
+        Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
+    assert_eq!(stuck().seen(20, starved).result(), "unknown stuck-key");
+    let node = NodeId(1);
+    let status = String::new();
+    let cause = ExitCause::Permitted;
+    let exit = Observed::Exit { node, status, cause, log: Vec::new() };
+    assert_eq!(stuck().seen(9, exit).result(), "unknown -");
+}
+
+#[test]
+fn a_run_without_faults_passes_only_if_its_work_began() {
+    let run = Run { injections: Vec::new(), ..Run::new() };
+    let deployed = run.seen(0, Observed::Phase { phase: Phase::Deploy });
+    assert_eq!(deployed.result(), "unknown -");
+    assert_eq!(deployed.seen(1, Observed::Phase { phase: Phase::Work }).result(), "valid -");
+}
+
+#[test]
+fn other_failures_of_a_key_accuse_nobody() {
+    let failing = |seconds| Run::new().with(seconds, "read a info timeout");
+    let operations = vec![(1, "delete a ok"), (9, "write b ok"), (9, "read b ok 1")];
+    let deleted = Run { operations, ..Run::new() };
+    let conflicting = || Run::new().with(10..30, "txn a,b fail conflict");
+    assert_eq!(conflicting().with(15..16, "txn a ok").result(), "invalid stuck-key");
+    for (run, why) in [
+        (failing(6..18), "the limit counts from the heal"),
+        (failing(10..30).with(9..10, "read a ok").with(25..26, "read a ok"), "the relapse ended"),
+        (failing(10..12).with(20..22, "read a info timeout"), "nobody asked in between"),
+        (Run::new().with(10..30, "read c fail absent"), "it was never served"),
+        (deleted.with(10..30, "read a fail no-key-a"), "it was deleted"),
+        (conflicting().with(15..16, "txn a ok").with(16..17, "txn b ok"), "each key was read"),
+        (Run::new().with(10..30, "read a fail not-leader"), "the wrong node was asked"),
+        (Run::new().with(10..30, "cas a fail mismatch"), "that is an answer"),
+    ] {
+        assert_eq!(run.result(), "valid -", "{why}");
+    }
+}
+
+#[test]
+fn open_transactions_are_stuck_only_if_they_outlast_the_clients() {
+    let busy = |run: Run, since, second| {
+        let busy_since = Some(at(since));
+        let replica = ReplicaReport { group: 2, prepared: 1, busy_since, ..Default::default() };
+        run.line(second, ShardEvent::Replica { node: NodeId(1), replica }).result()
+    };
+    assert_eq!(busy(Run::new(), 6, 19), "invalid stuck-transaction");
+    assert_eq!([busy(Run::new(), 6, 18), busy(Run::new(), 12, 21)], ["valid -"; 2]);
+    assert_eq!(busy(Run::new().with(10..40, "write b ok"), 6, 40), "valid -");
+}
+
+#[test]
+fn a_split_must_end_within_the_limit_after_all_other_faults() {
+    let result = |kill_end, last_seen| {
+        let whole = split().remove(0);
+        let in_transit = split().remove(3);
+        let run = Run::new().line(0, whole).line(4, in_transit.clone()).line(last_seen, in_transit);
+        let injections = vec![fault("split", 4, None), fault("kill", 5, kill_end)];
+        Run { injections, ..run }.result()
+    };
+    assert_eq!(result(Some(9), 19), "invalid stuck-handover");
+    assert_eq!([result(Some(9), 18), result(None, 30)], ["unknown -"; 2]);
+}
+
+#[test]
+fn shards_that_never_rest_are_stuck_only_if_all_nodes_answered() {
+    let result = |is_stuck| {
+        let unfinished = Some("group 1 had no leader".to_owned());
+        Run::new().line(30, ShardEvent::End { unfinished, is_stuck }).result()
+    };
+    assert_eq!([result(true), result(false)], ["invalid stuck-shard", "valid -"]);
+}
+
+#[test]
+fn a_run_ends_only_when_a_node_has_had_its_whole_limit() {
+    let state = |seconds| {
+        let run = Run { operations: Vec::new(), ..Run::new() }.with(seconds, "write a fail busy");
+        (run.result(), run.state())
+    };
+    assert_eq!(state(10..21), ("invalid not-served".to_owned(), RecoveryState::Overdue));
+    assert_eq!(state(19..21), ("unknown -".to_owned(), RecoveryState::Recovering));
+    assert_eq!(Run::new().state(), RecoveryState::Healthy);
+    assert_eq!(
+        Run { injections: vec![fault("kill", 5, None)], ..Run::new() }.state(),
+        RecoveryState::Disturbed
+    );
+}
+
+/// Returns a run that is calm from 9 s to 50 s, and serves at once after its second fault.
+fn two_faults() -> Run {
+    let operations = vec![(1, "write a ok"), (52, "write a ok"), (52, "read a ok")];
+    let injections = vec![fault("kill", 5, Some(9)), fault("pause", 50, Some(51))];
+    let [work, settle] = [Phase::Work, Phase::Settle].map(|phase| Observed::Phase { phase });
+    Run { operations, injections, ..Run::new() }.seen(0, work).seen(52, settle)
+}
+
+#[test]
+fn the_first_delay_hides_no_later_one() {
+    let end = ShardEvent::End { unfinished: Some("no leader".to_owned()), is_stuck: true };
+    let check = two_faults().with(10..50, "write a fail busy").line(70, end).check();
+    assert_eq!(check.code(), Some("not-served"));
+    assert_eq!(check.facts["other_failures"], json!(["stuck-shard"]));
+}
+
+#[test]
+fn a_later_fault_does_not_undo_a_missed_limit() {
+    let late = two_faults().with(10..25, "write b fail loading").with(25..26, "write b ok").check();
+    assert_eq!(
+        late.message,
+        "no write through n1 (the first took 15.0 s) within 10.0 s of the heal at 9.0 s"
+    );
+    let proof = late.violations[0].sentences.join(" ");
+    for part in ["from 9.0 s, after kill n1, to 50.0 s", "15 of 15 attempts", "`loading` (15)"] {
+        assert!(proof.contains(part), "{proof}");
+    }
+    assert_eq!(two_faults().with(10..50, "read b info timeout").result(), "invalid not-served");
+    assert_eq!(two_faults().with(10..50, "write b fail not-leader").result(), "invalid not-served");
+    let key = || two_faults().with(9..10, "read b ok").with(10..25, "read a fail locked");
+    assert_eq!(
+        [key().result(), key().with(25..26, "read a ok").result()],
+        ["invalid stuck-key"; 2]
+    );
+}
+
+#[test]
+fn the_work_proves_a_delay_only_by_steady_attempts_that_had_to_succeed() {
+    let empty = || two_faults().with(10..40, "dequeue b fail empty");
+    assert_eq!(empty().result(), "unknown not-served");
+    let failing = |seconds| two_faults().with(seconds, "write b info timeout");
+    for (run, why) in [
+        (failing(10..19).with(19..20, "write b ok"), "it was in time"),
+        (failing(10..19).with(21..22, "write b ok"), "it may have been in time"),
+        (failing(10..12).with(30..32, "write b info timeout"), "no client asked in between"),
+        (failing(42..51), "the next fault came first"),
+        (empty().with(12..13, "enqueue b ok"), "a queue may be empty"),
+        (two_faults().with(10..40, "txn b fail conflict"), "a conflict is an answer"),
+    ] {
+        assert_eq!(run.result(), "valid -", "{why}");
+    }
+}
+
+#[test]
+fn only_the_time_that_the_nodes_lost_is_forgiven() {
+    let stall_p99_ms = 900.0;
+    let stall_max_ms = 900.0;
+    let cpu_idle = None;
+    let cpu_steal = None;
+    let late_timers =
+        Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
+    for (lost_ms, until, verdict, state) in [
+        (0, 21, "invalid", RecoveryState::Overdue),
+        (500, 21, "unknown", RecoveryState::Recovering),
+        (500, 32, "invalid", RecoveryState::Overdue),
+        (1000, 59, "unknown", RecoveryState::Recovering),
+    ] {
+        let lost = Nanos(lost_ms * 1_000_000);
+        let loss =
+            |second| WaitRecord::Machine(Loss { from: at(second), to: at(second + 1), lost });
+        let run = Run {
+            operations: Vec::new(),
+            waits: Some((0..until).map(loss).collect()),
+            ..Run::new()
+        };
+        let run = run.with(10..until, "write a info timeout").seen(20, late_timers.clone());
+        assert_eq!(
+            (run.result(), run.state()),
+            (format!("{verdict} not-served"), state),
+            "{lost_ms} {until}"
+        );
+    }
+}
+
+#[test]
+fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
+    let hints = |run: Run| {
+        run.judge(|facts| {
+            let mut checks = [run.check(), coverage(facts).0];
+            drop_useless_time(&mut checks, facts, false);
+            checks[1].hints.len()
+        })
+    };
+    let stuck = Run { is_claimed: false, ..Run::new().with(10..21, "read a info timeout") };
+    let unhealed = Run { injections: vec![fault("kill", 5, None)], ..Run::new() };
+    assert_eq!([hints(Run::new()), hints(stuck), hints(unhealed)], [1, 0, 0]);
+}
+
+#[test]
+fn more_time_is_not_advised_for_a_system_that_does_not_start() {
+    Run::new().seen(0, Observed::Phase { phase: Phase::Deploy }).judge(|facts| {
+        let mut checks = [power(facts, 0)];
+        assert!(format!("{checks:?}").contains("--time"), "{checks:?}");
+        drop_useless_time(&mut checks, facts, false);
+        assert!(!format!("{checks:?}").contains("--time"), "{checks:?}");
+    });
+}
+
+#[test]
+fn failures_with_pauses_between_them_are_no_pass() {
+    let failing = || two_faults().with(10..14, "write b fail loading");
+    let paused = || failing().with(19..23, "write b fail loading");
+    assert_eq!(paused().result(), "unknown not-served");
+    assert_eq!(paused().with(14..19, "cas b fail loading").result(), "invalid not-served");
+    let close = failing().with(14..19, "write b fail loading").check().message;
+    assert!(close.ends_with("8.0 s after an earlier one"), "{close}");
+}
+
+/// Returns a run in which `worked` came before the fault, and `fails` in each of `seconds`.
+fn function(worked: &'static str, seconds: Range<u64>, fails: &'static str) -> Run {
+    Run::new().with(2..3, worked).with(seconds, fails)
+}
+
+#[test]
+fn a_function_that_worked_must_work_again() {
+    let cas = |seconds| function("cas a ok", seconds, "cas a fail no-script");
+    let dequeue = |seconds| function("dequeue a ok 1", seconds, "dequeue a fail broken");
+    assert!(cas(10..21).check().message.starts_with("no cas succeeded within 10.0 s"));
+    for (run, result, why) in [
+        (cas(10..21).with(10..21, "cas a fail mismatch"), "invalid not-served", "no change"),
+        (cas(10..21).with(21..22, "cas a ok"), "invalid not-served", "too late"),
+        (cas(10..18).with(18..19, "cas a ok"), "valid -", "in time"),
+        (cas(10..18), "unknown -", "the run ended first"),
+        (cas(10..18).with(18..19, "cas a fail mismatch"), "valid -", "the refusals ended"),
+        (cas(10..12).with(30..32, "cas a fail no-script"), "valid -", "chance"),
+        (cas(10..21).with(3..4, "cas a fail no-script"), "valid -", "a usual error"),
+        (function("read a ok", 10..40, "cas a fail no-script"), "valid -", "it never worked"),
+        (function("cas a ok", 10..40, "cas a fail mismatch"), "valid -", "an answer"),
+        (function("cas a ok", 10..21, "cas a fail conflict"), "valid -", "contention"),
+        (dequeue(10..21), "valid -", "the queue may be empty"),
+        (dequeue(10..40).with(10..40, "dequeue b ok"), "unknown not-served", "no item came"),
+    ] {
+        assert_eq!(run.result(), result, "{why}");
+    }
+}
+
+#[test]
+fn a_model_says_what_may_wait_and_what_is_a_write() {
+    let result =
+        |run: Run, effects: &ModelEffects| Run { effects: Some(effects.clone()), ..run }.result();
+    let mut effects = ModelEffects::default();
+    let take = || function("take a ok", 10..21, "take a info timeout");
+    assert_eq!(result(take(), &effects), "invalid not-served");
+    effects.waiting.extend(["take", "read"]);
+    assert_eq!(result(take().with(10..40, "read a info timeout"), &effects), "valid -");
+    effects.unchanged.extend(2..100);
+    effects.declined.extend(2..100);
+    let busy = Run { operations: vec![(1, "write a ok")], ..Run::new() };
+    assert_eq!(result(busy.with(10..21, "write a ok busy"), &effects), "unknown not-served");
+}

@@ -1,0 +1,204 @@
+//! The check `restores`: every restored backup holds a state that the cluster had while the backup was taken.
+//!
+//! Such a state includes every write that was acknowledged before the backup began, and is the same instant for all
+//! keys. The check uses the history and the keys that were read from the new cluster. It trusts no revision or digest
+//! in a backup.
+//!
+//! | read | for |
+//! |---|---|
+//! | `accesses` | what each operation did to each key |
+//! | `windows` | when a key can have had its restored value |
+//! | `comparison` | whether one instant fits all keys, and whether transactions are whole |
+//!
+//! Each rule is necessary for a linearizable store, so a correct system is never accused. The rules are not
+//! sufficient: they order operations only by their times and their values, and do not search for a whole order. A
+//! backup that is torn between two overlapping operations on different keys can therefore pass.
+
+mod accesses;
+mod comparison;
+#[cfg(test)]
+mod tests;
+mod windows;
+
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::explanation::{EXPLAINED, fault_sentence, promise};
+use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
+use accesses::Accesses;
+use comparison::Comparison;
+use faults::{Fault, Receipt, Restore, RestoreOutcome};
+use history::Nanos;
+use records::plan::workload::why_not_compared;
+use records::values::text::{and_more, capitalized, label, printable};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// The maximum length of a headline or a quoted reason.
+const MAX_CHARACTERS: usize = 200;
+
+/// Why a restored state cannot be right.
+#[derive(Debug)]
+struct Objection {
+    key: Option<String>,
+    /// Continues a sentence that begins with the backup, as in "lacks …".
+    claim: String,
+    reasons: Vec<String>,
+}
+
+/// The interval in which the cluster must have had a restored state.
+#[derive(Clone, Copy)]
+struct Interval {
+    from: Nanos,
+    until: Nanos,
+    /// The revision that the restore asked for.
+    revision: Option<u64>,
+}
+
+/// The results of all backups of a run.
+#[derive(Default)]
+struct RestoreSummary {
+    compared: usize,
+    at_revision: usize,
+    not_taken: Vec<String>,
+    undecided: Vec<String>,
+    objections: Vec<(Interval, Objection)>,
+}
+
+/// Compares the restored states with the history. Returns `None` if the run neither had nor needed the fault `restore`.
+pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check> {
+    let own: Vec<&Receipt> =
+        receipts.iter().filter(|receipt| receipt.fault == Restore.name()).collect();
+    if own.is_empty() && !facts.requested.iter().any(|class| class == Restore.name()) {
+        return None;
+    }
+    let outcomes =
+        own.iter().filter_map(|receipt| receipt.evidence["backups"].as_array()).flatten();
+    let mut summary = RestoreSummary::default();
+    let mut states = BTreeMap::new();
+    for outcome in outcomes {
+        match RestoreOutcome::deserialize(outcome) {
+            Ok(RestoreOutcome::Restored { number, from, until, revision, changes }) => {
+                states.insert(number, (Interval { from, until, revision }, changes));
+            }
+            Ok(RestoreOutcome::Unusable { at, reason }) => {
+                let claim = format!("was reported complete, but cannot be restored: {reason}");
+                let objection = Objection { key: None, claim, reasons: Vec::new() };
+                summary
+                    .objections
+                    .push((Interval { from: at, until: at, revision: None }, objection));
+            }
+            Ok(RestoreOutcome::NotTaken { reason }) => summary.not_taken.push(reason),
+            Ok(RestoreOutcome::Undecided { reason }) => summary.undecided.push(reason),
+            _ => summary.undecided.push("its receipt cannot be read".to_owned()),
+        }
+    }
+    let obstacle = why_not_compared(&facts.history.header.workload);
+    let accesses = obstacle.map_or_else(|| Ok(Accesses::new(facts.history)), Err);
+    let mut comparison = accesses.as_ref().map(Comparison::new);
+    for (expected, (number, (interval, changes))) in (1..).zip(states) {
+        match &mut comparison {
+            Err(obstacle) => summary.undecided.push(obstacle.clone()),
+            // A state is recorded as its differences from the previous one.
+            Ok(_) if number != expected => {
+                summary.undecided.push("the receipt of an earlier backup is missing".to_owned());
+            }
+            Ok(comparison) => {
+                summary.compared += 1;
+                summary.at_revision += usize::from(interval.revision.is_some());
+                let objection = comparison.next(&changes, interval).err();
+                summary.objections.extend(objection.map(|objection| (interval, objection)));
+            }
+        }
+    }
+    summary.objections.sort_by_key(|(interval, _)| interval.until);
+    Some(summary.check(facts))
+}
+
+impl RestoreSummary {
+    fn check(&self, facts: &Facts<'_>) -> Check {
+        let obstacle = self.undecided.last().or(self.not_taken.last());
+        let (verdict, message) = match (&self.objections[..], self.compared) {
+            ([(interval, first), more @ ..], _) => {
+                (Verdict::Invalid, and_more(&headline(*interval, first), more.len()))
+            }
+            ([], 0) => {
+                let why = obstacle.map_or("none was begun", String::as_str);
+                (Verdict::Unknown, format!("no backup was checked: {}", label(why, MAX_CHARACTERS)))
+            }
+            ([], 1) => {
+                (Verdict::Valid, "1 backup restored a state that the cluster had".to_owned())
+            }
+            ([], count) => {
+                (Verdict::Valid, format!("{count} backups restored states that the cluster had"))
+            }
+        };
+        let mut check = Check::of(CheckName::Restores, verdict, message)
+            .at_nodes(&[])
+            .with_symptom(self.objections.first().map(|(at, first)| headline(*at, first)))
+            .fact("compared", self.compared)
+            .fact("at_revision", self.at_revision)
+            .fact("wrong", self.objections.len())
+            .fact("not_taken", self.not_taken.len())
+            .fact("undecided", self.undecided.len());
+        if verdict != Verdict::Unknown
+            && let Some(why) = self.undecided.last()
+        {
+            let count = self.undecided.len();
+            let why = label(why, MAX_CHARACTERS);
+            check.warnings.push(format!("{count} of the complete backups went unchecked: {why}"));
+        }
+        // An outage explains some failed backups. Many may mean that the nodes send something unusable.
+        let is_mostly_failing = self.compared > 0 && self.not_taken.len() > self.compared;
+        if is_mostly_failing && let Some(why) = self.not_taken.last() {
+            let count = self.not_taken.len();
+            let why = label(why, MAX_CHARACTERS);
+            check.warnings.push(format!("{count} backups failed, more than were checked: {why}"));
+        }
+        for (interval, objection) in self.objections.iter().take(EXPLAINED) {
+            let violation = violation(&check, *interval, objection, facts);
+            check.add_violation_at(interval.until, violation);
+        }
+        check
+    }
+}
+
+fn headline(interval: Interval, objection: &Objection) -> String {
+    label(
+        &format!("the backup of {:.1} s {}", interval.from.as_seconds(), objection.claim),
+        MAX_CHARACTERS,
+    )
+}
+
+fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts<'_>) -> Violation {
+    let Interval { from, until, revision } = interval;
+    let span = format!("between {} and {}", seconds(from), seconds(until));
+    let opening = match revision {
+        // A backup that cannot be restored has only a moment.
+        _ if from == until => format!("The backup {}.", found.claim),
+        Some(revision) => {
+            format!("The backup was restored at revision {revision}, which a read returned {span}.")
+        }
+        None => format!("The backup was taken {span}."),
+    };
+    let sentences: Vec<String> =
+        [&opening].into_iter().chain(&found.reasons).map(|sentence| printable(sentence)).collect();
+    let explanation = Explanation {
+        headline: capitalized(&headline(interval, found)),
+        promise: promise(check, None),
+        reasons: sentences.clone(),
+        circumstances: Vec::from_iter(fault_sentence(check, until, facts)),
+        ..Explanation::default()
+    };
+    let faults = facts.injections.iter().filter(|fault| fault.overlaps(from, until));
+    Violation {
+        key: found.key.clone(),
+        exact: true,
+        sentences,
+        faults: faults.map(Overlap::from).collect(),
+        explanation: Some(explanation),
+        ..Violation::default()
+    }
+}
+
+fn seconds(time: Nanos) -> String {
+    format!("{:.6} s", time.as_seconds())
+}

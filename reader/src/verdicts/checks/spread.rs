@@ -1,0 +1,130 @@
+//! The figures by which exercises in gossip are graded: messages per operation, and stable latencies.
+//!
+//! An element is *known* once its add is acknowledged or a read has returned it. Its stable latency is the time from
+//! then until the invocation of the last read that lacks it, as in Jepsen's `set-full` checker. Only reads can show that
+//! a node lacks an element, so the figure is a lower bound. The figures never change a verdict.
+
+use crate::verdicts::evidence::Evidence;
+use crate::verdicts::evidence::facts::{completed, ok_operations};
+use crate::verdicts::{Check, CheckName, Verdict};
+use history::{NodeId, Operation, Outcome};
+use records::values::text::duration;
+use serde_json::{Value, json};
+use std::collections::{BTreeSet, HashMap};
+
+/// The workloads whose elements spread to every node.
+const SPREADING: [&str; 2] = ["broadcast", "g-set"];
+
+/// Returns the check `messages`, if the run has counted its messages.
+pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+    let messages = evidence.messages?;
+    let history = evidence.facts.history;
+    if history.operations.is_empty() {
+        return None;
+    }
+    let per_operation = messages as f64 / history.operations.len() as f64;
+    let text = format!("{per_operation:.2} between nodes per operation");
+    let mut check = Check::of(CheckName::Messages, Verdict::Valid, text)
+        .fact("messages", messages)
+        .fact("messages_per_operation", per_operation);
+    if !SPREADING.contains(&history.header.workload.as_str()) {
+        return Some(check);
+    }
+    let (latencies, unstable) = stable_latencies(&history.operations);
+    if let Some(&max) = latencies.last() {
+        let [median, p99] = [50, 99].map(|percent| latencies[latencies.len() * percent / 100]);
+        let [median_text, p99_text, max_text] = [median, p99, max].map(duration);
+        check.message +=
+            &format!(" · stable latency: median {median_text}, p99 {p99_text}, maximum {max_text}");
+        let [median, p99, max] = [median, p99, max].map(|nanos| nanos as f64 / 1e6);
+        check = check.fact("stable_latency_ms", json!({"median": median, "p99": p99, "max": max}));
+    }
+    if unstable > 0 {
+        let were = if unstable == 1 { "value was" } else { "values were" };
+        check.message += &format!(" · {unstable} {were} not seen on every node");
+    }
+    Some(check.fact("stable_values", latencies.len()).fact("unstable_values", unstable))
+}
+
+/// What the reads have shown of an element. Reads are numbered from the last invocation backwards.
+struct Element {
+    /// When the element was first acknowledged or read, in nanoseconds.
+    known: Option<u64>,
+    /// How many of the last reads all have the element.
+    streak: usize,
+    /// The nodes whose last read has the element.
+    holders: BTreeSet<NodeId>,
+}
+
+/// Returns the sorted stable latencies in nanoseconds, and how many known elements are not in the last read of every node.
+fn stable_latencies(operations: &[Operation]) -> (Vec<u64>, usize) {
+    let mut elements: HashMap<i64, Element> = HashMap::new();
+    for add in operations.iter().filter(|operation| operation.f.as_str() != "read") {
+        let Some(value) = add.input.as_i64() else { continue };
+        let is_acknowledged = matches!(add.outcome, Outcome::Ok { .. });
+        let known = if is_acknowledged { completed(add).map(|time| time.0) } else { None };
+        elements.insert(value, Element { known, streak: 0, holders: BTreeSet::new() });
+    }
+    let mut reads: Vec<_> =
+        ok_operations(operations).filter(|(operation, _)| operation.f.as_str() == "read").collect();
+    reads.reverse();
+    let nodes: BTreeSet<NodeId> =
+        operations.iter().filter_map(|operation| operation.node).collect();
+    let mut unread = nodes.clone();
+    for (number, (read, answered)) in reads.iter().enumerate() {
+        let Outcome::Ok { value: Value::Array(values), .. } = &read.outcome else { continue };
+        // Only the last read of a node makes that node a holder.
+        let holder = read.node.filter(|node| unread.remove(node));
+        for value in values.iter().filter_map(Value::as_i64) {
+            let Some(element) = elements.get_mut(&value) else { continue };
+            element.known = Some(element.known.map_or(answered.0, |known| known.min(answered.0)));
+            let is_in_all_later_reads = element.streak == number;
+            element.streak += usize::from(is_in_all_later_reads);
+            element.holders.extend(holder);
+        }
+    }
+    let mut latencies = Vec::new();
+    let mut unstable = 0;
+    for Element { known, streak, holders } in elements.into_values() {
+        let Some(known) = known else { continue };
+        let last_absent = reads.get(streak).map_or(0, |(read, _)| read.invoked.0);
+        if streak > 0 && holders == nodes {
+            latencies.push(last_absent.saturating_sub(known));
+        } else {
+            unstable += 1;
+        }
+    }
+    latencies.sort_unstable();
+    (latencies, unstable)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stable_latency_lasts_until_the_last_read_that_lacks_the_value() {
+        let steps = [
+            ("broadcast", json!(1)),
+            ("broadcast", json!(2)),
+            ("broadcast", json!(3)),
+            ("read", json!([1, 2, 3])),
+            ("read", json!([1, 3])),
+            ("read", json!([1, 2])),
+        ];
+        let mut text = json!({"history": 1, "workload": "broadcast", "initial": null}).to_string();
+        for (at, (f, value)) in steps.into_iter().enumerate() {
+            for (index, kind) in [(2 * at, "invoke"), (2 * at + 1, "ok")] {
+                let event = json!({"index": index, "time": index * 10, "process": 0, "type": kind, "f": f, "value": value});
+                text += &format!("\n{event}");
+            }
+        }
+        let history = history::read_jsonl((text + "\n").as_bytes()).unwrap();
+        // 2 is acknowledged at 30, and the read that is invoked at 80 lacks it.
+        assert_eq!(stable_latencies(&history.operations), (vec![0, 50], 1));
+        assert_eq!(stable_latencies(&history.operations[..3]), (vec![], 3), "nothing was read");
+        let mut operations = history.operations;
+        operations[0].node = Some(NodeId(2));
+        assert_eq!(stable_latencies(&operations), (vec![], 3), "n2 has answered no read");
+    }
+}

@@ -1,0 +1,67 @@
+//! Adds the results for each isolation level to the check of a transactional history.
+
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::{Check, Dependency, Verdict};
+use records::values::text::printable;
+use serde_json::{Value, json};
+use workloads::{IsolationResult, LevelVerdict};
+
+/// Adds the promised level, the findings on all levels, and the strongest level that holds. Also adds the cycle of each
+/// violation, and numbers the violation's transactions to match the explanation.
+pub(super) fn add(mut check: Check, judged: &IsolationResult) -> Check {
+    for (violation, proof) in check.violations.iter_mut().zip(&judged.proofs) {
+        let dependency = |edge: &workloads::Dependency| Dependency {
+            from: edge.from,
+            to: edge.to,
+            why: edge.why.clone(),
+        };
+        violation.cycle = proof.cycle.iter().map(dependency).collect();
+        for (row, text) in violation.operations.iter_mut().zip(&proof.operations) {
+            row.text.clone_from(text);
+        }
+    }
+    add_table(check.fact("promise", judged.promise.as_str()), &judged.levels)
+}
+
+/// Adds the findings on `levels`, which are sorted from strong to weak.
+pub(super) fn add_table(check: Check, levels: &[LevelVerdict]) -> Check {
+    let strongest = levels.iter().find(|found| found.ruling == checker::Verdict::Valid);
+    let levels = levels.iter().map(|found| {
+        let verdict = super::convert_verdict(found.ruling);
+        match &found.reason {
+            Some(reason) => json!({"level": found.level, "verdict": verdict, "reason": reason}),
+            None => json!({"level": found.level, "verdict": verdict}),
+        }
+    });
+    let levels: Vec<Value> = levels.collect();
+    if levels.is_empty() {
+        return check;
+    }
+    check.fact("strongest_level", strongest.map(|found| found.level)).fact("levels", levels)
+}
+
+/// Advises the strongest level that holds, unless a promise was stated. Built-in systems state theirs. After a loss, the
+/// caller gives no such advice, because it would hide the loss.
+pub(super) fn advise(check: &mut Check, facts: &Facts<'_>) {
+    let is_stated = facts.own_clients || facts.history.header.consistency.is_some();
+    if is_stated || check.verdict == Verdict::Valid {
+        return;
+    }
+    let Some(level) = check.strongest_level() else { return };
+    let level = json!(level);
+    check.facts.insert(Check::ADVISED_LEVEL.to_owned(), level);
+}
+
+impl Check {
+    /// The fact that has the weaker level which the terminal advises.
+    pub(in crate::verdicts) const ADVISED_LEVEL: &str = "advised_level";
+
+    pub(crate) fn advice(&self) -> Option<String> {
+        let level = printable(self.facts.get(Self::ADVISED_LEVEL)?.as_str()?);
+        Some(format!("no promise was stated; the strongest that holds is `--consistency {level}`"))
+    }
+
+    pub(crate) fn strongest_level(&self) -> Option<String> {
+        Some(self.facts.get("strongest_level")?.as_str()?.to_owned())
+    }
+}

@@ -1,0 +1,344 @@
+//! Checks a history against the specification of its workload. Only this check proves violations with a counterexample.
+
+mod durability;
+mod levels;
+mod models;
+mod wrong_answers;
+
+use super::coverage::overlapping;
+use crate::verdicts::evidence::facts::{Facts, completed};
+use crate::verdicts::explanation::{Recording, explain};
+use crate::verdicts::{
+    Blocked, Check, CheckName, Earlier, EventPositions, OperationRow, OutcomeKind, Reason, Step,
+    UnknownKey, Verdict, Violation,
+};
+use checker::{CheckResult, Halt};
+use history::{History, Operation, Order, Outcome};
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use workloads::{
+    Alternatives, DecodeError, IsolationResult, JudgeOptions, Rule, TransactionVerdict, Workload,
+};
+
+/// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
+/// because no order of the operations explains it. If the checker panics, the verdict is unknown and never valid. The
+/// checker has no clock, so `stopped` provides the reason if the search was stopped.
+///
+/// # Errors
+/// When an operation does not belong to the workload.
+pub(crate) fn workload(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+    stopped: &dyn Fn() -> String,
+) -> Result<(Check, Vec<checker::Order>), DecodeError> {
+    let unknown =
+        |message| Ok((Check::new(workload.check(), Verdict::Unknown, message), Vec::new()));
+    if facts.history.operations.is_empty() {
+        return unknown("the history has no operations");
+    }
+    let judge = || judge_with_notation(workload, facts, options);
+    match catch_unwind(AssertUnwindSafe(judge)) {
+        Ok(judged) => {
+            let mut is_loss = false;
+            let (check, orders) = match judged? {
+                Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
+                Judged::Decided(judgement, advice) => {
+                    let (mut check, orders) = render(workload, facts, judgement, stopped);
+                    let recording = Recording { advice: &advice, ..recording(workload, facts) };
+                    is_loss = explain(&mut check, &recording);
+                    (check, orders)
+                }
+                Judged::Isolation(verdict) => transactions(workload, facts, verdict, stopped),
+            };
+            let check = models::add(check, workload, facts, options, is_loss);
+            let further = workload.facts(facts.history, options).into_iter();
+            let check = further.fold(check, |check, (name, value)| check.fact(name, value));
+            let check = downgrade_if_weak(check, workload, facts);
+            Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
+        }
+        Err(_) => unknown("the checker itself failed, please report it with this history"),
+    }
+}
+
+/// Judges a history, so that the way in which it was recorded neither causes nor hides a violation.
+fn judge_with_notation(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+) -> Result<Judged, DecodeError> {
+    let history = facts.history;
+    let judged = judge(workload, history, options)?;
+    let notation = match judged.verdict() {
+        Some(checker::Verdict::Valid) if !facts.own_clients => {
+            let hidden = workloads::misspelled_mismatches(workload, history, options);
+            return Ok(hidden.map_or(judged, Judged::Undecided));
+        }
+        Some(checker::Verdict::Valid | checker::Verdict::Unknown) => None,
+        Some(checker::Verdict::Invalid) | None if facts.nodes > 0 && !facts.own_clients => {
+            workloads::client_notation(workload, history)
+        }
+        Some(checker::Verdict::Invalid) | None => workloads::notation(workload, history),
+    };
+    let Some(notation) = notation else { return Ok(judged) };
+    if let Judged::Undecided(mut found) = judged {
+        found.hints.insert(0, notation.alternatives.message);
+        return Ok(Judged::Undecided(found));
+    }
+    // The history stays invalid only if the part that the notation does not affect is invalid too.
+    let certain = notation.remainder.and_then(|rest| judge(workload, &rest, options).ok());
+    let certain = certain.filter(|rest| rest.verdict() == Some(checker::Verdict::Invalid));
+    Ok(certain.unwrap_or(Judged::Undecided(notation.alternatives)))
+}
+
+/// Judges a history. If it is invalid, tries the assumptions that its file leaves open.
+fn judge(
+    workload: &dyn Workload,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Judged, DecodeError> {
+    if let Some(judged) = workload.judge_transactions(history, options) {
+        let judged = judged?;
+        let found =
+            workloads::alternatives(workload, history, &judged.isolation.judgement, options);
+        return Ok(found.map_or(Judged::Isolation(judged), Judged::Undecided));
+    }
+    let mut judgement = workloads::judge(workload, history, options)?;
+    if let Some(found) = workloads::alternatives(workload, history, &judgement, options) {
+        return Ok(Judged::Undecided(found));
+    }
+    let advice = workloads::explain_mistakes(workload, history, &mut judgement, options);
+    Ok(Judged::Decided(judgement, advice))
+}
+
+/// Converts the result of the isolation checker to a [`Check`].
+pub(crate) fn isolation(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    judged: IsolationResult,
+    stopped: &dyn Fn() -> String,
+) -> (Check, Vec<checker::Order>) {
+    transactions(workload, facts, judged.into(), stopped)
+}
+
+/// Converts the verdict on transactions to a [`Check`], with its levels, lost writes and explanations.
+fn transactions(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    mut verdict: TransactionVerdict,
+    stopped: &dyn Fn() -> String,
+) -> (Check, Vec<checker::Order>) {
+    let judgement = std::mem::take(&mut verdict.isolation.judgement);
+    let summaries: Vec<_> =
+        judgement.violations.iter().map(|violation| verdict.summary(violation)).collect();
+    let (check, orders) = render(workload, facts, judgement, stopped);
+    let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
+    explain(&mut check, &Recording { summaries: &summaries, ..recording(workload, facts) });
+    if verdict.lost_writes == 0 && !verdict.is_durability_in_doubt {
+        levels::advise(&mut check, facts);
+    }
+    (check, orders)
+}
+
+fn recording<'a>(workload: &'a dyn Workload, facts: &Facts<'a>) -> Recording<'a> {
+    Recording {
+        workload: Some(workload),
+        operations: &facts.history.operations,
+        injections: facts.injections,
+        observations: facts.observations,
+        ..Recording::default()
+    }
+}
+
+/// The result of judging a history.
+enum Judged {
+    /// The history was judged by the specification of the workload. The numbers are [`Recording::advice`].
+    Decided(CheckResult, Vec<usize>),
+    /// The history is invalid only under an assumption, such as the initial value of a key.
+    Undecided(Alternatives),
+    /// The history was judged by isolation levels.
+    Isolation(TransactionVerdict),
+}
+
+impl Judged {
+    /// Returns the verdict, or `None` if it depends on an assumption.
+    fn verdict(&self) -> Option<checker::Verdict> {
+        match self {
+            Self::Decided(judgement, _) => Some(judgement.ruling),
+            Self::Isolation(judged) => Some(judged.isolation.judgement.ruling),
+            Self::Undecided(_) => None,
+        }
+    }
+}
+
+/// Replaces the checker's generic reason for a stopped search with the caller's reason.
+fn replace_stop_reason(judgement: &mut CheckResult, stopped: &dyn Fn() -> String) {
+    for unknown in
+        judgement.unknown.iter_mut().filter(|unknown| unknown.halt == Some(Halt::Stopped))
+    {
+        let why = stopped();
+        judgement.message = judgement.message.replace(&unknown.reason, &why);
+        unknown.reason = why;
+    }
+}
+
+/// Returns the result for a history that is invalid only under an assumption, such as the initial
+/// value of a key. The verdict is unknown, and there is no counterexample.
+fn undecided(workload: &dyn Workload, found: Alternatives) -> Check {
+    let mut check = Check::new(workload.check(), Verdict::Unknown, found.message);
+    check.hints = found.hints;
+    check.warnings.push(found.conflict);
+    check
+}
+
+/// Changes the verdict from valid to unknown if the history cannot reveal a bug, or if its last line was not judged.
+fn downgrade_if_weak(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
+    if check.verdict != Verdict::Valid {
+        return check;
+    }
+    if facts.history.left_out {
+        check.verdict = Verdict::Unknown;
+        check.message = format!("{}, but the last line was not judged", check.message);
+        check.hints.push("if that line is complete, end it with a newline".to_owned());
+    } else if let Some(nothing) =
+        workloads::why_nothing_observed_with(&workload.properties(), facts.history)
+    {
+        check.verdict = Verdict::Unknown;
+        check.message = nothing;
+    }
+    check
+}
+
+/// Converts the checker's result to a [`Check`], and returns the legal orders beside it.
+fn render(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    mut judgement: CheckResult,
+    stopped: &dyn Fn() -> String,
+) -> (Check, Vec<checker::Order>) {
+    let orders = std::mem::take(&mut judgement.orders);
+    replace_stop_reason(&mut judgement, stopped);
+    let verdict = convert_verdict(judgement.ruling);
+    let hints = hints(&judgement, workload);
+    let mut check = Check::new(workload.check(), verdict, judgement.message)
+        .fact("algorithms", algorithms(&judgement.algorithms))
+        .fact("keys", judgement.partitions as u64)
+        .fact("keys_valid", judgement.valid as u64);
+    if let [(name, 1)] = Vec::from_iter(judgement.algorithms)[..]
+        && judgement.partitions == 1
+    {
+        check = check.fact("algorithm", name);
+    }
+    check.hints = hints;
+    let general = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);
+    for violation in judgement.violations {
+        let broken = Rule::of(&violation).map(Reason::Broken);
+        let violation = prove(workload, facts, violation);
+        if let Some(reason) = violation.order_reason().or(broken).or(general) {
+            check.add_reason(reason);
+        }
+        check.violations.push(violation);
+    }
+    check.unknown = judgement
+        .unknown
+        .into_iter()
+        .map(|unknown| UnknownKey {
+            key: unknown.key,
+            reason: match unknown.declined {
+                Some(why) => format!("{} (no faster algorithm: {why})", unknown.reason),
+                None => unknown.reason,
+            },
+            explored: unknown.explored,
+            reached: unknown.reached,
+        })
+        .collect();
+    (check, orders)
+}
+
+fn convert_verdict(verdict: checker::Verdict) -> Verdict {
+    match verdict {
+        checker::Verdict::Valid => Verdict::Valid,
+        checker::Verdict::Invalid => Verdict::Invalid,
+        checker::Verdict::Unknown => Verdict::Unknown,
+    }
+}
+
+/// Returns hints on how to decide the keys that are still undecided.
+fn hints(judgement: &CheckResult, workload: &dyn Workload) -> Vec<String> {
+    let ended_by = |halt| judgement.unknown.iter().any(|unknown| unknown.halt == Some(halt));
+    let mut hints = Vec::new();
+    if ended_by(Halt::Stopped) {
+        hints.push("search longer on the same history: `harness check … --budget 10m`".to_owned());
+    }
+    if ended_by(Halt::Bytes) {
+        hints.push("search with more memory: `harness check … --memory 8GiB`".to_owned());
+    }
+    if !hints.is_empty() {
+        hints.push("fewer clients or more keys lead to fewer concurrent operations".to_owned());
+        hints.extend(workload.properties().advice_if_slow.map(str::to_owned));
+    }
+    hints
+}
+
+/// Returns how many keys each algorithm decided, such as `blocks 412, search 3`.
+fn algorithms(counts: &BTreeMap<&'static str, usize>) -> String {
+    let texts: Vec<String> = counts.iter().map(|(name, keys)| format!("{name} {keys}")).collect();
+    texts.join(", ")
+}
+
+/// Converts the checker's violation for the document, with a row for each operation and the overlapping faults.
+fn prove(workload: &dyn Workload, facts: &Facts<'_>, violation: checker::Violation) -> Violation {
+    let operations = &facts.history.operations;
+    let rows = violation
+        .operations
+        .iter()
+        .filter_map(|index| operations.binary_search_by_key(index, |op| op.index).ok())
+        .map(|place| row(workload, &operations[place], facts.history.order))
+        .collect();
+    Violation {
+        faults: overlapping(facts, &violation.operations),
+        key: violation.key,
+        exact: violation.exact,
+        operations: rows,
+        earlier: violation
+            .earlier
+            .map(|earlier| Earlier { operations: earlier.operations, state: earlier.state }),
+        steps: violation
+            .steps
+            .into_iter()
+            .map(|s| Step {
+                operation: s.operation,
+                text: s.text,
+                before: s.before,
+                after: s.after,
+            })
+            .collect(),
+        blocked: violation
+            .blocked
+            .into_iter()
+            .map(|b| Blocked { operation: b.operation, text: b.text, why: b.why })
+            .collect(),
+        sentences: violation.sentences,
+        ..Violation::default()
+    }
+}
+
+fn row(workload: &dyn Workload, operation: &Operation, order: Order) -> OperationRow {
+    let (outcome, error) = match &operation.outcome {
+        Outcome::Ok { .. } => (OutcomeKind::Ok, None),
+        Outcome::Fail { error, .. } => (OutcomeKind::Fail, error.clone()),
+        Outcome::Info { error, .. } => (OutcomeKind::Info, error.clone()),
+    };
+    OperationRow {
+        operation: operation.index,
+        process: operation.process.to_string(),
+        node: operation.node,
+        text: workload.describe(operation),
+        outcome,
+        invoked: operation.invoked,
+        completed: completed(operation),
+        error: error.map(|error| error.to_string()),
+        place: (order == Order::Position)
+            .then_some(EventPositions { start: operation.start, end: operation.end }),
+    }
+}

@@ -1,0 +1,48 @@
+//! Adds to the check of registers which models hold, and how stale reads were.
+
+use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::{Check, Verdict};
+use serde_json::json;
+use workloads::{JudgeOptions, LevelVerdict, RegisterHistory, Workload};
+
+/// Adds the staleness of the reads and, if the check is invalid, the verdict under each weaker model.
+///
+/// A linearizable history keeps every model and has no stale read, so it is not examined again. `is_loss` says
+/// that a violation is a lost write.
+pub(super) fn add(
+    check: Check,
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+    is_loss: bool,
+) -> Check {
+    let history = facts.history;
+    // A verdict that depends on an assumption does not name its promise yet.
+    let check =
+        match workloads::weaker_register_promise(workload, history.header.consistency.as_deref()) {
+            Some(promise) => check.fact("promise", promise),
+            None => check,
+        };
+    let is_invalid = check.verdict == Verdict::Invalid;
+    let is_examined = is_invalid || check.weaker_promise().is_some();
+    if !is_examined {
+        return check;
+    }
+    let Some(registers) = RegisterHistory::new(workload, history) else { return check };
+    let check = check.fact("staleness", json!(registers.staleness()));
+    if !is_invalid {
+        return check;
+    }
+    let (mut levels, weakest) = registers.models(options);
+    // Linearizability implies the promise that is broken.
+    levels.insert(
+        0,
+        LevelVerdict { level: "linearizable", ruling: checker::Verdict::Invalid, reason: None },
+    );
+    let mut check =
+        super::levels::add_table(check, &levels).fact("weakest_violated", json!(weakest));
+    if !is_loss {
+        super::levels::advise(&mut check, facts);
+    }
+    check
+}

@@ -1,0 +1,272 @@
+//! The recorded facts that the checks read.
+
+use crate::verdicts::document::Overlap;
+use faults::{Cause, Fault, Link, OwnClass, PartitionShape, registry};
+use history::{History, Nanos, NodeId, Operation, Outcome};
+use records::event::Phase;
+use records::recovery::{LostTime, WaitRecord};
+use records::{Observation, Observed, Role};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use workloads::{ModelEffects, Properties, Workload};
+
+/// The input of all checks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Facts<'a> {
+    /// The requested classes of faults.
+    pub(crate) requested: &'a [String],
+    /// The number of nodes.
+    pub(crate) nodes: u16,
+    /// Whether the harness's own clients wrote the history. If so, its errors describe the answers of the system.
+    pub(crate) own_clients: bool,
+    /// How long the system may take to recover after the last heal.
+    pub(crate) recovery_limit: Duration,
+    /// Whether the system itself states its recovery limit.
+    pub(crate) recovery_claimed: bool,
+    /// Whether nodes report the revision of their store in place of an index of their log.
+    pub(crate) has_revisions: bool,
+    /// The functions of the workload, except those that the system is known to lack.
+    pub(crate) functions: &'a [&'static str],
+    /// The history.
+    pub(crate) history: &'a History,
+    /// The injected faults, sorted by start time.
+    pub(crate) injections: &'a [Injection],
+    /// Observations of the nodes and the harness, sorted by time.
+    pub(crate) observations: &'a [Observation],
+    /// The lines of `waits.jsonl`. `None` if the run has no such file.
+    pub(crate) waits: Option<&'a [WaitRecord]>,
+    /// What the operations did, in a run with a model.
+    pub(crate) effects: Option<&'a ModelEffects>,
+}
+
+/// A fault that was injected, with the facts from its receipt and its events.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Injection {
+    /// The id that pairs the fault's start and end events.
+    pub(crate) id: u64,
+    /// The class of the fault.
+    pub(crate) fault: String,
+    /// The nodes that the fault hit.
+    pub(crate) nodes: Vec<NodeId>,
+    /// The links that the fault held.
+    pub(crate) cut: Vec<Link>,
+    /// The shape of a partition.
+    pub(crate) shape: Option<PartitionShape>,
+    /// The form, if the fault did less than its class usually does.
+    pub(crate) form: Option<faults::SmallForm>,
+    /// The nodes or the sides in words, only for display.
+    pub(crate) detail: String,
+    /// When the injection began.
+    pub(crate) began: Nanos,
+    /// When the fault took effect.
+    pub(crate) start: Nanos,
+    /// When the fault was healed; `None` if it never was.
+    pub(crate) end: Option<Nanos>,
+    /// Why the fault had no effect; `None` if it had one.
+    pub(crate) cause: Option<Cause>,
+    /// The cause in words, which are only for display.
+    pub(crate) ineffective: Option<String>,
+    /// The error and the output of a command of the fault that failed.
+    pub(crate) command_failure: Option<String>,
+    /// The nodes with timers that could not follow the drift of this fault.
+    pub(crate) fixed_timers: Vec<NodeId>,
+    /// Only explanations use this.
+    pub(crate) course: Course,
+}
+
+/// How a fault went between its injection and its heal.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) enum Course {
+    #[default]
+    Steady,
+    /// The fault was skipped, or its injection failed.
+    NotInjected,
+    /// The fault has no receipt.
+    Unrecorded,
+    /// Each node was back before the next one was killed.
+    Rolling,
+    SlowSyncsFirst,
+    PausedUntil(Nanos),
+}
+
+impl Injection {
+    /// Returns whether the fault was in effect at any time from `from` to `to`, inclusive.
+    #[must_use]
+    pub(crate) fn overlaps(&self, from: Nanos, to: Nanos) -> bool {
+        self.start <= to && self.end.is_none_or(|end| end >= from)
+    }
+
+    /// Returns whether the fault ends the processes of its nodes, so that they keep only what is in their files.
+    pub(crate) fn is_crash(&self) -> bool {
+        self.fault == OwnClass::WIPE
+            || registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
+    }
+
+    /// Like [`Self::is_crash`], but includes the faults that restart their nodes on other files or programs.
+    pub(crate) fn ends_processes(&self) -> bool {
+        self.is_crash()
+            || self.fault == faults::Upgrade.name()
+            || registry::by_name(&self.fault).is_some_and(Fault::damages_files)
+    }
+
+    /// Returns whether the fault ends the processes of its nodes without a warning.
+    pub(crate) fn tests_crashes(&self) -> bool {
+        self.form.is_none() && registry::by_name(&self.fault).is_some_and(Fault::tests_crashes)
+    }
+}
+
+impl From<&Injection> for Overlap {
+    fn from(Injection { fault, detail, start, end, .. }: &Injection) -> Self {
+        Self { fault: fault.clone(), detail: detail.clone(), start: *start, end: *end }
+    }
+}
+
+impl<'a> Facts<'a> {
+    /// Returns the facts of a history about whose run nothing is known.
+    pub(crate) fn of(history: &'a History) -> Self {
+        Self {
+            requested: &[],
+            nodes: 0,
+            own_clients: false,
+            recovery_limit: Duration::ZERO,
+            recovery_claimed: true,
+            has_revisions: false,
+            functions: &[],
+            history,
+            injections: &[],
+            observations: &[],
+            waits: None,
+            effects: None,
+        }
+    }
+
+    /// Returns whether the model says that `f` cannot complete in some state.
+    pub(crate) fn may_wait(&self, f: &str) -> bool {
+        self.effects.is_some_and(|effects| effects.waiting.contains(f))
+    }
+
+    /// Returns whether the model says that this answered change has left the state as it was.
+    pub(crate) fn changed_nothing(&self, operation: &Operation) -> bool {
+        self.effects.is_some_and(|effects| effects.unchanged.contains(&operation.index))
+    }
+
+    /// Returns the name of the number that says how far a replica has come.
+    pub(crate) fn position(&self) -> &'static str {
+        if self.has_revisions { "revision" } else { "index" }
+    }
+
+    /// Returns the time of the last recorded event.
+    #[must_use]
+    pub(crate) fn end(&self) -> Nanos {
+        let observed = self.observations.last().map(|observation| observation.time);
+        let seen =
+            self.history.operations.iter().map(|op| completed(op).unwrap_or(op.invoked)).max();
+        observed.into_iter().chain(seen).max().unwrap_or_default()
+    }
+
+    /// Returns when the last fault was healed. `None` if there were no faults, or if one was never
+    /// healed.
+    #[must_use]
+    pub(crate) fn last_heal(&self) -> Option<Nanos> {
+        let ends: Option<Vec<Nanos>> = self.injections.iter().map(|fault| fault.end).collect();
+        ends?.into_iter().max()
+    }
+
+    /// Returns the time that the nodes lost to a busy machine.
+    pub(crate) fn lost_time(&self) -> LostTime {
+        let Some(waits) = self.waits else { return LostTime::estimated(self.observations) };
+        let losses = waits.iter().filter_map(|wait| match wait {
+            WaitRecord::Machine(loss) => Some(*loss),
+            WaitRecord::Round { .. } => None,
+        });
+        LostTime::measured(losses.collect())
+    }
+
+    /// Returns when a phase began, or `None` if it was not reached.
+    #[must_use]
+    pub(crate) fn phase(&self, wanted: Phase) -> Option<Nanos> {
+        self.observations.iter().find_map(|observation| match observation.what {
+            Observed::Phase { phase } if phase == wanted => Some(observation.time),
+            _ => None,
+        })
+    }
+
+    /// Returns whether this is a run that ended before its work began.
+    pub(crate) fn has_no_work(&self) -> bool {
+        self.phase(Phase::Deploy).is_some() && self.phase(Phase::Work).is_none()
+    }
+
+    /// Returns whether a run of a system file was recorded by a release that made no first write before the work. Such
+    /// a release named the node of the previous answer in an invocation, and gave a restart only the usual limit.
+    pub(crate) fn lacks_opening(&self) -> bool {
+        let work = self.phase(Phase::Deploy).and(self.phase(Phase::Work));
+        work.is_some_and(|work| {
+            self.history.operations.iter().all(|operation| operation.invoked >= work)
+        })
+    }
+
+    /// Returns whether a node ever claimed to lead. If not, changes of leader cannot be counted.
+    pub(crate) fn has_leaders(&self) -> bool {
+        self.observations
+            .iter()
+            .any(|observation| matches!(observation.status(), Some((_, Role::Leader, _))))
+    }
+
+    /// Returns the observed changes of leader as (time, node, term). Leaders that appear before the work, and the first
+    /// leader, do not count. In a system without terms, a change is a node that begins to claim the role.
+    #[must_use]
+    pub(crate) fn leader_changes(&self) -> Vec<(Nanos, NodeId, u64)> {
+        let work = self.phase(Phase::Work).unwrap_or_default();
+        let mut highest = None;
+        let mut claims = BTreeSet::new();
+        let mut changes = Vec::new();
+        for observation in self.observations {
+            let Some((node, role, term)) = &observation.status() else { continue };
+            if *role != Role::Leader {
+                claims.remove(node);
+                continue;
+            }
+            let is_new_claim = claims.insert(*node);
+            let is_newer =
+                highest.is_none_or(|(seen, _)| *term > seen || (seen == 0 && is_new_claim));
+            if !is_newer {
+                continue;
+            }
+            if highest.is_some_and(|(_, leader)| leader != *node) && observation.time >= work {
+                changes.push((observation.time, *node, *term));
+            }
+            highest = Some((*term, *node));
+        }
+        changes
+    }
+}
+
+/// Returns whether faults of this class hand keys over to another shard.
+pub fn is_handover(class: &str) -> bool {
+    registry::by_name(class).is_some_and(Fault::needs_shards)
+}
+
+/// Returns when the client got an answer or gave up.
+#[must_use]
+pub(crate) fn completed(operation: &Operation) -> Option<Nanos> {
+    match operation.outcome {
+        Outcome::Ok { time, .. } | Outcome::Fail { time, .. } => Some(time),
+        Outcome::Info { time, .. } => time,
+    }
+}
+
+/// Returns the ok operations with the times of their answers.
+pub(crate) fn ok_operations(operations: &[Operation]) -> impl Iterator<Item = (&Operation, Nanos)> {
+    operations.iter().filter_map(|operation| match operation.outcome {
+        Outcome::Ok { time, .. } => Some((operation, time)),
+        _ => None,
+    })
+}
+
+impl Facts<'_> {
+    /// Returns the properties of the history's workload, or the defaults if it is not a built-in one.
+    pub(crate) fn properties(&self) -> Properties {
+        workloads::by_name(&self.history.header.workload)
+            .map_or(Properties::DEFAULT, Workload::properties)
+    }
+}

@@ -1,0 +1,46 @@
+//! Chooses the faults that are drawn with each violation.
+
+use super::circumstances::FAULTS_LIMIT;
+use super::{EXPLAINED, Origin, effects, needed_rows};
+use crate::verdicts::Check;
+use crate::verdicts::evidence::facts::{Facts, Injection};
+use history::Nanos;
+use serde::Deserialize;
+
+/// The fact of a check that has the [`FaultBar`]s of each explained violation.
+const FAULT_BARS: &str = "fault_bars";
+
+/// The words, the start and the end of a fault in a drawing.
+type FaultBar = (String, Nanos, Option<Nanos>);
+
+/// Stores the faults to draw with each violation: those that its [`Origin`] names, or else the last ones.
+pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_>) {
+    let effects = effects(facts.injections, facts.observations);
+    for check in checks {
+        let is_named = Origin::fault_filter(check);
+        for number in 0..check.violations.len().min(EXPLAINED) {
+            let rows = needed_rows(check, number);
+            let from = rows.iter().map(|row| row.invoked).min();
+            let to = rows.iter().map(|row| row.completed.unwrap_or(row.invoked)).max();
+            let shown = effects.iter().filter(|fault| number > 0 || is_named(fault.start));
+            let mut bars = Vec::from_iter(shown.flat_map(Injection::bars));
+            bars.retain(|bar| from.zip(to).is_some_and(|(from, to)| bar.overlaps(from, to)));
+            let last = bars[bars.len().saturating_sub(FAULTS_LIMIT)..].iter();
+            let bars: Vec<FaultBar> = last.map(|bar| (bar.summary(), bar.start, bar.end)).collect();
+            if !facts.injections.is_empty() {
+                check.push_fact(FAULT_BARS, serde_json::json!(bars));
+            }
+        }
+    }
+}
+
+/// Returns the faults to draw with a violation. The verdict of an earlier release has only its overlaps.
+pub(crate) fn fault_bars(check: &Check, number: usize) -> Vec<FaultBar> {
+    if let Some(stored) = check.facts.get(FAULT_BARS) {
+        return Vec::deserialize(&stored[number]).unwrap_or_default();
+    }
+    let is_named = Origin::fault_filter(check);
+    let faults = check.violations[number].faults.iter();
+    let shown = faults.filter(|fault| number > 0 || is_named(fault.start)).take(FAULTS_LIMIT);
+    shown.map(|fault| (fault.released_injection().caption(), fault.start, fault.end)).collect()
+}
