@@ -100,7 +100,7 @@ fn from_receipt(receipt: &Receipt) -> Injection {
         cause: receipt.cause(),
         ineffective: (!receipt.effective).then(|| receipt.reason.clone()),
         command_failure: receipt.command_failure().map(str::to_owned),
-        fixed_timers: Vec::deserialize(&receipt.evidence["fixed_timers"]).unwrap_or_default(),
+        fixed_timers: faults::Clock::nodes_with_fixed_timers(receipt),
         course: course(receipt),
     }
 }
@@ -108,10 +108,9 @@ fn from_receipt(receipt: &Receipt) -> Injection {
 fn course(receipt: &Receipt) -> Course {
     match receipt.fault.as_str() {
         _ if receipt.in_effect.is_none() => Course::NotInjected,
-        "crash" if receipt.how["kind"] == "rolling" => Course::Rolling,
-        "power-loss" if receipt.how["slow_ms"].as_u64() > Some(0) => Course::SlowSyncsFirst,
-        _ => Nanos::deserialize(&receipt.evidence["paused_until"])
-            .map_or(Course::Steady, Course::PausedUntil),
+        "crash" if faults::Crash::is_rolling(&receipt.how) => Course::Rolling,
+        "power-loss" if faults::PowerLoss::has_slow_syncs(&receipt.how) => Course::SlowSyncsFirst,
+        _ => faults::Pause::paused_until(receipt).map_or(Course::Steady, Course::PausedUntil),
     }
 }
 

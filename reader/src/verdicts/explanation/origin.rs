@@ -16,7 +16,7 @@ use history::{Nanos, NodeId};
 use records::Observation;
 use records::values::text::{and_more, label};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The fact of a failed check that holds its [`Origin`].
 const FACT: &str = "origin";
@@ -342,8 +342,7 @@ impl Origin {
 
     /// Names the nodes that lost data in a power loss, and the files of one: if possible, where the failure showed.
     fn lost_files(&self, receipt: &Receipt) -> Option<String> {
-        let files =
-            BTreeMap::<NodeId, Vec<String>>::deserialize(&receipt.evidence["files"]).ok()?;
+        let files = faults::PowerLoss::lost_files(receipt);
         let own = self.nodes.iter().find_map(|node| files.get_key_value(node));
         let losers = Vec::from_iter(files.keys());
         let (node, files) = own.or(files.first_key_value())?;
@@ -370,9 +369,8 @@ impl Origin {
 
     /// Returns whether a handover filled a group that held a key. `None` for other faults, or if that is unknown.
     fn moves_key(&self, receipt: &Receipt) -> Option<bool> {
-        let is_handover = matches!(receipt.fault.as_str(), "split" | "move");
-        let group = receipt.evidence.get("group")?.as_u64()?;
-        (is_handover && !self.groups.is_empty()).then(|| self.groups.contains(&group))
+        let group = faults::filled_group(receipt)?;
+        (!self.groups.is_empty()).then(|| self.groups.contains(&group))
     }
 }
 

@@ -4,7 +4,6 @@
 //! are: `survives`, `survives_damage`, and the bounds for clocks. `durable` and `survives_downgrade` need more.
 //! `consistency` and `recovery_limit` do not depend on a class, and the checks `power` and `recovery` ask for their evidence.
 
-use super::outages::has_no_syncs;
 use super::writes::WriteTrace;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
 use crate::verdicts::evidence::facts::{Facts, Injection, completed};
@@ -116,7 +115,7 @@ impl<'a> Conditions<'a> {
         match self.receipts.iter().find(|receipt| receipt.id == fault.id) {
             _ if !fault.tests_crashes() => 0,
             Some(receipt) if receipt.in_effect.is_none() => 0,
-            Some(receipt) if receipt.how["kind"] == "rolling" => fault.nodes.len().min(1),
+            Some(receipt) if faults::Crash::is_rolling(&receipt.how) => fault.nodes.len().min(1),
             _ => fault.nodes.len(),
         }
     }
@@ -210,3 +209,11 @@ impl<'a> Conditions<'a> {
             .then_some(Shortfall { text, remedy: Remedy::Patience })
     }
 }
+
+/// Returns whether this is a power loss before which none of its nodes had made a sync.
+fn has_no_syncs(receipt: &Receipt) -> bool {
+    let reports = faults::PowerLoss::disk_replies(receipt);
+    !reports.is_empty() && reports.iter().all(|report| report.syncs() == 0)
+}
+
+

@@ -15,8 +15,6 @@ use std::time::Duration;
 
 /// The fact of the check `coverage` that is false if no node ever claimed to lead.
 const LEADERS_OBSERVED: &str = "leaders_observed";
-/// The field in the evidence of a receipt that holds the failover time measured during its fault.
-pub const FAILOVER_EVIDENCE: &str = "failover_ms";
 
 impl VerdictDocument {
     /// Returns the number of leader changes, or `None` if it cannot be known.
@@ -79,7 +77,7 @@ pub(in crate::verdicts) fn part(
     if !facts.has_leaders() {
         check.facts.insert(LEADERS_OBSERVED.to_owned(), false.into());
     }
-    let mut times: Vec<Duration> = receipts.iter().filter_map(measured).collect();
+    let mut times: Vec<Duration> = receipts.iter().filter_map(Receipt::failover).collect();
     times.sort_unstable();
     let median = times.get(times.len() / 2).copied();
     if let Some(median) = median {
@@ -100,7 +98,7 @@ pub(in crate::verdicts) fn part(
     let has_outlasted = known.is_some_and(|time| longest >= time)
         || receipts
             .iter()
-            .any(|receipt| is_partition(&receipt.fault) && measured(receipt).is_some())
+            .any(|receipt| is_partition(&receipt.fault) && receipt.failover().is_some())
         || partitions(facts)
             .any(|partition| changes.iter().any(|(at, ..)| partition.overlaps(*at, *at)));
     if has_failovers && !has_outlasted {
@@ -153,11 +151,6 @@ fn hint(plan: &PlanRecord, failover: Option<Duration>) -> String {
         }
         _ => "a longer `--time` allows longer partitions".to_owned(),
     }
-}
-
-/// Returns the failover time that was measured during a fault.
-pub fn measured(receipt: &Receipt) -> Option<Duration> {
-    receipt.evidence.get(FAILOVER_EVIDENCE)?.as_u64().map(Duration::from_millis)
 }
 
 fn is_partition(class: &str) -> bool {

@@ -32,7 +32,7 @@ impl VerdictDocument {
 pub(in crate::verdicts) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Option<Check> {
     let has_come = |(entry, wanted): &(&Entry, Aim)| {
         let is_alike = |receipt: &&Receipt| {
-            (&receipt.fault, receipt.target, receipt.how["among"].as_str())
+            (&receipt.fault, receipt.target, receipt.kind())
                 == (&entry.fault, entry.target, entry.kind())
         };
         let mut aims = receipts.iter().filter(is_alike).filter_map(Receipt::aim);

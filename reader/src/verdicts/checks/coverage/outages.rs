@@ -5,26 +5,9 @@
 
 use super::Conditions;
 use crate::verdicts::{Check, Verdict};
-use faults::disk::DiskReply;
-use faults::{Budget, Capability, Receipt, registry};
-use history::NodeId;
+use faults::{Budget, Capability, PowerLoss, Receipt, registry};
 use records::plan::PlanRecord;
-use serde::Deserialize;
 use std::collections::BTreeMap;
-
-/// What the disk of a node reported at a power loss.
-#[derive(Deserialize)]
-struct DiskReport {
-    node: NodeId,
-    answer: DiskReply,
-}
-
-impl DiskReport {
-    /// Returns how many syncs the node has begun since the work began. A delayed sync may count twice.
-    fn syncs(&self) -> u64 {
-        self.answer.figures.syncs + self.answer.figures.slow_syncs
-    }
-}
 
 /// Adds the fact `durability` to the check `coverage`, and says what is missing. `budget` is what the system claims.
 pub(in crate::verdicts) fn note_durability(
@@ -95,18 +78,10 @@ fn never_crashed(plan: Option<&PlanRecord>) -> &'static str {
     }
 }
 
-/// Returns whether this is a power loss before which none of its nodes had made a sync.
-pub(super) fn has_no_syncs(receipt: &Receipt) -> bool {
-    let reports = Vec::<DiskReport>::deserialize(&receipt.evidence["lost"]).unwrap_or_default();
-    !reports.is_empty() && reports.iter().all(|report| report.syncs() == 0)
-}
-
 /// Names the nodes that had written data and never synced when they last lost power.
 pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> {
-    let reports =
-        receipts.iter().map(|receipt| Vec::<DiskReport>::deserialize(&receipt.evidence["lost"]));
     let mut suspects = BTreeMap::new();
-    for report in reports.flatten().flatten() {
+    for report in receipts.iter().flat_map(PowerLoss::disk_replies) {
         let has_written = report.answer.lost.is_some_and(|lost| lost.bytes + lost.torn_bytes > 0);
         let is_suspect = suspects.entry(report.node).or_insert(false);
         *is_suspect = (*is_suspect || has_written) && report.syncs() == 0;

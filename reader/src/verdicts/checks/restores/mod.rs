@@ -29,7 +29,6 @@ use faults::{Fault, Receipt, Restore, RestoreOutcome};
 use history::Nanos;
 use records::plan::workload::why_not_compared;
 use records::values::text::{and_more, capitalized, label, printable};
-use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// The maximum length of a headline or a quoted reason.
@@ -70,24 +69,23 @@ pub(crate) fn restores(facts: &Facts<'_>, receipts: &[Receipt]) -> Option<Check>
     if own.is_empty() && !facts.requested.iter().any(|class| class == Restore.name()) {
         return None;
     }
-    let outcomes =
-        own.iter().filter_map(|receipt| receipt.evidence["backups"].as_array()).flatten();
+    let outcomes = own.iter().copied().flat_map(Restore::outcomes);
     let mut summary = RestoreSummary::default();
     let mut states = BTreeMap::new();
     for outcome in outcomes {
-        match RestoreOutcome::deserialize(outcome) {
-            Ok(RestoreOutcome::Restored { number, from, until, revision, changes }) => {
+        match outcome {
+            Some(RestoreOutcome::Restored { number, from, until, revision, changes }) => {
                 states.insert(number, (Interval { from, until, revision }, changes));
             }
-            Ok(RestoreOutcome::Unusable { at, reason }) => {
+            Some(RestoreOutcome::Unusable { at, reason }) => {
                 let claim = format!("was reported complete, but cannot be restored: {reason}");
                 let objection = Objection { key: None, claim, reasons: Vec::new() };
                 summary
                     .objections
                     .push((Interval { from: at, until: at, revision: None }, objection));
             }
-            Ok(RestoreOutcome::NotTaken { reason }) => summary.not_taken.push(reason),
-            Ok(RestoreOutcome::Undecided { reason }) => summary.undecided.push(reason),
+            Some(RestoreOutcome::NotTaken { reason }) => summary.not_taken.push(reason),
+            Some(RestoreOutcome::Undecided { reason }) => summary.undecided.push(reason),
             _ => summary.undecided.push("its receipt cannot be read".to_owned()),
         }
     }
