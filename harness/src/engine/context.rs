@@ -1,12 +1,12 @@
 //! The state that the phases of one run share.
 
-use super::audits::Audits;
-use super::client_notes::RunNotes;
-use super::limits::LimitWatch;
 use super::load::Load;
-use super::nemesis_hooks::NemesisHooks;
+use super::monitors::audits::Audits;
+use super::monitors::client_notes::RunNotes;
+use super::monitors::limits::LimitWatch;
+use super::monitors::sampler::Sampler;
+use super::nemesis::NemesisHooks;
 use super::promises::AssertionCollector;
-use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, Options};
 use crate::engine::observer::{ClusterView, Observer};

@@ -5,10 +5,10 @@
 //! If the harness is killed at any moment, `harness check` can therefore still judge the folder.
 //!
 //! The phases are deploy → elect → work → heal → settle → final reads → stop → check → report. The larger ones have
-//! their own modules:
+//! their own modules, most of them in `phases`:
 //!
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`).
-//! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`load::extension`).
+//! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`).
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`load::final_reads`), and every node is asked for digests of
@@ -18,39 +18,38 @@
 //! The user's own programs run in steps 1, 2 and 4, beside the clients or in their place (`promises`). `load` has all
 //! that differs between a run with clients and one with only programs.
 //!
-//! A signal ends a run early, and with `--fail-fast` so does the first violation (`fail_fast`). The run then heals,
+//! The phases share a `context`. Beside them, each `worker` is a client, the `observer` follows the leader, `nemesis`
+//! connects the faults with the run, and `crash_states` starts second servers on what a power loss would have left.
+//!
+//! A signal ends a run early, and with `--fail-fast` so does the first violation (`monitors`). The run then heals,
 //! stops and judges what it has. A system that is proven to be stuck ends steps 3 and 4.
 //!
 //! Every wait has a limit. If something outside the system under test fails, the run
 //! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
 //! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
-//! connected to each other without the proxies, or if a host of the nodes was lost (`audits`).
+//! connected to each other without the proxies, or if a host of the nodes was lost (`monitors::audits`).
 
-mod access;
-mod audits;
-mod client_notes;
 mod context;
-mod fail_fast;
-mod judge;
-mod limits;
+mod crash_states;
 mod load;
-mod moments;
-mod nemesis_hooks;
+mod monitors;
+mod nemesis;
 pub mod observer;
-mod opening;
+mod phases;
 mod promises;
 mod replicas;
-mod sampler;
 mod signals;
-mod start;
-mod stop;
-mod work;
+mod waiting;
 pub mod worker;
 
 use crate::engine::observer::Nodes;
 pub use crate::released::parts::execute;
 use context::RunContext;
 use faults::PlayedSchedule;
+use monitors::{audits, sampler};
+use nemesis::moments::RunMoments;
+use phases::start::{self, Launch, RunSetup};
+use phases::{judge, opening, stop, work};
 use promises::{Drivers, Programs};
 use reader::verdicts::VerdictDocument;
 use reader::verdicts::judging::{self, CheckOptions};
@@ -63,7 +62,6 @@ use runner::plans::Plan;
 use runner::recording::recorder::RunClock;
 use runner::systems::{ClientObservers, ClientSettings};
 pub use signals::Signals;
-use start::{Launch, RunSetup};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
@@ -338,7 +336,7 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     let journal = Arc::clone(&run.journal);
     let comparisons = replicas::compare(&run.nodes, nodes, view, journal, run.plan.rate_per_second);
     let drivers = programs.drive(run);
-    let moments = moments::RunMoments::load(run)?;
+    let moments = RunMoments::load(run)?;
     let (ending, played) = work::work(run, &drivers, moments.as_ref()).await?;
     moments.map_or(Ok(()), |moments| moments.save(run))?;
     debug!(reason = ?ending, "the work has ended");

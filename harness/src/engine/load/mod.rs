@@ -1,21 +1,19 @@
 //! The two kinds of run: the harness's clients work and leave a history, or only the user's programs work.
 //!
-//! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle`, `retries` and `final_reads` are
-//! the last operations of the clients, and `extension` decides when their work ends. `crash_states` tries second servers
-//! meanwhile. `solo` compares a model with the system before the work.
+//! The phases are the same for both, and ask a [`Load`] wherever they differ. `first_operations` shows that the system
+//! serves, and `access` explains a refusal. `settle`, `retries` and `final_reads` are the last operations of the clients.
 
-pub(super) mod crash_states;
-pub(super) mod extension;
+mod access;
 pub(super) mod final_reads;
+mod first_operations;
 mod retries;
 pub(super) mod settle;
-pub(super) mod solo;
 
 use super::context::RunContext;
-use super::opening;
 use super::promises::{self, Program};
 use super::replicas::Breaks;
 use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects};
+use first_operations::first_operations;
 use reader::verdicts::coverage::needs_surviving_writes;
 use records::event::{Event, WorkProgress};
 use records::values::exit::Failure;
@@ -29,12 +27,12 @@ use workloads::{Generator, Settings};
 /// How long the final reads may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
 /// How long a run of transactions waits before final reads that must all agree.
-const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
+pub(super) const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// The least time for the system to recover before a check, if no client can see that it has.
 const LEAST_REST: Duration = Duration::from_secs(3);
 
 type Step<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, Failure>> + 'a>>;
-type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
+pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
 
 /// What works on the system during a run. The methods are in the order of the phases.
 pub(super) trait Load {
@@ -115,7 +113,7 @@ struct ClientLoad {
 
 impl Load for ClientLoad {
     fn open<'a>(&self, run: &'a RunContext<'_>, limit: Duration) -> Step<'a> {
-        Box::pin(opening::first_operations(run, limit))
+        Box::pin(first_operations(run, limit))
     }
 
     fn workers(&self, run: &RunContext<'_>) -> Result<Vec<Worker>, Failure> {

@@ -26,7 +26,7 @@ pub(super) use drivers::Drivers;
 pub(super) use execution::Program;
 
 use super::context::{RunContext, showing};
-use super::opening::{show_wait, wait};
+use super::waiting::{show_wait, wait};
 use collector::Source;
 use entry_points::EntryPoints;
 use execution::Runner;

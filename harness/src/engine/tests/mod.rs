@@ -10,7 +10,8 @@ mod schedules;
 mod simulation;
 
 use super::load::{final_reads, settle};
-use super::{EARLY_AUDIT_LIMIT, fail_fast, unless_interrupted};
+use super::monitors::fail_fast;
+use super::{EARLY_AUDIT_LIMIT, unless_interrupted};
 use crate::engine::worker::{Clients, WorkerContext, suspects, with_reuse};
 use history::{Header, NodeId};
 use runner::recording::recorder::Recorder;

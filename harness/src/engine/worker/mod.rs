@@ -9,6 +9,7 @@
 //! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
 
 pub(crate) mod affinity;
+mod clients;
 pub(crate) mod handover;
 mod pace;
 pub(crate) mod renewals;
@@ -17,10 +18,11 @@ mod role;
 mod session;
 pub(crate) mod suspects;
 
+pub use clients::Clients;
 pub use pace::Pace;
 pub(crate) use reuse::with_reuse;
 pub use role::{ClientRole, makes_single_attempts, roles};
-pub use session::{Clients, Session, WorkerContext};
+pub use session::{Session, WorkerContext};
 
 use records::recovery::is_refusal;
 use runner::recording::recorder::RecordError;

@@ -3,7 +3,7 @@
 //! A program with a large driver takes a processor for a quarter of a second when it starts. The first operations, the
 //! work, the recovery and the final reads would each start their own.
 
-use super::session::Clients;
+use super::clients::Clients;
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

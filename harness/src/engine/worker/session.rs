@@ -5,6 +5,7 @@
 //!
 //! A client may fail by itself, as on a dead connection. So it is replaced before its failures can accuse a node.
 
+use super::clients::Clients;
 use super::reuse::HeldClient;
 use super::role::ClientRole;
 use history::{Nanos, NodeId, Process};
@@ -13,44 +14,13 @@ use runner::recording::recorder::{RecordError, Recorder};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use workloads::{Completion, Invocation, KvClient, Workload};
+use workloads::{Completion, Invocation, Workload};
 
 /// How long the harness waits for a client past its deadline.
 const GRACE: Duration = Duration::from_millis(500);
 /// After how many refusals in a row a session leaves its node. One refusal may only be a conflict, and sessions that end
 /// with each conflict would be too short to show anything.
 const REFUSALS_PER_MOVE: u32 = 3;
-
-/// Creates clients for a system under test.
-pub trait Clients: Send + Sync {
-    /// Creates a client with its own session. The client is pinned to `node`, or follows the leader if `node` is
-    /// `None`. With `reader` set, it is read-only for the whole work phase and may use lease reads.
-    fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient>;
-
-    /// Like [`Self::client`], but never returns a client that was released.
-    #[doc(hidden)]
-    fn new_client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
-        self.client(node, reader)
-    }
-
-    /// Returns all nodes if each process must stay with one node. Empty if a process may move.
-    fn session_nodes(&self) -> &[NodeId] {
-        &[]
-    }
-
-    /// Returns whether a healthy node may send its clients to another node, instead of serving them itself.
-    fn may_redirect(&self) -> bool {
-        false
-    }
-
-    /// Takes back a client that was created for `node`. [`Self::client`] may return it again if it is reusable.
-    fn release(&self, node: Option<NodeId>, client: Box<dyn KvClient>) {
-        let _ = (node, client);
-    }
-
-    /// Ends the clients that were released.
-    fn close_idle(&self) {}
-}
 
 /// What all workers of a run share.
 #[derive(Clone)]

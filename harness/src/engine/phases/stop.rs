@@ -1,7 +1,7 @@
 //! Stops the nodes and records the last facts about them: exits, panics, protocol violations and counters of seeded
 //! bugs.
 
-use super::context::RunContext;
+use crate::engine::context::RunContext;
 use faults::packets::{CAPTURE_LIMIT_BYTES, PacketNetwork};
 use history::{Nanos, NodeId};
 use records::logs::LogReader;
@@ -24,7 +24,10 @@ const PANIC_LINE_BYTES: u64 = 4_096;
 ///
 /// # Errors
 /// When a process cannot be stopped.
-pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<(), Failure> {
+pub(in crate::engine) async fn stop(
+    run: &mut RunContext<'_>,
+    grace: Duration,
+) -> Result<(), Failure> {
     warn_of_failing_probe(run);
     run.deployment.launcher().warnings().into_iter().for_each(|warning| run.warn(warning));
     run.observer.stop();
@@ -85,7 +88,7 @@ async fn warn_of_unused_links(run: &RunContext<'_>) {
 }
 
 /// Returns whether the nodes have sent each other nothing so far. No fault may be in effect.
-pub(super) async fn are_links_unused(run: &RunContext<'_>) -> bool {
+pub(in crate::engine) async fn are_links_unused(run: &RunContext<'_>) -> bool {
     let network = run.deployment.traffic().network();
     if network.packets().is_none() || run.nodes.len() < 2 || run.plan.faults.is_empty() {
         return false;
@@ -209,13 +212,4 @@ fn write_marks(run: &RunContext<'_>) {
             triggered: count.triggered,
         });
     }
-}
-
-/// Returns the last log lines of the first node that has a log. Each line starts with the node's name.
-pub(super) fn log_lines(run: &RunContext<'_>) -> Vec<String> {
-    let lines = run.nodes.iter().map(|node| {
-        let lines = run.deployment.log_tail(*node);
-        lines.into_iter().map(|line| format!("{node}: {line}")).collect::<Vec<_>>()
-    });
-    lines.into_iter().find(|lines| !lines.is_empty()).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
 //! The end of a run: the verdict, the counterexample, the report, and the removal of unneeded files.
 
-use super::context::{PROGRESS_INTERVAL, RunContext, showing};
-use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
+use crate::engine::context::{PROGRESS_INTERVAL, RunContext, showing};
+use crate::engine::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
 use reader::output::exchanges;
 use reader::output::exhibits::{self, Sources};
 use reader::output::report;
@@ -22,7 +22,7 @@ use std::time::Instant;
 /// Judges the recorded files, even after a failure, because a violation that was recorded before the failure is real. A
 /// crash is a violation even before the first operation. If there is no violation, returns the failure. If nodes may
 /// have bypassed the proxies, nothing is judged.
-pub(super) async fn judge(
+pub(in crate::engine) async fn judge(
     run: &mut RunContext<'_>,
     ended: Result<EndReason, Failure>,
 ) -> Result<RunResult, Failure> {
@@ -171,7 +171,7 @@ async fn interrupt_deadline(run: &RunContext<'_>) {
 }
 
 /// Fetches the nodes' files that are not in the run folder yet, and warns if that fails.
-pub(super) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
+pub(in crate::engine) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
     let Some(fetcher) = run.deployment.launcher().fetcher(kind) else { return };
     let started = Instant::now();
     let with = "a copy of the nodes' files";

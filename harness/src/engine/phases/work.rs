@@ -1,12 +1,13 @@
 //! The work phase: clients work while the nemesis plays its schedule.
 
-use super::EndReason;
-use super::context::{PROGRESS_INTERVAL, RunContext};
-use super::fail_fast::{self, WatchResult};
-use super::load::{crash_states, extension};
-use super::moments::RunMoments;
-use super::nemesis_hooks::Activity;
-use super::promises::Drivers;
+use super::extension;
+use crate::engine::EndReason;
+use crate::engine::context::{PROGRESS_INTERVAL, RunContext};
+use crate::engine::crash_states;
+use crate::engine::monitors::fail_fast::{self, WatchResult};
+use crate::engine::nemesis::Activity;
+use crate::engine::nemesis::moments::RunMoments;
+use crate::engine::promises::Drivers;
 use crate::engine::worker::{ReadyWorker, WorkerContext, handover, prepare, renewals};
 use faults::{Nemesis, PlayedSchedule};
 use records::event::{Event, Phase};
@@ -31,7 +32,7 @@ const HEAL_LIMIT: Duration = Nemesis::LONGEST_STOP.saturating_add(Duration::from
 /// Runs the clients and the nemesis for the planned time, or until something ends the run early. Then heals all
 /// faults. The time counts from when the clients are ready. Returns why the work ended, and what the nemesis did if it
 /// ended in time.
-pub(super) async fn work(
+pub(in crate::engine) async fn work(
     run: &mut RunContext<'_>,
     drivers: &Drivers,
     moments: Option<&RunMoments>,

@@ -1,7 +1,7 @@
 //! Gives the nemesis the moments that earlier runs have learned, and keeps what it learns. Runs that go on at the same
 //! time exchange their counts, so that they do not all strike the same moments.
 
-use super::context::RunContext;
+use crate::engine::context::RunContext;
 use faults::{Catalog, MomentLog};
 use records::values::exit::Failure;
 use records::{ResultsError, moments};
@@ -12,8 +12,8 @@ use std::time::Duration;
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The moments of a run that watches them.
-pub(super) struct RunMoments {
-    pub(super) log: Arc<Mutex<MomentLog>>,
+pub(in crate::engine) struct RunMoments {
+    pub(in crate::engine) log: Arc<Mutex<MomentLog>>,
     shared: Option<Arc<SharedCatalog>>,
 }
 
@@ -69,7 +69,7 @@ async fn keep_exchanging(shared: Weak<SharedCatalog>) {
 
 impl RunMoments {
     /// Returns `None` if no fault of the run waits for a moment.
-    pub(super) fn load(run: &RunContext<'_>) -> Result<Option<Self>, Failure> {
+    pub(in crate::engine) fn load(run: &RunContext<'_>) -> Result<Option<Self>, Failure> {
         if !run.plan.pacing.strikes_moments && run.plan.written_moments().is_empty() {
             return Ok(None);
         }
@@ -85,7 +85,7 @@ impl RunMoments {
         Ok(Some(Self { log, shared }))
     }
 
-    pub(super) fn save(&self, run: &RunContext<'_>) -> Result<(), Failure> {
+    pub(in crate::engine) fn save(&self, run: &RunContext<'_>) -> Result<(), Failure> {
         let log = self.log.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(Err(error)) = self.shared.as_ref().map(|shared| shared.exchange()) {
             run.warn(format!("later runs will not know the moments of this one: {error}"));

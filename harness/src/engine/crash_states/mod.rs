@@ -10,7 +10,7 @@ mod trial;
 
 use crate::engine::EndReason;
 use crate::engine::context::RunContext;
-use crate::engine::moments::RunMoments;
+use crate::engine::nemesis::moments::RunMoments;
 use faults::Fault;
 use history::NodeId;
 use records::crash_states::{self, StateFolder, StateRecord};
@@ -41,7 +41,7 @@ impl Drop for Cancellation {
 }
 
 /// Tries crash states until the `work` ends. With `--fail-fast`, a failed state ends the work.
-pub(in crate::engine) async fn try_during(
+pub(super) async fn try_during(
     run: &RunContext<'_>,
     moments: Option<&RunMoments>,
     work: impl Future<Output = Result<EndReason, Failure>>,

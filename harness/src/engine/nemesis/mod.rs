@@ -1,6 +1,8 @@
 //! Connects the nemesis with the run's clock, leader, history and receipts. The deployment provides the processes and
-//! proxies that the nemesis acts on. `signs` recognizes a failover in any system.
+//! proxies that the nemesis acts on. `signs` recognizes a failover in any system, and `moments` carries what the
+//! nemesis learns from run to run.
 
+pub(super) mod moments;
 mod signs;
 
 use crate::engine::observer::groups::Groups;
@@ -10,7 +12,6 @@ use crate::engine::worker::{ClientRole, Pace, WorkerContext, suspects};
 use faults::{BoxFuture, LoadChange, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
-use reader::verdicts::coverage::failover::FAILOVER_EVIDENCE;
 use reader::verdicts::{detail, is_handover};
 use records::event::{Event, Sink};
 use records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
@@ -457,10 +458,8 @@ impl RunObserver for NemesisHooks {
     fn receipt(&self, receipt: &Receipt) {
         self.end(receipt);
         let mut receipt = receipt.clone();
-        if let (Some(time), Some(evidence)) =
-            (self.state.lock().failover.take(), receipt.evidence.as_object_mut())
-        {
-            evidence.insert(FAILOVER_EVIDENCE.to_owned(), (time.as_millis() as u64).into());
+        if let Some(time) = self.state.lock().failover.take() {
+            receipt.set_failover(time);
         }
         self.receipts.append(&receipt);
         match &mut self.state.lock().next_announcement {

@@ -5,7 +5,7 @@
 //! If no process of the program ever answers an operation, the program is not a client, and the run says nothing
 //! about the system. As soon as that is certain, the run ends with the first finding ([`RunNotes::not_a_client`]).
 
-use super::signals::first_failure;
+use crate::engine::signals::first_failure;
 use parking_lot::Mutex;
 use records::Observed;
 use records::values::exit::Failure;
@@ -34,7 +34,7 @@ const CONCLUSIVE_ERRORS: usize = 40;
 const CONCLUSIVE_FINDINGS_PER_CLIENT: usize = 3;
 
 /// Collects the findings and stderr output of a run's external client programs.
-pub(super) struct RunNotes {
+pub(in crate::engine) struct RunNotes {
     journal: Arc<Journal>,
     /// The number of concurrent clients.
     clients: usize,
@@ -59,7 +59,7 @@ struct Log {
 }
 
 impl RunNotes {
-    pub(super) fn new(journal: Arc<Journal>, clients: usize, log: PathBuf) -> Self {
+    pub(in crate::engine) fn new(journal: Arc<Journal>, clients: usize, log: PathBuf) -> Self {
         Self {
             journal,
             clients,
@@ -74,12 +74,12 @@ impl RunNotes {
     }
 
     /// Completes when it is certain that the program is not a client.
-    pub(super) fn not_a_client(&self) -> impl Future<Output = Failure> + use<> {
+    pub(in crate::engine) fn not_a_client(&self) -> impl Future<Output = Failure> + use<> {
         first_failure(self.not_a_client.subscribe())
     }
 
     /// Returns an error if there were findings and no client ever answered, in which case the run tested nothing.
-    pub(super) fn never_answered(&self) -> Option<Failure> {
+    pub(in crate::engine) fn never_answered(&self) -> Option<Failure> {
         if self.answered.load(Ordering::Relaxed) {
             return None;
         }
@@ -110,7 +110,7 @@ impl RunNotes {
     }
 
     /// Returns the log, if a client has written to it.
-    pub(super) fn written_log(&self) -> Option<PathBuf> {
+    pub(in crate::engine) fn written_log(&self) -> Option<PathBuf> {
         let log = self.log.lock();
         log.file.as_ref().map(|_| log.path.clone())
     }

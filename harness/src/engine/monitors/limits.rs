@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const POLLS_PER_SOCKET_SEARCH: u64 = 10;
 
 /// Polls the deployment until it is finished or dropped.
-pub(super) struct LimitWatch {
+pub(in crate::engine) struct LimitWatch {
     log: Arc<Mutex<LimitLog>>,
     task: JoinHandle<()>,
 }
@@ -30,7 +30,10 @@ struct LimitLog {
 }
 
 impl LimitWatch {
-    pub(super) fn start(deployment: Deployment, folder: RunFolder) -> Result<Self, Failure> {
+    pub(in crate::engine) fn start(
+        deployment: Deployment,
+        folder: RunFolder,
+    ) -> Result<Self, Failure> {
         if has_disks(&deployment) {
             disks::write(&folder, Vec::new())?;
         }
@@ -49,7 +52,10 @@ impl LimitWatch {
     }
 
     /// Polls for the last time, and returns the notes of the disks.
-    pub(super) async fn finish(&self, deployment: &Deployment) -> Result<Vec<DiskNote>, Failure> {
+    pub(in crate::engine) async fn finish(
+        &self,
+        deployment: &Deployment,
+    ) -> Result<Vec<DiskNote>, Failure> {
         self.task.abort();
         poll(deployment, Arc::clone(&self.log)).await.map_err(|error| {
             Failure::environment(format!("the run folder cannot be written: {error}"))

@@ -4,9 +4,9 @@
 //! round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
 //! When a pass lacks nothing more, the untested classes of `--faults all` take turns.
 
+use super::stop::are_links_unused;
 use crate::engine::context::RunContext;
-use crate::engine::nemesis_hooks::{Activity, SLOW_POLL};
-use crate::engine::stop::are_links_unused;
+use crate::engine::nemesis::{Activity, SLOW_POLL};
 use reader::verdicts::judging::shortfall::{self, Remedy, Shortfall};
 use records::event::Event;
 use records::values::duration::text;
@@ -29,20 +29,20 @@ const SCHEDULE_WAIT: Duration = Duration::from_secs(10);
 const MAX_EVENTS: u64 = 1_000_000;
 
 /// Returns whether the faults are played in rounds, and not at the times of the schedule.
-pub(in crate::engine) fn has_rounds(plan: &Plan) -> bool {
+pub(super) fn has_rounds(plan: &Plan) -> bool {
     !plan.rounds.is_empty() || !plan.timed_faults().is_empty()
 }
 
 /// Returns how long a written schedule may wait for the first writes. It is played only once, so no further turn could
 /// make up for faults that came before there was something to lose.
-pub(in crate::engine) fn schedule_wait(plan: &Plan) -> Duration {
+pub(super) fn schedule_wait(plan: &Plan) -> Duration {
     let is_played_once = !has_rounds(plan) && !plan.schedule.entries.is_empty();
     let waits = is_played_once && plan.pacing.min_time.is_some() && !plan.has_only_programs();
     if waits { SCHEDULE_WAIT } else { Duration::ZERO }
 }
 
 /// Completes when the work that began at `start` should end.
-pub(in crate::engine) async fn await_end(run: &RunContext<'_>, start: Instant) {
+pub(super) async fn await_end(run: &RunContext<'_>, start: Instant) {
     let planned = start + run.plan.time;
     let Some(least) = run.plan.pacing.min_time else { return sleep_until(planned).await };
     sleep_until(planned.min(start + least)).await;

@@ -8,8 +8,8 @@
 //! An audit also needs an answer from every host. The same therefore holds for a lost host, whose nodes have failed in
 //! a way that the system never claimed to survive.
 
-use super::EndReason;
-use super::signals::first_failure;
+use crate::engine::EndReason;
+use crate::engine::signals::first_failure;
 use records::Observed;
 use records::values::exit::Failure;
 use runner::deployment::{DeployError, Deployment};
@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 const LIMIT: Duration = Duration::from_secs(15);
 
 /// The audits of one run. They stop when this is dropped.
-pub(super) struct Audits {
+pub(in crate::engine) struct Audits {
     auditor: Auditor,
     task: JoinHandle<()>,
 }
@@ -37,7 +37,7 @@ struct Auditor {
 
 impl Audits {
     /// Starts an audit after every heal from now on.
-    pub(super) fn start(
+    pub(in crate::engine) fn start(
         deployment: Deployment,
         journal: Arc<Journal>,
         healed: Arc<Notify>,
@@ -60,23 +60,23 @@ impl Audits {
     ///
     /// # Errors
     /// When this or an earlier audit found such a connection, or when the audit is not possible.
-    pub(super) async fn audit(&self, after_failure: bool) -> Result<(), Failure> {
+    pub(in crate::engine) async fn audit(&self, after_failure: bool) -> Result<(), Failure> {
         let audited = self.auditor.audit(after_failure).await;
         self.found().map_or(audited, Err)
     }
 
     /// Keeps the run from being judged, now and later, as a bypass would.
-    pub(super) fn forbid_judging(&self, failure: &Failure) {
+    pub(in crate::engine) fn forbid_judging(&self, failure: &Failure) {
         self.auditor.record(failure);
     }
 
     /// Returns the error of the first audit that found a proxy bypass.
-    pub(super) fn found(&self) -> Option<Failure> {
+    pub(in crate::engine) fn found(&self) -> Option<Failure> {
         self.auditor.found.borrow().clone()
     }
 
     /// Completes when an audit finds a proxy bypass.
-    pub(super) fn leak(&self) -> impl Future<Output = Failure> + use<> {
+    pub(in crate::engine) fn leak(&self) -> impl Future<Output = Failure> + use<> {
         first_failure(self.auditor.found.subscribe())
     }
 }
@@ -89,7 +89,7 @@ impl Drop for Audits {
 
 /// Combines the outcome of the run with the last audit. If the run failed and the audit found a
 /// bypass, the bypass is reported, with the other failure as a detail.
-pub(super) fn with_final_audit(
+pub(in crate::engine) fn with_final_audit(
     ended: Result<EndReason, Failure>,
     audited: Result<(), Failure>,
 ) -> Result<EndReason, Failure> {

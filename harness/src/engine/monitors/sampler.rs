@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const STARVED_WAIT: Duration = Duration::from_millis(900);
 
 /// Takes samples until it is dropped.
-pub(super) struct Sampler(Mutex<SamplerState>);
+pub(in crate::engine) struct Sampler(Mutex<SamplerState>);
 
 struct SamplerState {
     monitor: StallMonitor,
@@ -40,7 +40,7 @@ struct SamplerState {
 
 impl Sampler {
     /// Starts on the current runtime, which must be the one that the clients use.
-    pub(super) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
+    pub(in crate::engine) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
         let monitor = StallMonitor::start()?;
         let due = Some(Instant::now() + INTERVAL);
         let meter = WaitMeter::start();
@@ -71,17 +71,17 @@ impl Sampler {
     }
 
     /// Includes the hosts of the nodes in the samples.
-    pub(super) fn include(&self, deployment: Deployment) {
+    pub(in crate::engine) fn include(&self, deployment: Deployment) {
         self.0.lock().deployment = Some(deployment);
     }
 
     /// Records the delays since the last sample.
-    pub(super) fn sample(&self) {
+    pub(in crate::engine) fn sample(&self) {
         self.0.lock().sample();
     }
 
     /// Takes a sample, and from then on only those that are asked for. Returns the resources that only grew.
-    pub(super) fn finish(&self) -> Vec<Growth> {
+    pub(in crate::engine) fn finish(&self) -> Vec<Growth> {
         let mut state = self.0.lock();
         state.sample();
         state.due = None;
@@ -127,7 +127,7 @@ impl SamplerState {
 }
 
 /// Names a starved machine in the failure of a start, if the run has lost much of its time to it.
-pub(super) fn note_starvation(sampler: Option<&Sampler>, failure: Failure) -> Failure {
+pub(in crate::engine) fn note_starvation(sampler: Option<&Sampler>, failure: Failure) -> Failure {
     const LEAST_SECONDS: f64 = 3.0;
     let Some(state) = sampler.map(|sampler| sampler.0.lock()) else { return failure };
     let elapsed = state.sampled.as_seconds();

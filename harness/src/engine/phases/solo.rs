@@ -4,7 +4,7 @@
 //! with an error that shows the step, instead of a violation.
 
 use crate::engine::context::RunContext;
-use crate::engine::opening::wait;
+use crate::engine::waiting::wait;
 use crate::engine::worker::Session;
 use reader::verdicts::judging;
 use records::values::exit::Failure;
@@ -20,7 +20,7 @@ const OPERATIONS_PER_KEY: u64 = 25;
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// Performs the operations, and lets the model judge them. Does nothing if the run has no model.
-pub(in crate::engine) async fn compare(run: &RunContext<'_>) -> Result<(), Failure> {
+pub(super) async fn compare(run: &RunContext<'_>) -> Result<(), Failure> {
     let Some(model) = run.plan.subject.own.model else { return Ok(()) };
     let seed = run.plan.seed.derive("solo");
     let settings =

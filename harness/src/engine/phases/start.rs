@@ -1,18 +1,18 @@
 //! Starts a run: opens the files, starts the nodes behind their proxies, and starts everything that observes them.
 
-use super::audits::Audits;
-use super::client_notes::RunNotes;
-use super::context::RunContext;
-use super::limits::LimitWatch;
-use super::nemesis_hooks::NemesisHooks;
-use super::observer::groups::{Groups, OneGroup};
-use super::observer::shards::ShardObserver;
-use super::opening::show_wait;
-use super::sampler::{Sampler, note_starvation};
-use super::signals::Signals;
-use super::{Host, NewClient, Options};
+use crate::engine::context::{RunContext, record_node_events};
+use crate::engine::monitors::audits::Audits;
+use crate::engine::monitors::client_notes::RunNotes;
+use crate::engine::monitors::limits::LimitWatch;
+use crate::engine::monitors::sampler::{Sampler, note_starvation};
+use crate::engine::nemesis::NemesisHooks;
+use crate::engine::observer::groups::{Groups, OneGroup};
+use crate::engine::observer::shards::ShardObserver;
 use crate::engine::observer::{ClusterView, Nodes, Observer};
+use crate::engine::signals::Signals;
+use crate::engine::waiting::show_wait;
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
+use crate::engine::{Host, NewClient, Options, load, promises};
 use faults::Capability;
 use history::{Header, NodeId};
 use records::event::{Event, Phase, Sink};
@@ -42,24 +42,24 @@ use tokio::time::Instant;
 use workloads::{KvClient, Workload};
 
 /// Starts the nodes, and blocks until they are ready.
-pub(super) type Launch =
+pub(in crate::engine) type Launch =
     Box<dyn FnOnce(StartSettings, Clock, OnWait<'_>) -> Result<Deployment, Failure> + Send>;
 
 /// Everything that exists before the run starts: plan, folder, options.
-pub(super) struct RunSetup<'a> {
-    pub(super) host: &'a Host,
-    pub(super) plan: &'a Plan,
-    pub(super) folder: &'a RunFolder,
-    pub(super) options: &'a Options,
-    pub(super) sink: Arc<dyn Sink>,
-    pub(super) launch: Launch,
-    pub(super) signals: Signals,
-    pub(super) clock: RunClock,
-    pub(super) secrets: Secrets,
+pub(in crate::engine) struct RunSetup<'a> {
+    pub(in crate::engine) host: &'a Host,
+    pub(in crate::engine) plan: &'a Plan,
+    pub(in crate::engine) folder: &'a RunFolder,
+    pub(in crate::engine) options: &'a Options,
+    pub(in crate::engine) sink: Arc<dyn Sink>,
+    pub(in crate::engine) launch: Launch,
+    pub(in crate::engine) signals: Signals,
+    pub(in crate::engine) clock: RunClock,
+    pub(in crate::engine) secrets: Secrets,
 }
 
 /// Starts everything that the phases need. All nodes serve requests when this returns.
-pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
+pub(in crate::engine) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
     let RunSetup { host, plan, folder, options, sink, launch, signals, clock, secrets } = setup;
     let workload = workload(plan)?;
     let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
@@ -87,13 +87,13 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     journal.observe(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let collector =
-        super::promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
+        promises::collect(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
     let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await;
     let deployment = deployment.map_err(|error| note_starvation(sampler.as_deref(), error))?;
     if let Some(sampler) = &sampler {
         sampler.include(deployment.clone());
     }
-    super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
+    record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;
 
     let observer = observer(plan, &deployment, &journal);
@@ -115,7 +115,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         options,
         sink,
         workload,
-        load: super::load::choose(plan),
+        load: load::choose(plan),
         header,
         nodes,
         limits: LimitWatch::start(deployment.clone(), folder.clone())?,
@@ -231,7 +231,7 @@ fn record_deployment(
 }
 
 /// Writes `deployment.json`, with what is known of the hosts so far.
-pub(super) fn write_deployment(
+pub(in crate::engine) fn write_deployment(
     folder: &RunFolder,
     record: &DeploymentRecord,
     hosts: Vec<HostRecord>,

@@ -25,7 +25,7 @@ const LIMITS: Limits = Limits { steps: 50_000_000, bytes: 256 << 20 };
 
 /// Why [`watch`] returned.
 #[derive(Debug)]
-pub(super) enum WatchResult {
+pub(in crate::engine) enum WatchResult {
     /// The history contains a violation.
     Violation,
     /// Online checking is unavailable for the rest of the run. Holds the reason.
@@ -33,7 +33,7 @@ pub(super) enum WatchResult {
 }
 
 /// Returns at the first violation, or when online checking becomes unavailable.
-pub(super) async fn watch(
+pub(in crate::engine) async fn watch(
     recorder: Arc<Recorder>,
     workload: &'static dyn Workload,
     header: Header,
@@ -57,7 +57,7 @@ pub(super) async fn watch(
 }
 
 /// Returns once a node exits or panics unexpectedly, gives a malformed answer, or contradicts another node.
-pub(super) async fn watch_nodes(
+pub(in crate::engine) async fn watch_nodes(
     recorder: Arc<Recorder>,
     deployment: Deployment,
     view: Arc<ClusterView>,
@@ -79,7 +79,7 @@ pub(super) async fn watch_nodes(
 }
 
 /// Returns once the revisions of two recent answers contradict each other.
-pub(super) async fn watch_revisions(log: Option<Arc<RevisionLog>>) {
+pub(in crate::engine) async fn watch_revisions(log: Option<Arc<RevisionLog>>) {
     let Some(log) = log else { return std::future::pending().await };
     while verdicts::revisions(&log.take_recent()).verdict != Verdict::Invalid {
         tokio::time::sleep(PAUSE).await;

@@ -1,6 +1,6 @@
 //! Ends a start in which a built-in client cannot get access to the nodes, because of TLS or its login.
 
-use super::context::RunContext;
+use crate::engine::context::RunContext;
 use records::values::exit::Failure;
 use runner::systems::Connector;
 use std::time::Duration;

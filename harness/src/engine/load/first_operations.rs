@@ -1,0 +1,158 @@
+//! The first write and read of a run, which show that the system serves.
+//!
+//! The write and the read are recorded and judged like all operations. They are the workload's recovery operations for
+//! node 0. That node does not exist, so no other operation uses their keys and values.
+
+use super::access;
+use crate::engine::context::RunContext;
+use crate::engine::waiting::{log_lines, wait};
+use crate::engine::worker::Session;
+use history::NodeId;
+use parking_lot::Mutex;
+use records::values::exit::Failure;
+use runner::systems::SetUp;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+use workloads::{Completion, Invocation};
+
+/// The pause after each of the first [`QUICK_ATTEMPTS`] failed operations.
+const QUICK_PAUSE: Duration = Duration::from_millis(100);
+const QUICK_ATTEMPTS: u64 = 50;
+/// The pause after later ones. It bounds the number of writes with unknown outcomes.
+const SLOW_PAUSE: Duration = Duration::from_secs(1);
+/// After how many failed operations in a row another node is asked. Each change may start a client program.
+const ATTEMPTS_PER_NODE: u64 = 3;
+
+/// Repeats the set-up of a built-in client until it succeeds.
+async fn set_up_clients(
+    run: &RunContext<'_>,
+    step: &SetUp,
+    limit: Duration,
+) -> Result<(), Failure> {
+    let last = Mutex::new("no node has answered".to_owned());
+    let last = || last.lock();
+    let attempts = async {
+        while let Err(error) = step(run.deployment.client_addresses()).await {
+            *last() = error.why;
+            if error.is_final {
+                return false;
+            }
+            tokio::time::sleep(QUICK_PAUSE).await;
+        }
+        true
+    };
+    let what = || format!("to set up the clients: {}", last());
+    let ended = wait(run, limit, what, attempts).await?;
+    let message = format!("cannot set up the clients: {}", last());
+    match ended {
+        Some(true) => Ok(()),
+        Some(false) => Err(Failure::usage(message)),
+        None => Err(Failure::environment(message).details(log_lines(run))),
+    }
+}
+
+/// The errors of the first operations so far.
+#[derive(Debug, Default)]
+struct Refusals {
+    /// The function of the operation that is being tried.
+    function: &'static str,
+    counts: BTreeMap<String, u64>,
+    /// The last error, and since when all attempts have ended with it.
+    last: Option<(String, Instant)>,
+}
+
+impl Refusals {
+    fn add(&mut self, error: String) {
+        self.last.take_if(|(last, _)| *last != error);
+        self.last.get_or_insert_with(|| (error.clone(), Instant::now()));
+        *self.counts.entry(error).or_default() += 1;
+    }
+
+    /// Describes the most frequent error, as the end of a sentence.
+    fn most_frequent(&self) -> String {
+        let Some((error, count)) = self.counts.iter().max_by_key(|(_, count)| **count) else {
+            return String::new();
+        };
+        format!(": {count} of {} attempts ended with `{error}`", self.counts.values().sum::<u64>())
+    }
+}
+
+/// Sets up the clients if they need that, and repeats their first operations until these succeed.
+pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> Result<(), Failure> {
+    if let Some(step) = &run.deployment.tested_system().profile().clients.set_up {
+        let unconnected = || Some((access::NO_CONNECTION.to_owned(), Duration::ZERO));
+        tokio::select! {
+            done = set_up_clients(run, step, limit) => done?,
+            failure = access::denied(run, unconnected) => return Err(failure),
+        }
+    }
+    let refusals = Mutex::new(Refusals::default());
+    let so_far = || {
+        let refusals = refusals.lock();
+        let log = run.notes.written_log().map(|log| format!("; see {}", log.display()));
+        (refusals.function, refusals.most_frequent() + &log.unwrap_or_default())
+    };
+    let what = || {
+        let (function, error) = so_far();
+        format!("for a first {function}{error}")
+    };
+    let last_error = || refusals.lock().last.clone().map(|(error, since)| (error, since.elapsed()));
+    let step = async {
+        tokio::select! {
+            served = repeat_operations(run, &refusals) => served,
+            failure = run.notes.not_a_client() => Err(failure),
+            failure = access::denied(run, last_error) => Err(failure),
+        }
+    };
+    let Some(served) = wait(run, limit, what, step).await? else {
+        let (function, error) = so_far();
+        let limit = limit.as_secs();
+        let failure = Failure::environment(format!(
+            "no {function} succeeded within {limit} s{error}"
+        ))
+        .details(log_lines(run))
+        .hint(format!("the history and all logs are in {}", run.folder.root().display()))
+        .hint("a cluster that must be formed needs `setup`, and a slow one a longer `start_limit`");
+        return Err(run.notes.never_answered().unwrap_or(failure));
+    };
+    served?;
+    access::check_certificates(run).await
+}
+
+/// Performs each of the first operations until it succeeds. A node may rightly refuse, so after a client that chooses
+/// its node, each node is asked in turn.
+async fn repeat_operations(
+    run: &RunContext<'_>,
+    refusals: &Mutex<Refusals>,
+) -> Result<(), Failure> {
+    let refusals = || refusals.lock();
+    let functions = run.plan.functions(run.workload);
+    let mut routes =
+        run.deployment.serving(run.nodes.clone()).into_iter().map(Some).chain([None]).cycle();
+    let mut session = Session::open(run.worker_context.clone(), None);
+    let mut done = 0;
+    let mut failed = 0;
+    for attempt in 1.. {
+        let steps = run.workload.recovery(NodeId(0), attempt);
+        let mut steps = steps.iter().filter(|step: &&Invocation| functions.contains(&step.f));
+        let Some(step) = steps.nth(done) else { break };
+        refusals().function = step.f;
+        match session.perform(step).await? {
+            Completion::Ok(_) => {
+                done += 1;
+                *refusals() = Refusals::default();
+            }
+            Completion::Fail { error } | Completion::Info { error } => {
+                refusals().add(error);
+                failed += 1;
+                if failed % ATTEMPTS_PER_NODE == 0 {
+                    session = Session::open(run.worker_context.clone(), routes.next().flatten());
+                }
+                tokio::time::sleep(if failed < QUICK_ATTEMPTS { QUICK_PAUSE } else { SLOW_PAUSE })
+                    .await;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,11 @@
+//! Watches a run for reasons to end it early, or to doubt its verdict.
+//!
+//! `fail_fast` looks for a violation, `audits` for connections that bypass the proxies, and `client_notes` for client
+//! programs that misbehave. `limits` records the limits of the harness that the run touches, and `sampler` how busy the
+//! machine is. The roles of the nodes are the subject of `observer`.
+
+pub(super) mod audits;
+pub(super) mod client_notes;
+pub(super) mod fail_fast;
+pub(super) mod limits;
+pub(super) mod sampler;

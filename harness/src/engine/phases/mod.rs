@@ -1,0 +1,13 @@
+//! The phases of a run, which the engine calls in turn.
+//!
+//! `start` launches the nodes, and `opening` waits until they can take work; with a model, `solo` then compares it with
+//! the system. `work` lets the clients work under faults until `extension` ends that. `stop` ends the nodes, and `judge`
+//! writes the verdict. The recovery and the final reads depend on the kind of run, so they are in `load`.
+
+mod extension;
+pub(super) mod judge;
+pub(super) mod opening;
+mod solo;
+pub(super) mod start;
+pub(super) mod stop;
+pub(super) mod work;

@@ -1,0 +1,178 @@
+//! The steps between the start of the nodes and the work: the set-up, a first write and read, and the first election.
+//!
+//! Open ports do not mean that a server serves. For a system from a file, the run therefore repeats the set-up command
+//! until it succeeds, and then a write and a read. Only then does it wait for a leader, because some systems have none
+//! before. Each step may take the file's `start_limit`, shows what it is waiting for, and ends when a node dies.
+
+use crate::engine::context::RunContext;
+use crate::engine::observer::ClusterView;
+use crate::engine::promises::Programs;
+use crate::engine::waiting::{log_lines, wait};
+use faults::disk::Confined;
+use history::NodeId;
+use parking_lot::Mutex;
+use records::event::{Event, Phase};
+use records::values::exit::Failure;
+use records::values::secrets::{MaskedWriter, Secrets};
+use runner::deployment::Deployment;
+use runner::plans::Plan;
+use runner::systems::RetriedCommand;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the first election of a built-in system may take once the nodes are ready.
+const ELECTION_LIMIT: Duration = Duration::from_secs(20);
+/// The pause between two runs of the set-up command.
+const SETUP_PAUSE: Duration = Duration::from_millis(500);
+/// The size beyond which the log of the set-up takes only the end of a successful attempt, in bytes.
+const SETUP_LOG_LIMIT_BYTES: u64 = 1 << 20;
+
+/// Waits until the cluster can take work, and audits its sockets. Returns the user's programs.
+pub(in crate::engine) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> {
+    run.enter(Phase::Elect);
+    let run = &*run;
+    let system = run.deployment.tested_system();
+    let limit = system.lifecycle().map_or(ELECTION_LIMIT, |lifecycle| lifecycle.start_limit());
+    if let Some(lifecycle) = system.lifecycle() {
+        let addresses = run.deployment.own_addresses();
+        let host = run.deployment.clients_host();
+        lifecycle.hosts.set_addresses(addresses.clone());
+        let data = run.folder.node_data(NodeId(1));
+        let data = std::path::absolute(&data).unwrap_or(data);
+        if let Some(command) = lifecycle.setup(addresses, &data, host) {
+            set_up(run, command, limit).await?;
+        }
+        run.load.open(run, limit).await?;
+    }
+    for kind in run.observer.kinds.iter().filter(|kind| kind.is_polled) {
+        elect(run, &kind.view, limit).await?;
+    }
+    let what = || "for the leaders of the shards".to_owned();
+    wait(run, limit, what, run.nemesis_hooks.groups.await_leaders()).await?.ok_or_else(|| {
+        let message = format!("some shard had no leader within {} s", limit.as_secs());
+        Failure::environment(message).details(log_lines(run))
+    })?;
+    super::solo::compare(run).await?;
+    let programs = Programs::open(run, limit).await?;
+    if system.profile().faults.is_set_up_durable {
+        let write_back = if tests_first_start(run.plan) {
+            Deployment::write_back_set_up
+        } else {
+            Deployment::write_back_disks
+        };
+        let written = run.deployment.spawn_blocking(write_back).await;
+        let written = written.map_err(|error| Failure::environment(error.to_string()))?;
+        written.map_err(|error| Failure::environment(error.to_string()))?;
+    }
+    run.audits.audit(false).await.map(|()| programs)
+}
+
+/// Returns whether the files that the servers wrote in their first start need a sync like any others.
+fn tests_first_start(plan: &Plan) -> bool {
+    let mut entries = plan.schedules().flat_map(|schedule| &schedule.entries);
+    plan.pacing.tests_first_start
+        || entries.any(|entry| faults::PowerLoss::includes_first_start(&entry.how))
+}
+
+/// Repeats the set-up command on a blocking thread, until it succeeds or `limit` has passed.
+async fn set_up(
+    run: &RunContext<'_>,
+    command: RetriedCommand,
+    limit: Duration,
+) -> Result<(), Failure> {
+    let log = run.folder.setup_log();
+    let last = Arc::new(Mutex::new(None::<String>));
+    // The command is ended when the receiver is dropped, however this function ends.
+    let (sender, result) = tokio::sync::oneshot::channel();
+    let path = log.clone();
+    let failure = Arc::clone(&last);
+    let secrets = run.journal.secrets().clone();
+    tokio::task::spawn_blocking(move || {
+        let is_done = repeat_setup(&command, &path, secrets, &failure, &|| sender.is_closed());
+        let _ = sender.send(is_done);
+    });
+    let last_failure = || last.lock().clone();
+    let what = || match last_failure() {
+        Some(why) => format!("for `setup`, which {why}"),
+        None => "for `setup`".to_owned(),
+    };
+    let message = match (wait(run, limit, what, result).await?, last_failure()) {
+        (Some(Ok(true)), _) => return Ok(()),
+        (Some(_), why) => format!("`setup` {}", why.unwrap_or_default()),
+        (None, None) => format!("`setup` did not end within {} s", limit.as_secs()),
+        (None, Some(why)) => {
+            format!("`setup` did not succeed within {} s; it last {why}", limit.as_secs())
+        }
+    };
+    Err(Failure::environment(message)
+        .hint(format!("its output is in {}", log.display()))
+        .hint("it is repeated until it exits with 0, for as long as `start_limit` allows"))
+}
+
+/// Runs the set-up command until it succeeds, and returns whether it did. Keeps its last failure in `failure`.
+fn repeat_setup(
+    command: &RetriedCommand,
+    log: &Path,
+    secrets: Secrets,
+    failure: &Mutex<Option<String>>,
+    is_over: &dyn Fn() -> bool,
+) -> bool {
+    // Write errors are ignored: the log is for the user, and no check reads it.
+    let file =
+        Confined::entry(log).create().map(|file| Mutex::new(MaskedWriter::new(file, secrets)));
+    let written = std::cell::Cell::new(0);
+    let write = |bytes: &[u8]| {
+        written.set(written.get() + bytes.len() as u64);
+        if let Ok(file) = &file {
+            let _ = file.lock().append(bytes);
+        }
+    };
+    let is_full = || written.get() >= SETUP_LOG_LIMIT_BYTES;
+    let log = |bytes: &[u8]| {
+        if !is_full() {
+            write(bytes);
+            if is_full() {
+                write(b"\n(this log is full; only the end of a successful attempt follows)\n");
+            }
+        }
+    };
+    let mut attempt = 0;
+    while !is_over() {
+        attempt += 1;
+        let heading = format!("--- attempt {attempt}\n");
+        log(heading.as_bytes());
+        let output = command.attempt_logged(is_over, &log);
+        if is_full() && output.is_success() {
+            write((heading + &output.text()).as_bytes());
+        }
+        if output.is_success() || output.is_cancelled() {
+            return output.is_success();
+        }
+        *failure.lock() = Some(output.failure());
+        if output.is_hopeless() {
+            break;
+        }
+        std::thread::sleep(SETUP_PAUSE);
+    }
+    false
+}
+
+/// Waits until a node leads.
+async fn elect(run: &RunContext<'_>, view: &ClusterView, limit: Duration) -> Result<(), Failure> {
+    tracing::debug!(?limit, "waiting for a leader");
+    let elected = view.first_leader();
+    let what = || {
+        format!("for a leader{}", view.last_error().map_or(String::new(), |why| format!(": {why}")))
+    };
+    let Some(leader) = wait(run, limit, what, elected).await? else {
+        return Err(Failure::environment(format!("no node led within {} s", limit.as_secs()))
+            .details(view.last_error())
+            .details(log_lines(run))
+            .hint(format!("the logs of all nodes are in {}", run.folder.root().display())));
+    };
+    if let Some(leader) = leader {
+        run.emit(Event::Elected { leader: leader.node, term: leader.term });
+    }
+    Ok(())
+}

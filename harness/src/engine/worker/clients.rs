@@ -1,0 +1,36 @@
+//! The source of the clients that sessions use.
+
+use history::NodeId;
+use workloads::KvClient;
+
+/// Creates clients for a system under test.
+pub trait Clients: Send + Sync {
+    /// Creates a client with its own session. The client is pinned to `node`, or follows the leader if `node` is
+    /// `None`. With `reader` set, it is read-only for the whole work phase and may use lease reads.
+    fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient>;
+
+    /// Like [`Self::client`], but never returns a client that was released.
+    #[doc(hidden)]
+    fn new_client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
+        self.client(node, reader)
+    }
+
+    /// Returns all nodes if each process must stay with one node. Empty if a process may move.
+    fn session_nodes(&self) -> &[NodeId] {
+        &[]
+    }
+
+    /// Returns whether a healthy node may send its clients to another node, instead of serving them itself.
+    fn may_redirect(&self) -> bool {
+        false
+    }
+
+    /// Takes back a client that was created for `node`. [`Self::client`] may return it again if it is reusable.
+    fn release(&self, node: Option<NodeId>, client: Box<dyn KvClient>) {
+        let _ = (node, client);
+    }
+
+    /// Ends the clients that were released.
+    fn close_idle(&self) {}
+}
+
