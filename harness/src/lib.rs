@@ -54,6 +54,20 @@
 //! | [`engine`] | how does a plan become a verdict |
 //! | [`commands`] | what does each command of the program do |
 //! | [`testing`] | how does a Rust test start a run |
+//!
+//! The commands call these private parts. Each uses only the engine and the parts above it.
+//!
+//! | part | answers |
+//! |---|---|
+//! | `exact` | how does a run take place in an emulated machine |
+//! | `store` | how is the bundled Raft store started, operated and simulated |
+//! | `scaffold` | which files does `harness init` write |
+//! | `cli` | which commands and flags are there |
+//! | `batch` | how are many runs started, and their failures compared |
+//! | `nights` | how is a plan of many runs executed and summarized |
+//! | `runs` | how is one run, a series or a retest executed and shown |
+//! | `shrinking` | which few faults repeat a failure |
+//! | `server` | how are runs and nights shown in a browser |
 
 #![cfg(target_os = "linux")]
 // Shared code has seams that only an optional system uses.
@@ -63,9 +77,19 @@
 )]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
+mod batch;
+mod cli;
 pub mod commands;
 pub mod engine;
+mod exact;
+mod nights;
 mod released;
+mod runs;
+mod scaffold;
+mod server;
+mod shrinking;
+#[cfg(feature = "reference")]
+mod store;
 pub mod testing;
 
 #[doc(inline)]

@@ -2,21 +2,15 @@
 //!
 //! The supervisor of every run with containers ends with this command, and names its own run by hidden flags.
 
-use crate::commands::exact;
+use crate::cli::CleanArgs;
+use crate::exact;
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};
 use records::values::text::printable;
-use runner::deployment::containers::{Docker, Leftover, Removal, leftovers};
-
-/// `harness clean`.
-#[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Args {
-    #[command(flatten)]
-    removal: Removal,
-}
+use runner::deployment::containers::{Docker, Leftover, leftovers};
 
 /// Removes everything of dead runs, and prints what was removed and what was kept.
-pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
+pub(super) fn execute(args: &CleanArgs) -> Result<Exit, Failure> {
     let docker = Docker::default();
     if args.removal.project.is_some() {
         return args.removal.execute(&docker).map(|_| Exit::Valid).map_err(Failure::environment);

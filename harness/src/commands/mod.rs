@@ -1,25 +1,16 @@
-//! The commands of the `harness` program. Each is the module of its name, with a function `execute`.
+//! The commands of the `harness` program. Each has a function `execute`, which turns its arguments into calls.
 //!
-//! `cli` declares the commands and their flags, and [`main`] calls the one that was typed. Those that only read are in the
-//! crate `reader`. `batch` starts many runs
-//! for `nightly`, `hunt`, `shrink` and `retest`. The hidden commands are helper processes of a run, so their code is beside the
-//! code that starts them.
+//! [`main`] parses the command line, which `cli` declares, and calls the command that was typed. The work is done in the
+//! other parts of this crate. Commands that only read are in the crate `reader`. The hidden commands are helper
+//! processes of a run, so their code is beside the code that starts them.
 
-mod batch;
 mod clean;
-pub(crate) mod cli;
-#[cfg(feature = "reference")]
-pub mod client;
-mod exact;
 pub mod generate;
 pub mod help;
 pub mod hunt;
-mod init;
 pub mod list;
 pub(crate) mod merge;
 pub(crate) mod nightly;
-#[cfg(feature = "reference")]
-pub mod node;
 mod retest;
 pub(crate) mod run;
 pub mod serve;
@@ -27,7 +18,11 @@ pub mod shrink;
 #[cfg(feature = "reference")]
 pub mod simulate;
 
-use cli::{Cli, Command};
+use crate::cli::{self, Cli, Command};
+use crate::exact;
+use crate::scaffold;
+#[cfg(feature = "reference")]
+pub use crate::store::{client, node};
 pub use reader::commands::report;
 use reader::commands::{check, guarded, logs};
 use reader::output::terminal;
@@ -78,7 +73,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
     let load = |path: Option<PathBuf>| path.as_deref().map(load_model).transpose();
     match cli.command {
         Command::Run(args) => run::execute(&args),
-        Command::Init(args) => init::execute(&args),
+        Command::Init(args) => scaffold::execute(&args),
         Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
         Command::List(args) => list::execute(&args),
         Command::Shrink(args) => shrink::execute(&args),

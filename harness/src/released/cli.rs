@@ -1,7 +1,7 @@
 //! The released command line. Its types parse with their successors.
 
-use crate::commands::cli;
-pub use crate::commands::cli::{
+use crate::cli;
+pub use crate::cli::{
     CheckArgs, FormatArg, GenerateArgs, GeneratedFile, HelpArgs, HuntArgs, ListArgs, ListTopic,
     MergeArgs, NightArgs, NightlyArgs, OutputArgs, ReportArgs, ReportKind, ServeArgs, Shard,
     ShrinkArgs, SimulateArgs,

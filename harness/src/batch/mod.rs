@@ -1,0 +1,17 @@
+//! Starts many runs and compares their failures, for `nights`, `runs` and `shrinking`.
+//!
+//! `command` is the command line of one run, `pool` executes such commands in child processes, and `symptom` describes
+//! a failure without the details that differ between two runs. `throttle` finds out how many runs the machine bears,
+//! and `rate` how many passes show that a failure has stopped.
+
+mod command;
+mod pool;
+mod rate;
+mod symptom;
+mod throttle;
+
+pub(crate) use command::RunCommand;
+pub(crate) use pool::{RunEnd, RunPool};
+pub(crate) use rate::FailureRate;
+pub(crate) use symptom::{Symptom, failure_of, failure_time, failures, symptoms};
+pub(crate) use throttle::Throttle;

@@ -1,0 +1,359 @@
+//! The command line: commands, flags and their help texts.
+//!
+//! Arguments are handled in two steps. This module parses them one by one, and [`runner::plans`] decides what they mean
+//! together. Every invalid argument becomes a [`Failure`](records::values::exit::Failure) with one sentence, often a hint, and
+//! exit code 254.
+//!
+//! `exact`, `store` and `scaffold` declare their own flags. The module is not part of `commands`, because `batch` parses
+//! the command lines of its runs too.
+
+mod batch;
+mod groups;
+#[cfg(test)]
+mod manual;
+#[cfg(test)]
+mod reference;
+mod text;
+
+pub(crate) use batch::RetestArgs;
+pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
+pub(crate) use groups::command;
+pub(crate) use reader::commands::cli::WithModel;
+pub use reader::commands::cli::{
+    CheckArgs, FormatArg, HelpArgs, OutputArgs, ReportArgs, ReportKind,
+};
+
+use crate::exact;
+use clap::{Args, Parser, Subcommand, ValueEnum};
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use runner::deployment::containers::Removal;
+use runner::plans::{Request, check_range};
+use std::path::PathBuf;
+
+/// Parses the command line. The inner `Err` is a text to print on stdout, such as help or version.
+pub(crate) fn parse(
+    arguments: impl IntoIterator<Item = std::ffi::OsString>,
+) -> Result<Result<Cli, String>, Failure> {
+    reader::commands::cli::parse(command, arguments)
+}
+
+/// Tests a distributed system by breaking it and judging what its clients saw.
+#[derive(Debug, Parser)]
+#[command(
+    name = "harness",
+    version,
+    about = "Breaks a real cluster on purpose and judges what its clients saw",
+    before_help = text::EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    disable_help_subcommand = true,
+)]
+pub(crate) struct Cli {
+    /// What to do.
+    #[command(subcommand)]
+    pub(crate) command: Command,
+    /// Show every fault, check and model, and log each step on stderr
+    #[arg(long, short, global = true, display_order = 900)]
+    pub(crate) verbose: bool,
+}
+
+/// What to do.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Start a cluster, inject faults and check what its clients saw
+    Run(Box<RunArgs>),
+    /// Write a system file and a client, to adapt or for a real server
+    Init(crate::scaffold::Args),
+    /// Check recorded histories, or a run again
+    Check(WithModel<CheckArgs>),
+    /// List workloads, faults, systems, bugs or runs
+    List(ListArgs),
+    /// Reduce a failed run to a few faults that fail again and again
+    Shrink(ShrinkArgs),
+    /// Repeat a failed run until it is clear whether it is fixed
+    Retest(RetestArgs),
+    /// Execute a plan of many runs, and group their failures on one page
+    Nightly(NightlyArgs),
+    /// Join the parts of a nightly plan that ran on several machines
+    Merge(MergeArgs),
+    /// Measure how often and how fast the seeded bugs are found
+    Hunt(HuntArgs),
+    /// Simulate the Raft store with faults, reproducibly from a seed
+    #[cfg(feature = "reference")]
+    Simulate(LayeredSimulateArgs),
+    /// Write the page of a run or history, or export it
+    Report(WithModel<ReportArgs>),
+    /// Print a run's logs, merged with its faults, roles and operations
+    Logs(reader::commands::logs::Args),
+    /// List the runs of a folder in a browser
+    Serve(ServeArgs),
+    /// Remove cached images and dead runs' containers, networks and volumes
+    Clean(CleanArgs),
+    /// Show a page of the manual, or the help of a command
+    Help(HelpArgs),
+    /// Print shell completions or the man page
+    Generate(GenerateArgs),
+    /// Run one node of the Raft store
+    #[cfg(feature = "reference")]
+    Node(crate::store::node::Args),
+    /// Read, write, watch, lock and measure a running cluster
+    #[cfg(feature = "reference")]
+    Client(crate::store::client::ClientArgs),
+    /// Verify, restore or salvage a backup of the Raft store
+    #[cfg(feature = "reference")]
+    Backup(crate::store::client::backup::files::Args),
+    /// Run one Maelstrom node, and carry its messages; started by a deployment
+    #[command(hide = true)]
+    Maelstrom(runner::systems::maelstrom::bridge::Args),
+    /// Run one PostgreSQL server; started by a deployment
+    #[command(hide = true)]
+    #[cfg(feature = "postgres")]
+    Postgres(runner::systems::postgres::node::Args),
+    /// Own the processes of one run; started by `run` itself
+    #[command(hide = true, name = "guardian")]
+    Supervisor(runner::deployment::supervisor::Args),
+    /// Be the first process of an emulated machine; started by its kernel
+    #[command(hide = true)]
+    Guest,
+    /// Be the disks under the nodes of one run; started by its supervisor
+    #[command(hide = true)]
+    Disk(runner::deployment::disk_server::Args),
+    /// Run the nodes of one run on this host; started by `run` itself, through `ssh`
+    #[command(hide = true)]
+    Agent {
+        /// The folder of the run on this host
+        folder: PathBuf,
+        /// Remove the folder, because the run has ended
+        #[arg(long)]
+        ended: bool,
+    },
+    /// Create the network devices of one run; started by `run` itself, in a container
+    #[command(hide = true)]
+    Uplinks {
+        /// The file of the run's network namespace
+        namespace: PathBuf,
+        /// The names of the devices
+        devices: Vec<String>,
+    },
+}
+
+/// `harness run`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = text::RUN_EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+)]
+pub(crate) struct RunArgs {
+    /// What the run does.
+    #[command(flatten)]
+    pub(crate) request: Request,
+    /// Repeat an earlier run; timing will differ unless it was `--exact`
+    #[arg(long, value_name = "RUN", conflicts_with_all = FIXED_BY_PLAN)]
+    pub(crate) replay: Option<PathBuf>,
+    /// Number of runs, each with the next seed; `--jobs N` at a time
+    #[arg(long, value_name = "N", conflicts_with = "until_failure")]
+    pub(crate) count: Option<u64>,
+    /// Repeat until a run is invalid
+    #[arg(long)]
+    pub(crate) until_failure: bool,
+    /// Runs of a series at a time; fewer if nodes starve
+    #[arg(long, short, value_name = "N", default_value = "1")]
+    pub(crate) jobs: u16,
+    /// Carry the seen and struck moments from run to run in this file; `harness help moments`
+    ///
+    /// A series of runs uses moments.json in the folder of `--results` by default.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) moments: Option<PathBuf>,
+    /// End a run as soon as a violation is found
+    #[arg(long)]
+    pub(crate) fail_fast: bool,
+    /// Write the packets to capture.pcapng, up to 256 MiB; needs the packet network
+    #[arg(long)]
+    pub(crate) capture: bool,
+    /// Plant violations into a valid history, and count those caught
+    #[arg(long)]
+    pub(crate) prove: bool,
+    /// The folder for run folders
+    #[arg(long, value_name = "DIR", default_value = "results")]
+    pub(crate) results: PathBuf,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    /// The flags for a run in an emulated machine.
+    #[command(flatten)]
+    pub(crate) exact: exact::Args,
+}
+
+impl RunArgs {
+    /// Returns whether the flags ask for a series of runs.
+    pub(crate) fn is_series(&self) -> bool {
+        self.count.is_some() || self.until_failure
+    }
+
+    /// Returns the arguments with everything that follows from the run that `--replay` names.
+    pub(crate) fn completed(&self) -> Result<Self, Failure> {
+        let mut args = self.clone();
+        args.exact.options =
+            exact::Options { fail_fast: self.fail_fast, prove: self.prove, capture: self.capture };
+        args.exact.complete(&mut args.replay, &self.request, self.is_series())?;
+        Ok(args)
+    }
+
+    /// Checks that `--count` and `--jobs` are in their ranges.
+    pub(crate) fn check_count(&self) -> Result<(), Failure> {
+        check_range("--jobs", u64::from(self.jobs), &(1..=256))?;
+        check_range("--count", self.count.unwrap_or(1), &(1..=100_000))
+    }
+}
+
+/// The flags that conflict with `--replay`, because the plan already fixes their values.
+const FIXED_BY_PLAN: [&str; 28] = [
+    "schedule",
+    "system",
+    "bin",
+    "upgrade_to",
+    "arguments",
+    "heartbeat",
+    "election",
+    "pre_vote",
+    "workload",
+    "model",
+    "isolation",
+    "consistency",
+    "faults",
+    "faults_on",
+    "nodes",
+    "shards",
+    "relays",
+    "clients",
+    "rate",
+    "time",
+    "min_time",
+    "seed",
+    "bug",
+    "keys",
+    "attempt",
+    "slow_node",
+    "snapshot_every",
+    "lease_drift",
+];
+
+/// `harness list`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct ListArgs {
+    /// What to list
+    #[arg(value_name = "WHAT")]
+    pub what: ListTopic,
+    /// The folder with the run folders
+    #[arg(long, value_name = "DIR", default_value = "results")]
+    pub results: PathBuf,
+}
+
+/// `harness serve`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct ServeArgs {
+    /// The folder with the run folders
+    #[arg(value_name = "DIR", default_value = "results")]
+    pub results: PathBuf,
+    /// The port on 127.0.0.1; 0 chooses a free one
+    #[arg(long, value_name = "N", default_value = "8080")]
+    pub port: u16,
+}
+
+/// `harness clean`.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct CleanArgs {
+    #[command(flatten)]
+    pub(crate) removal: Removal,
+}
+
+/// `harness generate`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct GenerateArgs {
+    /// What to print
+    #[arg(value_name = "WHAT")]
+    pub what: GeneratedFile,
+}
+
+/// What `harness generate` prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum GeneratedFile {
+    /// Completions for Bash
+    Bash,
+    /// Completions for Zsh
+    Zsh,
+    /// Completions for fish
+    Fish,
+    /// The man page
+    Man,
+}
+
+/// `harness simulate`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = text::SIMULATE_EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+)]
+pub struct SimulateArgs {
+    /// Fixes every event of the run
+    #[arg(long, value_name = "SEED")]
+    pub seed: Seed,
+    /// Number of nodes, 3 to 7
+    #[arg(long, value_name = "N", default_value = "5")]
+    pub nodes: u64,
+    /// Length of the run in simulated seconds, at least 10
+    #[arg(long, value_name = "N", default_value = "600")]
+    pub seconds: u64,
+    /// Start every node with a seeded bug; `harness list bugs`
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// `harness simulate`, with the flags that the released [`SimulateArgs`] cannot get.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct LayeredSimulateArgs {
+    #[command(flatten)]
+    pub(crate) base: SimulateArgs,
+    /// Let each leader send its entries through this many followers; `harness help scaling`
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) relays: Option<u32>,
+    /// Simulate a cluster with this many shards, with transactions, splits and moves
+    #[arg(long, value_name = "N")]
+    pub(crate) shards: Option<u32>,
+}
+
+/// What can be listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ListTopic {
+    /// What clients can do
+    Workloads,
+    /// What can go wrong
+    Faults,
+    /// What can be tested
+    Systems,
+    /// Bugs that a system can be started with
+    Bugs,
+    /// Runs so far
+    Runs,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::command;
+
+    #[test]
+    fn the_command_is_well_formed() {
+        command().debug_assert();
+    }
+}

@@ -1,0 +1,16 @@
+//! `harness hunt`: measures how reliably and how fast runs find the seeded bugs.
+
+use crate::cli::{HuntArgs, Shard};
+use crate::engine::Signals;
+use crate::nights::{execution, hunt};
+use records::values::exit::{Exit, Failure};
+
+/// Runs every bug with every seed, and prints a table in Markdown.
+///
+/// # Errors
+/// When a bug or fault is unknown, or the results cannot be written.
+pub fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
+    let signals = Signals::listen()?;
+    let journal = execution::run(hunt::plan(args)?, Shard::SINGLE, &args.night, &signals)?;
+    Ok(hunt::publish(&journal, args.night.output, &signals))
+}

@@ -1,0 +1,18 @@
+//! `harness nightly`: executes a batch of runs (a night), and summarizes it on one page.
+
+use crate::cli::NightlyArgs;
+use crate::engine::Signals;
+use crate::nights::{execution, plan_file, publish};
+use records::values::exit::{Exit, Failure};
+
+/// Executes a plan or resumes it, and writes the page of the night.
+///
+/// # Errors
+/// When the plan is unusable, or the night's folder cannot be written.
+pub fn execute(args: &NightlyArgs) -> Result<Exit, Failure> {
+    let plan = plan_file::read(&args.plan)?;
+    let signals = Signals::listen()?;
+    let journal = execution::run(plan, args.shard, &args.night, &signals)?;
+    let exit = publish(&journal, &args.night.results, args.night.output)?;
+    Ok(if signals.any() && exit != Exit::Invalid { Exit::Interrupted } else { exit })
+}

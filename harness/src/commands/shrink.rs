@@ -1,0 +1,17 @@
+//! `harness shrink`: reduces an invalid run to a small schedule that fails reliably.
+
+use crate::cli::ShrinkArgs;
+use crate::shrinking;
+use reader::verdicts::judging;
+use records::RunFolder;
+use records::values::exit::{Exit, Failure};
+
+/// Shrinks a run, and writes the schedule and its steps into the run's folder.
+///
+/// # Errors
+/// When the run is not invalid or cannot be repeated on this machine, or when its failure cannot be reproduced.
+pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
+    let folder =
+        RunFolder::open(&judging::locate(&args.run)?).map_err(|e| Failure::usage(e.to_string()))?;
+    shrinking::shrink(&folder, args)
+}

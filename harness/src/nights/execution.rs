@@ -1,0 +1,208 @@
+//! Executes the runs of one shard within its time budget.
+
+use super::commit;
+use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal, RUNS};
+use super::plan::{Combination, NightPlan, RunId};
+use super::record::RunRecord;
+use crate::batch::RunPool;
+use crate::cli::{NightArgs, Shard};
+use crate::engine::Signals;
+use reader::output::terminal::{announce, status::count};
+use reader::verdicts::Verdict;
+use records::moments;
+use records::values::duration;
+use records::values::exit::Failure;
+use records::values::secrets::masked;
+use runner::plans::Subject;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt;
+use std::time::{Duration, Instant};
+
+/// The age limit for resuming a night. After this long, the system under test may have changed.
+const RESUME_LIMIT: Duration = Duration::from_secs(12 * 3600);
+
+/// Executes a shard until it ends or a signal arrives. Resumes the plan's latest night if it is unfinished.
+pub(crate) fn run(
+    plan: NightPlan,
+    shard: Shard,
+    args: &NightArgs,
+    signals: &Signals,
+) -> Result<NightJournal, Failure> {
+    let quiet = args.output.quiet;
+    let total = plan.runs(Shard::SINGLE).len();
+    if total < shard.count {
+        let message =
+            format!("the plan has {} for {} shards", count(total as u64, "run"), shard.count);
+        return Err(Failure::usage(message).hint("use fewer shards or more `seeds`"));
+    }
+    let mut waiting = plan.runs(shard);
+    announce(
+        quiet,
+        "Planning",
+        &format!("{} of `{}`", count(waiting.len() as u64, "run"), plan.name),
+    );
+    let impossible = impossible(&plan, args)?;
+    impossible.values().for_each(|why| announce(false, "Warning", why));
+    let fails_fast =
+        |combination: &Combination| combination.command.flags.contains_key("fail-fast");
+    if !plan.known.is_empty() && plan.combinations.iter().any(fails_fast) {
+        announce(quiet, "Ignoring", "`fail-fast`, so that no known failure ends a run early");
+    }
+    let started = format!("{:.3}", jiff::Timestamp::now());
+    let mut writer = open(
+        NightHeader {
+            night: FORMAT,
+            started,
+            seed: args.seed,
+            shard,
+            programs: programs(&plan),
+            commit: commit::current(),
+            plan: plan.without_secrets(),
+        },
+        args,
+    )?;
+    let done: BTreeSet<RunId> = writer.journal.runs.iter().map(|run| run.id).collect();
+    waiting.retain(|run| !done.contains(run));
+    let gaps: BTreeSet<&String> =
+        waiting.iter().filter_map(|run| impossible.get(&run.combination)).collect();
+    waiting.retain(|run| !impossible.contains_key(&run.combination));
+    announce(quiet, "Running", &forecast(&writer.journal, &waiting, args.jobs));
+    execute(&plan, &mut writer, waiting, args, signals)?;
+    if !signals.any() {
+        gaps.into_iter().try_for_each(|why| writer.append(JournalLine::Gap(why.clone())))?;
+        writer.append(JournalLine::End)?;
+    }
+    Ok(writer.journal)
+}
+
+/// Returns the reason for each combination that cannot run on this machine, keyed by index. Fails if a name is
+/// misspelled or nothing can run.
+fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, String>, Failure> {
+    let mut reasons = BTreeMap::new();
+    let mut known = Subject::default();
+    let mut shared_network = None;
+    for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
+        let failure = match command.clone().with("seed", args.seed).resolve(&mut known) {
+            Err(failure) => failure,
+            Ok(_) if plan.budget.is_some_and(|budget| budget <= *time) => {
+                Failure::usage("it takes longer than the `budget`")
+            }
+            Ok(plan) => {
+                shared_network = shared_network.or(plan.record.shared_network);
+                continue;
+            }
+        };
+        let is_misspelled = failure.is_unknown_name();
+        let failure = failure.within(&format!("`{command}` cannot run"));
+        let can_nothing_run = reasons.len() + 1 == plan.combinations.len();
+        if is_misspelled || can_nothing_run {
+            return Err(failure.details(reasons.into_values()));
+        }
+        reasons.insert(position, masked(&failure.message));
+    }
+    shared_network.into_iter().for_each(reader::output::terminal::announce_shared_network);
+    Ok(reasons)
+}
+
+/// Returns the size and the modification time of the harness and of each file that the plan names.
+fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
+    let named = plan.combinations.iter().flat_map(|combination| {
+        ["system", "bin", "schedule"].map(|flag| combination.command.value(flag))
+    });
+    let paths: BTreeSet<&str> = named.flatten().chain(["/proc/self/exe"]).collect();
+    let files = paths.into_iter().flat_map(std::fs::metadata).filter(std::fs::Metadata::is_file);
+    files.map(|file| (file.len(), file.mtime())).collect()
+}
+
+/// Resumes the latest night with the same runs, if it is recent and has the same programs and commit. Otherwise starts a
+/// new night.
+fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure> {
+    let newest = NightJournal::similar(&args.results, &header)
+        .find(|night| night.header.has_same_runs(&header));
+    let recent = newest.filter(|night| {
+        night.header.programs == header.programs
+            && night.header.commit == header.commit
+            && night.idle_time() < RESUME_LIMIT
+    });
+    // Do not restart a finished shard, so that it is safe to rerun the commands of all shards after a reboot.
+    let Some(night) = recent.filter(|night| !night.has_ended || header.shard != Shard::SINGLE)
+    else {
+        return JournalWriter::create(&args.results, header);
+    };
+    let writer = JournalWriter::resume(&night.folder)?;
+    announce(
+        args.output.quiet,
+        "Resuming",
+        &format!("after {}", count(night.runs.len() as u64, "run")),
+    );
+    Ok(writer)
+}
+
+/// Estimates how long the remaining runs will take, and whether they fit in the budget.
+fn forecast(journal: &NightJournal, waiting: &[RunId], jobs: u16) -> String {
+    let plan = &journal.header.plan;
+    let work: Duration = waiting.iter().map(|run| plan.combinations[run.combination].time).sum();
+    let work = Duration::from_secs(work.as_secs().div_ceil(jobs.into()));
+    let short = plan.budget.filter(|budget| journal.spent + work > *budget);
+    let short = short.map(|budget| {
+        format!("; the budget of {} may leave out the last seeds", duration::text(budget))
+    });
+    format!(
+        "{}, {jobs} at a time, up to {} of work, in {}{}",
+        count(waiting.len() as u64, "run"),
+        duration::text(work),
+        journal.folder.display(),
+        short.unwrap_or_default()
+    )
+}
+
+/// Executes the `waiting` runs that fit into the budget, and appends each to the journal. A signal ends it early.
+fn execute(
+    plan: &NightPlan,
+    writer: &mut JournalWriter,
+    waiting: Vec<RunId>,
+    args: &NightArgs,
+    signals: &Signals,
+) -> Result<(), Failure> {
+    let runs = writer.journal.folder.join(RUNS);
+    let start = Instant::now();
+    let spent_before = writer.journal.spent;
+    let total = writer.journal.runs.len() + waiting.len();
+    let time = |run: RunId| plan.combinations[run.combination].time;
+    let command = |run: RunId| {
+        let mut command = plan.combinations[run.combination].command.clone();
+        if !plan.known.is_empty() {
+            command = command.with_switch("fail-fast", false);
+        }
+        command.with("seed", args.seed.nth(run.repetition))
+    };
+    let fits = |run: &RunId| {
+        plan.budget.is_none_or(|budget| spent_before + start.elapsed() + time(*run) <= budget)
+    };
+    let mut waiting = waiting.into_iter().filter(fits);
+    let mut pool = RunPool::new(&runs, args.jobs, signals)?;
+    loop {
+        while pool.has_room()
+            && let Some(run) = waiting.next()
+        {
+            let mut command = command(run);
+            // The runs of a seeded bug measure how fast a single run finds it.
+            if command.value("moments").is_none() && command.value("bug").is_none() {
+                command =
+                    command.with("moments", moments::usual_shared_file(&args.results).display());
+            }
+            pool.add(run, command, time(run));
+        }
+        let Some((run, document)) = pool.wait() else { return Ok(()) };
+        let shown = command(run).without_secrets();
+        let record = RunRecord::new(run, &shown, &document, &runs);
+        let mut line =
+            format!("{:<7} {}", record.verdict.to_string(), shown.words()[1..].join(" "));
+        if record.verdict != Verdict::Valid {
+            line += &format!(": {}", record.headline);
+        }
+        writer.append(JournalLine::Run(Box::new(record)))?;
+        writer.append(JournalLine::Spent(spent_before + start.elapsed()))?;
+        announce(args.output.quiet, &format!("{}/{total}", writer.journal.runs.len()), &line);
+    }
+}

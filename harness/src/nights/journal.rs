@@ -1,0 +1,252 @@
+//! `journal.jsonl`: the plan of a night, and a line for each run that has ended.
+//!
+//! The journal is append-only, and a torn last line is ignored. A night that is killed therefore loses only the runs in
+//! progress. The process that writes a journal holds a lock on it.
+
+use super::plan::NightPlan;
+use super::record::RunRecord;
+use crate::batch::RunCommand;
+use crate::cli::Shard;
+use records::point_latest;
+use records::values::exit::Failure;
+use records::values::seed::Seed;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The format version of the journal and of `night.json`.
+pub(crate) const FORMAT: u32 = 1;
+/// The subfolder of a night that holds its run folders.
+pub(crate) const RUNS: &str = "runs";
+const JOURNAL: &str = "journal.jsonl";
+/// How many earlier nights a night is compared with.
+const EARLIER_NIGHTS: usize = 30;
+
+/// The first line of a journal.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct NightHeader {
+    /// The format version.
+    pub(crate) night: u32,
+    /// The start in UTC, as `2026-01-31T02:17:00.000Z`.
+    pub(crate) started: String,
+    pub(crate) seed: Seed,
+    pub(crate) shard: Shard,
+    /// The size and modification time of `harness` and of each file that the plan names.
+    pub(crate) programs: Vec<(u64, i64)>,
+    /// The commit of the working directory, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit: Option<String>,
+    pub(crate) plan: NightPlan,
+}
+
+impl NightHeader {
+    /// Returns whether both headers describe the same set of runs, ignoring the shard number.
+    pub(crate) fn has_same_runs(&self, other: &Self) -> bool {
+        (&self.plan, self.seed, self.shard.count) == (&other.plan, other.seed, other.shard.count)
+    }
+
+    /// Returns the name of the night's folder. Names sort by time.
+    fn folder_name(&self) -> String {
+        let time = self.started.replace(['-', ':', 'Z'], "");
+        let name = match self.shard {
+            Shard::SINGLE => format!("{time}-{}", self.plan.name),
+            Shard { number, count } => format!("{time}-{}-{number}-of-{count}", self.plan.name),
+        };
+        name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
+    }
+}
+
+/// A line after the header.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum JournalLine {
+    Run(Box<RunRecord>),
+    /// How much of the time budget has been spent.
+    Spent(Duration),
+    /// Why a part of the plan was not tested.
+    Gap(String),
+    /// No further run will be started.
+    End,
+}
+
+/// The contents of a journal.
+#[derive(Clone, Debug)]
+pub(crate) struct NightJournal {
+    pub(crate) folder: PathBuf,
+    pub(crate) header: NightHeader,
+    pub(crate) runs: Vec<RunRecord>,
+    pub(crate) spent: Duration,
+    pub(crate) gaps: BTreeSet<String>,
+    pub(crate) has_ended: bool,
+}
+
+impl NightJournal {
+    pub(crate) fn new(folder: PathBuf, header: NightHeader) -> Self {
+        Self {
+            folder,
+            header,
+            runs: Vec::new(),
+            spent: Duration::ZERO,
+            gaps: BTreeSet::new(),
+            has_ended: false,
+        }
+    }
+
+    /// Returns the command of a run as the plan has it, without the seed.
+    pub(super) fn command(&self, run: &RunRecord) -> &RunCommand {
+        &self.header.plan.combinations[run.id.combination].command
+    }
+
+    pub(crate) fn is_in(folder: &Path) -> bool {
+        folder.join(JOURNAL).is_file()
+    }
+
+    /// Returns the time since the last line was written.
+    pub(crate) fn idle_time(&self) -> Duration {
+        let written = self.folder.join(JOURNAL).metadata().and_then(|file| file.modified());
+        written.ok().and_then(|time| time.elapsed().ok()).unwrap_or_default()
+    }
+
+    pub(crate) fn read(folder: &Path) -> Result<Self, Failure> {
+        let path = folder.join(JOURNAL);
+        let bytes = fs::read(&path).map_err(|e| e.to_string());
+        let journal = bytes.and_then(|bytes| Self::parse(folder, complete_lines(&bytes)));
+        journal.map_err(|why| Failure::usage(format!("cannot read {}: {why}", path.display())))
+    }
+
+    /// Parses a journal. Refuses a run that is not in the plan, or whose folder is not a plain name.
+    fn parse(folder: &Path, bytes: &[u8]) -> Result<Self, String> {
+        let mut input = serde_json::Deserializer::from_slice(bytes);
+        let header = NightHeader::deserialize(&mut input).map_err(|e| e.to_string())?;
+        if header.night != FORMAT {
+            return Err(format!("it has format {}, and this program reads {FORMAT}", header.night));
+        }
+        let mut journal = Self::new(folder.to_owned(), header);
+        for line in input.into_iter() {
+            journal.apply(line.map_err(|e| e.to_string())?);
+        }
+        let combinations = journal.header.plan.combinations.len();
+        let is_foreign = |run: &&RunRecord| {
+            run.id.combination >= combinations
+                || run.folder.contains('/')
+                || run.folder.starts_with('.')
+        };
+        match journal.runs.iter().find(is_foreign) {
+            Some(run) => Err(format!("the run `{}` is not part of this night", run.folder)),
+            None => Ok(journal),
+        }
+    }
+
+    fn apply(&mut self, line: JournalLine) {
+        match line {
+            JournalLine::Run(record) => self.runs.push(*record),
+            JournalLine::Spent(spent) => self.spent = spent,
+            JournalLine::Gap(why) => drop(self.gaps.insert(why)),
+            JournalLine::End => self.has_ended = true,
+        }
+    }
+
+    /// Returns the readable nights in `results` that have the same name and shard as `header`, newest first.
+    pub(crate) fn similar(results: &Path, header: &NightHeader) -> impl Iterator<Item = Self> {
+        let nights =
+            subfolders(results).into_iter().rev().filter_map(|folder| Self::read(&folder).ok());
+        nights.filter(|night| {
+            night.header.plan.name == header.plan.name && night.header.shard == header.shard
+        })
+    }
+
+    /// Returns the earlier nights to compare this one with, newest first.
+    pub(crate) fn earlier_nights(&self, results: &Path) -> Vec<Self> {
+        let similar = Self::similar(results, &self.header);
+        similar
+            .filter(|night| night.header.started < self.header.started)
+            .take(EARLIER_NIGHTS)
+            .collect()
+    }
+}
+
+/// Returns the subfolders sorted by name, skipping symlinks such as `latest`.
+pub(crate) fn subfolders(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    let mut paths: Vec<PathBuf> = folders.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
+}
+
+fn complete_lines(bytes: &[u8]) -> &[u8] {
+    &bytes[..bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1)]
+}
+
+/// A journal that this process has locked.
+pub(crate) struct JournalWriter {
+    pub(crate) journal: NightJournal,
+    file: File,
+}
+
+impl JournalWriter {
+    /// Starts an empty journal in its folder within `results`.
+    pub(crate) fn create(results: &Path, header: NightHeader) -> Result<Self, Failure> {
+        let name = header.folder_name();
+        let folder = results.join(&name);
+        let file = lock(&folder)?;
+        file.set_len(0).and_then(|()| write_line(&file, &header)).map_err(unwritable(&folder))?;
+        point_latest(results, &name)?;
+        Ok(Self { journal: NightJournal::new(folder, header), file })
+    }
+
+    /// Continues the journal in `folder` after its last complete line.
+    pub(crate) fn resume(folder: &Path) -> Result<Self, Failure> {
+        let file = lock(folder)?;
+        let bytes = fs::read(folder.join(JOURNAL));
+        bytes
+            .and_then(|bytes| file.set_len(complete_lines(&bytes).len() as u64))
+            .map_err(unwritable(folder))?;
+        if let (Some(results), Some(name)) = (folder.parent(), folder.file_name()) {
+            point_latest(results, &name.to_string_lossy())?;
+        }
+        Ok(Self { journal: NightJournal::read(folder)?, file })
+    }
+
+    pub(crate) fn append(&mut self, line: JournalLine) -> Result<(), Failure> {
+        write_line(&self.file, &line).map_err(unwritable(&self.journal.folder))?;
+        self.journal.apply(line);
+        Ok(())
+    }
+}
+
+/// Opens or creates the journal in `folder` for appending. Fails if another process has locked it.
+fn lock(folder: &Path) -> Result<File, Failure> {
+    let open = |()| {
+        File::options()
+            .create(true)
+            .append(true)
+            .custom_flags(libc::O_NOFOLLOW)
+            .open(folder.join(JOURNAL))
+    };
+    let file = fs::create_dir_all(folder).and_then(open).map_err(unwritable(folder))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::Error(error)) => Err(unwritable(folder)(error)),
+        Err(TryLockError::WouldBlock) => Err(Failure::usage(format!(
+            "another process is running the night {}",
+            folder.display()
+        ))
+        .hint("wait for it, or choose another folder with `--results`")),
+    }
+}
+
+fn write_line(mut file: &File, value: &impl Serialize) -> io::Result<()> {
+    file.write_all((serde_json::to_string(value)? + "\n").as_bytes())
+}
+
+pub(crate) fn unwritable(folder: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| {
+        Failure::environment(format!("cannot write to {}: {error}", folder.display()))
+            .hint("`--results DIR` puts nights elsewhere")
+    }
+}

@@ -1,0 +1,155 @@
+//! Merges the shards of a night into a new folder. The shards are not modified.
+
+use super::journal::{
+    JournalLine, JournalWriter, NightHeader, NightJournal, RUNS, subfolders, unwritable,
+};
+use crate::cli::Shard;
+use faults::disk::Confined;
+use reader::output::terminal::announce;
+use records::values::exit::Failure;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// The maximum directory depth to search for shards.
+const DEPTH: usize = 4;
+
+/// Writes the runs of all shards below `paths` as one night in `results`. A missing or unfinished shard becomes a gap.
+pub(crate) fn merge(
+    paths: &[PathBuf],
+    results: &Path,
+    quiet: bool,
+) -> Result<NightJournal, Failure> {
+    let shards = read_shards(paths, results)?;
+    let Some(first) =
+        shards.values().map(|shard| &shard.header).min_by_key(|header| &header.started)
+    else {
+        return Err(Failure::usage("these folders contain no shard of a night").hint(
+            "name the `--results` folders of `harness nightly --shard I/N`, with N above 1",
+        ));
+    };
+    let count = first.shard.count;
+    let mut header = NightHeader { shard: Shard::SINGLE, ..first.clone() };
+    if shards.values().any(|shard| shard.header.commit != first.commit) {
+        announce(false, "Warning", "the shards tested different commits, so the night names none");
+        header.commit = None;
+    }
+    let total: usize = shards.values().map(|shard| shard.runs.len()).sum();
+    if let Some(fuller) = NightJournal::similar(results, &header)
+        .find(|night| night.header == header && night.runs.len() > total)
+    {
+        return Err(Failure::usage(format!(
+            "{} already has more runs of this night",
+            fuller.folder.display()
+        ))
+        .hint("name all shards, or another folder with `--results`"));
+    }
+    let mut writer = JournalWriter::create(results, header)?;
+    let runs = writer.journal.folder.join(RUNS);
+    // Mark the merged night as ended up front, so that `harness nightly` never resumes it.
+    writer.append(JournalLine::End)?;
+    for number in 1..=count {
+        let Some(shard) = shards.get(&number) else {
+            writer.append(JournalLine::Gap(format!("shard {number}/{count} is missing")))?;
+            continue;
+        };
+        announce(quiet, "Merging", &shard.folder.display().to_string());
+        let unfinished =
+            (!shard.has_ended).then(|| format!("shard {number}/{count} did not finish"));
+        for gap in shard.gaps.iter().cloned().chain(unfinished) {
+            writer.append(JournalLine::Gap(gap))?;
+        }
+        for mut record in shard.runs.iter().cloned() {
+            let source = shard.folder.join(RUNS).join(&record.folder);
+            if record.folder.is_empty() || !source.is_dir() {
+                record.folder.clear();
+            } else {
+                // Runs of two shards may have started in the same second with the same seed.
+                record.folder += &format!("-shard-{number}");
+                link_tree(&source, &runs.join(&record.folder)).map_err(unwritable(&runs))?;
+            }
+            writer.append(JournalLine::Run(Box::new(record)))?;
+        }
+    }
+    Ok(writer.journal)
+}
+
+/// Reads the shards in and below `paths`, keyed by shard number.
+fn read_shards(
+    paths: &[PathBuf],
+    results: &Path,
+) -> Result<BTreeMap<usize, NightJournal>, Failure> {
+    let mut folders = BTreeSet::new();
+    for path in paths {
+        let unreadable = |e| Failure::usage(format!("cannot read {}: {e}", path.display()));
+        find_nights(fs::canonicalize(path).map_err(unreadable)?, DEPTH, &mut folders);
+    }
+    let mut shards: BTreeMap<usize, NightJournal> = BTreeMap::new();
+    for folder in folders {
+        // A damaged shard counts as missing, and must not hide the failures in the others.
+        let Ok(shard) = NightJournal::read(&folder)
+            .inspect_err(|failure| announce(false, "Warning", &failure.message))
+        else {
+            continue;
+        };
+        // The earlier nights in `results` are expected. Ignoring any other night could hide its failures.
+        let is_earlier = fs::canonicalize(results).is_ok_and(|results| folder.starts_with(results));
+        if shard.header.shard == Shard::SINGLE && !is_earlier {
+            return Err(Failure::usage(format!(
+                "{} is a whole night, not a shard",
+                folder.display()
+            ))
+            .hint("name only the folders of `harness nightly --shard I/N`"));
+        }
+        // An upload may turn the link `latest` into a second copy of a shard.
+        let is_copy =
+            |other: &NightJournal| other.header == shard.header && other.runs == shard.runs;
+        if shard.header.shard == Shard::SINGLE || shards.values().any(is_copy) {
+            continue;
+        }
+        let conflicts = |other: &&NightJournal| {
+            !other.header.has_same_runs(&shard.header) || other.header.shard == shard.header.shard
+        };
+        if let Some(other) = shards.values().find(conflicts) {
+            let why = match (&other.header, &shard.header) {
+                (a, b) if a.plan != b.plan => "their plans differ",
+                (a, b) if a.seed != b.seed => "their `--seed` differs",
+                (a, b) if a.shard == b.shard => "they are the same shard",
+                _ => "their numbers of shards differ",
+            };
+            let current = folder.display();
+            let other = other.folder.display();
+            return Err(Failure::usage(format!(
+                "{other} and {current} are not two parts of one night: {why}"
+            ))
+            .hint("`DIR/latest` names only the newest shard in a folder"));
+        }
+        shards.insert(shard.header.shard.number, shard);
+    }
+    Ok(shards)
+}
+
+fn find_nights(folder: PathBuf, depth: usize, found: &mut BTreeSet<PathBuf>) {
+    if NightJournal::is_in(&folder) {
+        found.insert(folder);
+    } else if depth > 0 {
+        subfolders(&folder).into_iter().for_each(|inner| find_nights(inner, depth - 1, found));
+    }
+}
+
+/// Copies a directory tree, using hard links where the file system allows.
+fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
+    fs::create_dir_all(target)?;
+    for entry in fs::read_dir(source)? {
+        let entry = entry?;
+        let kind = entry.file_type()?;
+        let from = entry.path();
+        let to = target.join(entry.file_name());
+        if kind.is_dir() {
+            link_tree(&from, &to)?;
+        } else if kind.is_file() && !to.exists() && fs::hard_link(&from, &to).is_err() {
+            io::copy(&mut fs::File::open(&from)?, &mut Confined::entry(&to).create()?)?;
+        }
+    }
+    Ok(())
+}

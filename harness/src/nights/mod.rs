@@ -1,0 +1,95 @@
+//! Executes a batch of runs (a night), and summarizes it on one page.
+//!
+//! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `execution` executes the runs of one shard
+//! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
+//! several shards. `summary` is computed from journals alone, with the failures grouped by `causes` and followed
+//! through the nights by `rows`. `html` and `formats` render it. `hunt` is a night that looks for the seeded bugs.
+//!
+//! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
+
+mod causes;
+mod commit;
+pub(crate) mod execution;
+mod formats;
+mod html;
+pub(crate) mod hunt;
+pub(crate) mod journal;
+pub(crate) mod merge;
+pub(crate) mod plan;
+pub(crate) mod plan_file;
+pub(crate) mod record;
+mod rows;
+mod summary;
+
+#[cfg(test)]
+mod tests;
+
+use crate::cli::OutputArgs;
+use journal::NightJournal;
+use reader::output::terminal::{self, style::Style};
+use reader::verdicts::Verdict;
+use records::record::read_json;
+use records::values::exit::{Exit, Failure};
+use records::write_text;
+use serde_json::Value;
+use std::path::Path;
+use summary::NightSummary;
+
+/// The file name of a night's summary page.
+pub(crate) const PAGE: &str = "index.html";
+const JSON: &str = "night.json";
+
+/// Renders the page of a night, which may still be running.
+pub(crate) fn page(journal: &NightJournal) -> String {
+    let earlier = journal.folder.parent().map(|results| journal.earlier_nights(results));
+    html::page(&NightSummary::new(journal, &earlier.unwrap_or_default()))
+}
+
+/// Returns the verdict of a night, its findings in one line, and the counts of its runs.
+pub(crate) fn overview(journal: &NightJournal) -> (Verdict, String, String) {
+    let mut summary = NightSummary::new(journal, &[]);
+    // A listed cause may be back. The published verdict says so without reading 30 journals for each night of a list.
+    let published = read_json::<Value>(&journal.folder.join(JSON), "format", journal::FORMAT);
+    if published.present().is_some_and(|night| night["verdict"] == "invalid") {
+        summary.verdict = Verdict::Invalid;
+    }
+    let finding = match summary.split_causes() {
+        _ if summary.verdict != Verdict::Invalid => summary.headline(),
+        ([], _) => summary.headline(),
+        ([only], _) => only.cause.runs[0].headline.clone(),
+        (all @ [first, ..], _) => {
+            format!("{} causes of failure, such as: {}", all.len(), first.cause.runs[0].headline)
+        }
+    };
+    let missed = summary.missed_bugs.iter().map(|bug| format!(". Not found: {bug}"));
+    (summary.verdict, finding + &missed.collect::<String>(), summary.counts())
+}
+
+/// Writes the summary of a night in all formats, and prints it.
+pub(crate) fn publish(
+    journal: &NightJournal,
+    results: &Path,
+    output: OutputArgs,
+) -> Result<Exit, Failure> {
+    let earlier = journal.earlier_nights(results);
+    let summary = NightSummary::new(journal, &earlier);
+    let json = format!("{:#}\n", serde_json::json!(summary));
+    let mut exit = Exit::from(summary.verdict);
+    for (name, text) in [
+        (PAGE, &html::page(&summary)),
+        ("summary.md", &formats::markdown(&summary)),
+        ("junit.xml", &formats::junit(&summary)),
+        (JSON, &json),
+    ] {
+        // A file that cannot be written must not hide a violation.
+        if let Err(error) = write_text(&journal.folder.join(name), text) {
+            terminal::failure(&error.into());
+            exit = exit.worse(Exit::Error);
+        }
+    }
+    let text = match output.json {
+        true => json,
+        false => formats::terminal(&summary, PAGE, &Style::stdout()),
+    };
+    Ok(terminal::print(&text, exit))
+}

@@ -1,0 +1,168 @@
+//! Parses the plan of a night. `docs/test/ci.md` describes the format.
+//!
+//! The keys are the flags of `harness run`, and the command-line parser validates their values. A new flag therefore
+//! needs no change here.
+
+use super::plan::{Combination, NightPlan};
+use crate::batch::RunCommand;
+use crate::cli::RunArgs;
+use clap::{Args, Command};
+use records::values::duration;
+use records::values::exit::Failure;
+use records::values::settings_file::{line_of, read_settings, toml_error};
+use std::collections::BTreeMap;
+use std::path::Path;
+use toml::{Table, Value};
+
+const MAX_COMBINATIONS: usize = 2_000;
+const MAX_RUNS: u64 = 100_000;
+/// The flags of `harness run` that a night sets by itself or cannot use.
+const RESERVED: [&str; 10] = [
+    "seed",
+    "count",
+    "until-failure",
+    "jobs",
+    "replay",
+    "stop-at",
+    "new-timing",
+    "results",
+    "json",
+    "quiet",
+];
+
+pub(crate) fn read(path: &Path) -> Result<NightPlan, Failure> {
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    let plan = read_settings(path).map_err(Failure::usage).and_then(|text| parse(&name, &text));
+    plan.map_err(|failure| {
+        failure
+            .within(&format!("cannot use the plan {}", path.display()))
+            .hint("`harness help ci` shows a plan")
+    })
+}
+
+/// Parses a plan. Its top-level keys, other than `budget` and `known`, are defaults for every `[[runs]]` table.
+pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
+    let mut defaults: Table = toml::from_str(text).map_err(|error| {
+        let (at, why) = toml_error(text, &error);
+        Failure::usage(format!("line {}: {why}", line_of(text, at)))
+    })?;
+    let budget = defaults.remove("budget").map(|value| {
+        duration::parse(&scalar("budget", &value)?)
+            .map_err(|e| Failure::usage(format!("`budget`: {e}")))
+    });
+    let known = defaults.remove("known").map(known_causes).transpose()?.unwrap_or_default();
+    let tables = defaults.remove("runs").and_then(|runs| runs.try_into::<Vec<Table>>().ok());
+    let tables = tables.filter(|tables| !tables.is_empty());
+    let tables = tables.ok_or_else(|| {
+        Failure::usage(
+            "it has no `[[runs]]` table; write that heading, with both pairs of brackets",
+        )
+    })?;
+    let mut combinations: Vec<Combination> = Vec::new();
+    for (number, table) in (1..).zip(tables) {
+        // The two flags conflict, so either replaces both defaults.
+        let is_time = |key: &String| matches!(key.as_str(), "time" | "min-time" | "min_time");
+        let has_time = table.keys().any(is_time);
+        let is_replaced = |key: &String| has_time && is_time(key);
+        let inherited = defaults.clone().into_iter().filter(|(key, _)| !is_replaced(key));
+        let keys = inherited.chain(table);
+        let table = keys.map(|(key, value)| (key.replace('_', "-"), value)).collect();
+        combinations.extend(expand(table).map_err(|e| e.within(&format!("`[[runs]]` {number}")))?);
+        let runs: u64 = combinations.iter().map(|combination| combination.seeds).sum();
+        if combinations.len() > MAX_COMBINATIONS || runs > MAX_RUNS {
+            return Err(too_large());
+        }
+    }
+    Ok(NightPlan { name: name.to_owned(), budget: budget.transpose()?, combinations, known })
+}
+
+/// Returns the reason for each id in the `[[known]]` tables.
+fn known_causes(tables: Value) -> Result<BTreeMap<String, String>, Failure> {
+    let malformed =
+        || Failure::usage("each `[[known]]` has exactly two keys with a text: `id` and `reason`");
+    let tables: Vec<BTreeMap<String, String>> = tables.try_into().map_err(|_| malformed())?;
+    let mut known = BTreeMap::new();
+    for table in tables {
+        let (Some(id), Some(reason), 2) = (table.get("id"), table.get("reason"), table.len())
+        else {
+            return Err(malformed());
+        };
+        if reason.trim().is_empty() || known.insert(id.clone(), reason.clone()).is_some() {
+            return Err(Failure::usage(format!("list the known cause `{id}` once, with a reason")));
+        }
+    }
+    Ok(known)
+}
+
+fn too_large() -> Failure {
+    Failure::usage(format!(
+        "a night has at most {MAX_COMBINATIONS} combinations and {MAX_RUNS} runs"
+    ))
+}
+
+/// Expands a table into the Cartesian product of its values.
+fn expand(mut table: Table) -> Result<Vec<Combination>, Failure> {
+    let seeds = table.remove("seeds").map_or(Ok(1), Value::try_into).ok();
+    let seeds = seeds.filter(|seeds| (1..=MAX_RUNS).contains(seeds)).ok_or_else(|| {
+        Failure::usage(format!(
+            "`seeds` is the number of runs of each combination, 1 to {MAX_RUNS} without quotes"
+        ))
+    })?;
+    let arguments = table.remove("arguments").map_or(Ok(Vec::new()), Value::try_into);
+    let arguments =
+        arguments.map_err(|_| Failure::usage("`arguments` must be a list of strings"))?;
+    let mut commands = vec![RunCommand { arguments, ..RunCommand::default() }];
+    for (key, value) in &table {
+        let is_switch = is_switch(key)?;
+        let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        match commands.len() * values.len() {
+            0 => return Err(Failure::usage(format!("`{key}` is an empty list"))),
+            1..=MAX_COMBINATIONS => {}
+            _ => return Err(too_large()),
+        }
+        let set = |command: &RunCommand, value: &Value| match (is_switch, value.as_bool()) {
+            (true, Some(is_on)) => Ok(command.clone().with_switch(key, is_on)),
+            (true, None) => Err(Failure::usage(format!("`{key}` must be true or false"))),
+            (false, _) => Ok(command.clone().with(key, scalar(key, value)?)),
+        };
+        let mut expanded = Vec::new();
+        for command in &commands {
+            for value in values {
+                expanded.push(set(command, value)?);
+            }
+        }
+        commands = expanded;
+    }
+    commands.into_iter().map(|command| Combination::new(command, seeds)).collect()
+}
+
+/// Returns whether the flag with this name takes no value.
+fn is_switch(key: &str) -> Result<bool, Failure> {
+    let run = RunArgs::augment_args(Command::new("run"));
+    let flags = run.get_arguments().filter_map(|flag| Some((flag.get_long()?, flag.get_action())));
+    let flags: Vec<_> = flags.filter(|(name, _)| !RESERVED.contains(name)).collect();
+    match flags.iter().find(|(name, _)| *name == key) {
+        Some((_, action)) => Ok(!action.takes_values()),
+        None if matches!(key, "seed" | "jobs" | "results" | "shard") => Err(Failure::usage(
+            format!("`{key}` belongs on the command line: `harness nightly --{key}`"),
+        )),
+        None if key == "budget" => {
+            Err(Failure::usage("`budget` belongs above the first `[[runs]]`"))
+        }
+        None => {
+            let known = flags.iter().map(|(name, _)| *name).chain(["seeds", "arguments", "budget"]);
+            Err(Failure::unknown_name("key", key, "[[runs]]", &known.collect::<Vec<_>>()))
+        }
+    }
+}
+
+fn scalar(key: &str, value: &Value) -> Result<String, Failure> {
+    match value {
+        Value::String(text) => Ok(text.clone()),
+        Value::Integer(number) => Ok(number.to_string()),
+        Value::Boolean(is_true) => Ok(is_true.to_string()),
+        _ => Err(Failure::usage(format!(
+            "`{key}` takes strings or whole numbers, as on the command line"
+        ))),
+    }
+}

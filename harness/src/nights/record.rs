@@ -1,0 +1,174 @@
+//! The record that a night keeps of each run. The summary page needs nothing else, so run folders may be deleted.
+
+use super::plan::RunId;
+use crate::batch::{RunCommand, Symptom, failure_time, failures};
+use reader::output::exhibits::plain_lines;
+use reader::verdicts::judging::{read_cluster_events, read_plan};
+use reader::verdicts::{Check, CheckName, Verdict, VerdictDocument, explanation};
+use records::RunFolder;
+use records::values::text::label;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// How many lines of a proof are kept, and how many characters of each.
+const PROOF_LINES: usize = 8;
+const LINE_LIMIT: usize = 300;
+
+/// The result of one run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RunRecord {
+    #[serde(flatten)]
+    pub(crate) id: RunId,
+    pub(crate) seed: String,
+    /// The name of the run folder; empty if the run did not start.
+    pub(crate) folder: String,
+    /// The system name plus the flags that select a variant of it, such as `postgres serializable`.
+    pub(crate) system: String,
+    pub(crate) verdict: Verdict,
+    pub(crate) headline: String,
+    pub(crate) symptoms: Vec<Symptom>,
+    /// For each symptom, a headline and the start of its proof. Old journals have no proofs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) proofs: Vec<Vec<String>>,
+    /// The message of the first check that came to no decision, which an invalid verdict would hide.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) undecided: Option<String>,
+    /// The verdicts of all such checks, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) undecided_checks: BTreeMap<String, Verdict>,
+    /// The classes of the faults before the violation, the most recent first.
+    pub(crate) suspects: Vec<String>,
+    /// The time from the start of the nodes to the last event.
+    pub(crate) seconds: f64,
+    /// How long the system needed to serve clients after the last fault.
+    pub(crate) recovery_seconds: Option<f64>,
+    pub(crate) operations: u64,
+    pub(crate) leader_changes: u64,
+    /// Whether no node reported that it leads, so that `leader_changes` says nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) leaders_unobserved: bool,
+    pub(crate) effective_faults: u64,
+    /// The classes of the faults that had an effect.
+    pub(crate) effective_classes: BTreeSet<String>,
+    /// Whether a seeded bug changed the behaviour of a node.
+    pub(crate) is_bug_triggered: bool,
+    /// How many moments had been seen and struck by the end of this run, with those of earlier runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) moments: Option<[usize; 2]>,
+}
+
+impl RunRecord {
+    /// Summarizes a run whose folder is in `runs`.
+    pub(crate) fn new(
+        id: RunId,
+        command: &RunCommand,
+        document: &VerdictDocument,
+        runs: &Path,
+    ) -> Self {
+        let folder = RunFolder::open(&runs.join(&document.run)).ok();
+        let invalid = if document.verdict == Verdict::Invalid { folder } else { None };
+        let plan = invalid.as_ref().and_then(|folder| read_plan(folder).ok());
+        let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
+        let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
+        let failures = failures(document, plan.as_ref().map_or("", |plan| &plan.workload));
+        let (symptoms, checks): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
+        let is_undecided =
+            |check: &&Check| matches!(check.verdict, Verdict::Unknown | Verdict::Error);
+        let undecided = document.checks.iter().filter(is_undecided);
+        Self {
+            id,
+            seed: command.value("seed").unwrap_or_default().to_owned(),
+            folder: document.run.clone(),
+            system: system(command),
+            verdict: document.verdict,
+            headline: explanation::headline(document),
+            symptoms,
+            proofs: checks.into_iter().map(short_proof).collect(),
+            undecided: undecided.clone().next().map(|check| label(&check.message, LINE_LIMIT)),
+            undecided_checks: undecided.map(|check| (check.name.clone(), check.verdict)).collect(),
+            suspects: invalid.map(|folder| suspects(&folder, document)).unwrap_or_default(),
+            seconds: document.seconds.run,
+            recovery_seconds: recovery.and_then(|check| check.facts.get("seconds")?.as_f64()),
+            operations: document.totals().total(),
+            leader_changes: document.coverage.leader_changes,
+            leaders_unobserved: document.leader_changes().is_none(),
+            effective_faults: effective.clone().map(|(_, class)| class.effective).sum(),
+            effective_classes: effective.map(|(name, _)| name.clone()).collect(),
+            moments: document.moments().map(|moments| [moments.seen, moments.struck]),
+            is_bug_triggered: document.coverage.marks.values().any(|mark| mark.triggered > 0),
+        }
+    }
+
+    /// Returns the headline of a symptom of this run, and the lines of its proof.
+    pub(super) fn proof(&self, symptom: &Symptom) -> (&str, &[String]) {
+        let position = self.symptoms.iter().position(|own| own.is_same(symptom));
+        match position.and_then(|position| self.proofs.get(position)?.split_first()) {
+            Some((headline, lines)) => (headline, lines),
+            None => (&self.headline, &[]),
+        }
+    }
+
+    /// Returns whether the run was tested completely, and passed this check.
+    pub(super) fn has_passed(&self, check: &str) -> bool {
+        // An old journal does not say whether a failure ended the run early.
+        let is_complete = self.undecided.is_none() && self.proofs.len() == self.symptoms.len();
+        is_complete && self.symptoms.iter().all(|symptom| symptom.check != check)
+    }
+}
+
+/// Returns the headline of a check, followed by the first lines of its proof.
+fn short_proof(check: Check) -> Vec<String> {
+    let explained = check.violations.first().and_then(|first| first.explanation.as_ref());
+    let mut lines = explained.map(|explanation| explanation.reasons.clone()).unwrap_or_default();
+    lines.extend(plain_lines(std::slice::from_ref(&check)));
+    if lines.len() > PROOF_LINES {
+        lines.truncate(PROOF_LINES - 1);
+        lines.push("The report has the rest of the proof.".to_owned());
+    }
+    lines.insert(0, explanation::headline(&VerdictDocument::of("", vec![check])));
+    lines.iter().map(|line| label(line, LINE_LIMIT)).collect()
+}
+
+fn system(command: &RunCommand) -> String {
+    let mut words = vec![command.value("system").unwrap_or("reference")];
+    words.extend(["bin", "isolation", "bug"].iter().filter_map(|flag| command.value(flag)));
+    words.extend(["shards", "relays"].into_iter().filter(|flag| command.value(flag).is_some()));
+    words.extend(command.arguments.iter().map(String::as_str));
+    words.join(" ")
+}
+
+/// Returns the classes of the faults before the failure, each once, the most recent first.
+fn suspects(folder: &RunFolder, document: &VerdictDocument) -> Vec<String> {
+    let (mut receipts, observations) = read_cluster_events(folder);
+    let failed = failure_time(document, &observations);
+    receipts.retain(|receipt| failed.is_none_or(|failed| receipt.injected <= failed));
+    // A skipped fault has no nodes. One that failed halfway may have done harm.
+    receipts.retain(|receipt| receipt.in_effect.is_some() || !receipt.nodes.is_empty());
+    receipts.sort_by_key(|receipt| receipt.injected);
+    let mut seen = BTreeSet::new();
+    let classes = receipts.into_iter().rev().map(|receipt| receipt.fault);
+    classes.filter(|class| seen.insert(class.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_with_shards_is_another_system() {
+        assert_eq!(system(&RunCommand::default()), "reference");
+        assert_eq!(system(&RunCommand::default().with("shards", 4)), "reference shards");
+    }
+
+    #[test]
+    fn a_skipped_fault_is_no_suspect() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = RunFolder::at(root.path());
+        let kill = serde_json::json!({"id": 1, "fault": "kill", "target": "one", "nodes": ["n1"],
+            "injected": 1, "evidence": null, "effective": false, "reason": ""});
+        let skipped = kill.to_string().replace("kill", "pause").replace("\"n1\"", "");
+        std::fs::write(folder.faults(), format!("{{\"faults\":1}}\n{kill}\n{skipped}\n")).unwrap();
+        assert_eq!(suspects(&folder, &VerdictDocument::of("run", Vec::new())), ["kill"]);
+    }
+}

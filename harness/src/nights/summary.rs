@@ -1,0 +1,336 @@
+//! The verdict of a night, and everything that its page shows. This is also the content of `night.json`.
+
+use super::commit;
+use super::journal::{FORMAT, NightJournal, RUNS};
+use super::record::RunRecord;
+use super::rows::{CauseRow, CauseStatus, rows};
+use crate::cli::Shard;
+use reader::output::terminal::status::count;
+use reader::verdicts::Verdict;
+use records::values::text::shell_path;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+#[derive(Serialize)]
+pub(super) struct NightSummary<'a> {
+    pub(super) format: u32,
+    pub(super) name: String,
+    pub(super) verdict: Verdict,
+    pub(super) totals: NightTotals<'a>,
+    /// How many planned runs did not take place.
+    pub(super) not_run: usize,
+    /// Why parts of the plan were not tested. A night with a gap is not valid.
+    pub(super) gaps: Vec<String>,
+    /// A sentence for each seeded bug whose runs found no violation.
+    pub(super) missed_bugs: Vec<String>,
+    pub(super) causes: Vec<CauseRow<'a>>,
+    /// The violations of the previous night that did not recur. Their `status` says whether that may be chance.
+    gone: Vec<CauseRow<'a>>,
+    /// The other recent or listed violations that did not recur.
+    absent: Vec<CauseRow<'a>>,
+    /// The ids that the plan lists, but that neither this nor an earlier night had.
+    unseen_known: Vec<&'a String>,
+    #[serde(skip)]
+    pub(super) folder: &'a Path,
+    /// The earlier nights, the newest first.
+    pub(super) earlier: Vec<NightTotals<'a>>,
+    pub(super) combinations: Vec<CombinationRuns<'a>>,
+}
+
+/// The figures by which nights are compared.
+#[derive(Serialize)]
+pub(super) struct NightTotals<'a> {
+    pub(super) started: &'a str,
+    commit: Option<&'a str>,
+    pub(super) valid: u64,
+    pub(super) invalid: u64,
+    pub(super) unknown: u64,
+    pub(super) error: u64,
+    pub(super) operations: u64,
+    pub(super) effective_faults: u64,
+    pub(super) effective_classes: BTreeSet<&'a String>,
+    pub(super) leader_changes: u64,
+    /// Whether no run could count its changes of leader.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) leaders_unobserved: bool,
+    pub(super) recovery_median_seconds: Option<f64>,
+    pub(super) recovery_max_seconds: Option<f64>,
+}
+
+/// The runs of one command, by seed.
+#[derive(Serialize)]
+pub(super) struct CombinationRuns<'a> {
+    pub(super) command: String,
+    pub(super) runs: Vec<&'a RunRecord>,
+}
+
+impl<'a> NightTotals<'a> {
+    fn new(journal: &'a NightJournal) -> Self {
+        let runs = &journal.runs;
+        let with = |verdict| runs.iter().filter(|run| run.verdict == verdict).count() as u64;
+        let mut recoveries: Vec<f64> = runs.iter().filter_map(|run| run.recovery_seconds).collect();
+        recoveries.sort_by(f64::total_cmp);
+        Self {
+            started: &journal.header.started,
+            commit: journal.header.commit.as_deref(),
+            valid: with(Verdict::Valid),
+            invalid: with(Verdict::Invalid),
+            unknown: with(Verdict::Unknown),
+            error: with(Verdict::Error),
+            operations: runs.iter().map(|run| run.operations).sum(),
+            effective_faults: runs.iter().map(|run| run.effective_faults).sum(),
+            effective_classes: runs.iter().flat_map(|run| &run.effective_classes).collect(),
+            leader_changes: runs.iter().map(|run| run.leader_changes).sum(),
+            leaders_unobserved: !runs.is_empty() && runs.iter().all(|run| run.leaders_unobserved),
+            recovery_median_seconds: recoveries.get(recoveries.len() / 2).copied(),
+            recovery_max_seconds: recoveries.last().copied(),
+        }
+    }
+
+    pub(super) fn runs(&self) -> u64 {
+        self.valid + self.invalid + self.unknown + self.error
+    }
+
+    /// Formats the start time as `2026-01-31 02:17`.
+    pub(super) fn minute(&self) -> String {
+        self.started.replace('T', " ").chars().take(16).collect()
+    }
+}
+
+impl<'a> NightSummary<'a> {
+    /// Summarizes a night. `earlier` is sorted newest first.
+    pub(super) fn new(journal: &'a NightJournal, earlier: &'a [NightJournal]) -> Self {
+        let plan = &journal.header.plan;
+        let shard = journal.header.shard;
+        let totals = NightTotals::new(journal);
+        let planned = plan.runs(shard);
+        let commands = plan.combinations.iter().map(|combination| combination.command.to_string());
+        let mut combinations: Vec<_> =
+            commands.map(|command| CombinationRuns { command, runs: Vec::new() }).collect();
+        journal.runs.iter().for_each(|run| combinations[run.id.combination].runs.push(run));
+        combinations.iter_mut().for_each(|combination| combination.runs.sort_by_key(|run| run.id));
+        let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
+        if !journal.has_ended {
+            gaps.push(format!(
+                "the night was interrupted; the same command with `--seed {}` resumes it",
+                journal.header.seed
+            ));
+        }
+        let firsts = planned.iter().filter(|run| run.repetition == 0);
+        let untested = firsts.filter(|run| combinations[run.combination].runs.is_empty()).count();
+        if untested > 0 {
+            gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
+        }
+        combinations.retain(|combination| !combination.runs.is_empty());
+        let rows = rows(journal, earlier);
+        let is_unseen =
+            |id: &&String| !rows.iter().any(|row| row.known.is_some() && row.cause.id == **id);
+        let unseen_known = plan.known.keys().filter(is_unseen).collect();
+        let (causes, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(CauseRow::occurs);
+        let (gone, absent) = others.into_iter().partition(|row| {
+            let mut judged = journal.runs.iter().filter(|run| run.verdict != Verdict::Error);
+            let is_tested = gaps.is_empty() && judged.any(|run| run.system == row.cause.system);
+            let failed_last_night =
+                matches!(row.nights[..], [.., previous, _] if previous.failed > 0);
+            is_tested && failed_last_night
+        });
+        // The worst cause comes first.
+        let are_all_known = causes.first().is_some_and(|row| row.status == CauseStatus::Known);
+        if are_all_known {
+            gaps.extend(hidden_gaps(&causes, &combinations));
+        }
+        Self {
+            format: FORMAT,
+            name: match shard {
+                Shard::SINGLE => plan.name.clone(),
+                Shard { number, count } => format!("{}, shard {number}/{count}", plan.name),
+            },
+            verdict: match &totals {
+                NightTotals { invalid: 1.., .. } if !are_all_known => Verdict::Invalid,
+                NightTotals { valid: 0, invalid: 0, unknown: 0, .. } => Verdict::Error,
+                NightTotals { unknown: 0, error: 0, .. } if gaps.is_empty() => Verdict::Valid,
+                _ => Verdict::Unknown,
+            },
+            totals,
+            not_run: planned.len().saturating_sub(journal.runs.len()),
+            gaps,
+            missed_bugs: missed_bugs(journal),
+            causes,
+            gone,
+            absent,
+            unseen_known,
+            folder: &journal.folder,
+            earlier: earlier.iter().map(NightTotals::new).collect(),
+            combinations,
+        }
+    }
+
+    /// Splits the causes into those of invalid runs and those of undecided runs.
+    pub(super) fn split_causes(&self) -> (&[CauseRow<'a>], &[CauseRow<'a>]) {
+        self.causes
+            .split_at(self.causes.partition_point(|row| row.cause.verdict == Verdict::Invalid))
+    }
+
+    /// Returns the causes of this night, followed by those that it did not have.
+    pub(super) fn rows(&self) -> impl Iterator<Item = &CauseRow<'a>> {
+        self.causes.iter().chain(&self.gone).chain(&self.absent)
+    }
+
+    /// Returns the labelled sentences about the night as a whole.
+    pub(super) fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let gaps = self.gaps.iter().map(|gap| ("Not tested", gap.clone()));
+        let missed = self.missed_bugs.iter().map(|bug| ("Not found", bug.clone()));
+        let nights = count(self.earlier.len() as u64 + 1, "night");
+        let unseen = self.unseen_known.iter().map(move |id| {
+            ("Not seen", format!("the known failure {id}, in {nights}; check its id, or remove it"))
+        });
+        gaps.chain(missed).chain(unseen)
+    }
+
+    /// Returns the labelled commands to copy for the example of a cause.
+    pub(super) fn commands(&self, row: &CauseRow<'_>) -> Vec<(&'static str, String)> {
+        let example = row.cause.runs[0];
+        if !row.occurs() || example.folder.is_empty() {
+            return Vec::new();
+        }
+        let run = shell_path(&self.folder.join(RUNS).join(&example.folder).to_string_lossy());
+        let retest = ("Retest", format!("harness retest {run}"));
+        match example.verdict {
+            Verdict::Invalid if row.status == CauseStatus::Known => vec![retest],
+            Verdict::Invalid => vec![
+                ("Logs", format!("harness logs {run} --around violation")),
+                ("Shrink", format!("harness shrink {run}")),
+                retest,
+            ],
+            _ => vec![("Logs", format!("harness logs {run}"))],
+        }
+    }
+
+    pub(super) fn headline(&self) -> String {
+        let (violations, _) = self.split_causes();
+        let with = |status| violations.iter().filter(|row| row.status == status).count();
+        let causes = count(violations.len() as u64, "cause");
+        let finding = match violations {
+            [] => "No violation was found".to_owned(),
+            _ => format!("Only known failures were found ({causes})"),
+        };
+        match self.verdict {
+            Verdict::Invalid => {
+                let mut text = format!("{causes} of failure, {} new", with(CauseStatus::New));
+                for (status, word) in [(CauseStatus::Back, "back"), (CauseStatus::Known, "known")] {
+                    if with(status) > 0 {
+                        text += &format!(", {} {word}", with(status));
+                    }
+                }
+                text
+            }
+            Verdict::Valid => finding,
+            Verdict::Unknown => finding + ", but not everything was tested",
+            Verdict::Error => "No run could be judged".to_owned(),
+        }
+    }
+
+    /// Returns a line such as `12 runs · 10 valid · 2 invalid · commit 4a75608c`.
+    pub(super) fn counts(&self) -> String {
+        let NightTotals { valid, invalid, unknown, error, .. } = self.totals;
+        let parts = [
+            (valid, "valid"),
+            (invalid, "invalid"),
+            (unknown, "unknown"),
+            (error, "with an error"),
+            (
+                self.not_run as u64,
+                if self.gaps.is_empty() { "left out by the time budget" } else { "not run" },
+            ),
+        ];
+        let parts = parts
+            .iter()
+            .filter(|(number, _)| *number > 0)
+            .map(|(number, word)| format!(" · {number} {word}"));
+        let commit =
+            self.totals.commit.map(|commit| format!(" · commit {}", commit::short(commit)));
+        count(self.totals.runs(), "run") + &parts.chain(commit).collect::<String>()
+    }
+
+    /// Returns the trend table, one row per night, starting with this one. Each cell holds its text and the value for
+    /// its bar.
+    pub(super) fn trend(&self) -> Vec<[(String, f64); TREND_COLUMNS.len()]> {
+        let number =
+            |value: u64| (reader::output::terminal::status::thousands(value), value as f64);
+        let time = |seconds: Option<f64>| match seconds {
+            Some(seconds) => (records::values::text::duration((seconds * 1e9) as u64), seconds),
+            None => ("–".to_owned(), 0.0),
+        };
+        let row = |night: &NightTotals<'_>| {
+            [
+                (night.minute(), 0.0),
+                (night.commit.map_or("–".to_owned(), commit::short), 0.0),
+                number(night.runs()),
+                number(night.invalid),
+                number(night.operations),
+                number(night.effective_faults),
+                number(night.effective_classes.len() as u64),
+                if night.leaders_unobserved { time(None) } else { number(night.leader_changes) },
+                time(night.recovery_median_seconds),
+                time(night.recovery_max_seconds),
+            ]
+        };
+        std::iter::once(&self.totals).chain(&self.earlier).map(row).collect()
+    }
+}
+
+/// Returns what the known failures of a night would otherwise turn into a pass.
+fn hidden_gaps(causes: &[CauseRow<'_>], combinations: &[CombinationRuns<'_>]) -> BTreeSet<String> {
+    let mut gaps = BTreeSet::new();
+    for row in causes.iter().filter(|row| row.has_changed_fault) {
+        let id = &row.cause.id;
+        gaps.insert(format!("{id} now follows other faults, and may be another bug; shrink a run"));
+    }
+    for CombinationRuns { command, runs } in combinations {
+        let failed = runs.iter().filter(|run| run.verdict == Verdict::Invalid);
+        for (check, verdict) in BTreeSet::from_iter(failed.flat_map(|run| &run.undecided_checks)) {
+            let is_workload = workloads::all().iter().any(|workload| workload.check() == *check);
+            let is_untested = runs.iter().all(|run| run.undecided_checks.contains_key(check));
+            if *verdict == Verdict::Error {
+                gaps.insert(format!("the check {check} had an error in a run of `{command}`"));
+            } else if is_workload && is_untested {
+                gaps.insert(format!("the check {check} decided no run of `{command}`"));
+            }
+        }
+    }
+    gaps
+}
+
+/// Returns a sentence for each seeded bug that had judged runs, but no invalid one.
+fn missed_bugs(journal: &NightJournal) -> Vec<String> {
+    let mut by_bug: BTreeMap<&str, Vec<&RunRecord>> = BTreeMap::new();
+    for run in journal.runs.iter().filter(|run| run.verdict != Verdict::Error) {
+        if let Some(bug) = journal.command(run).value("bug") {
+            by_bug.entry(bug).or_default().push(run);
+        }
+    }
+    by_bug.retain(|_, runs| runs.iter().all(|run| run.verdict != Verdict::Invalid));
+    let sentence = |(bug, runs): (&str, Vec<&RunRecord>)| {
+        let effect = match runs.iter().filter(|run| run.is_bug_triggered).count() {
+            0 => "it was never seen to change what a node did".to_owned(),
+            number => format!("it changed what a node did in {number}"),
+        };
+        format!("the seeded bug {bug}, in {}; {effect}", count(runs.len() as u64, "run"))
+    };
+    by_bug.into_iter().map(sentence).collect()
+}
+
+/// The headings of [`NightSummary::trend`].
+pub(super) const TREND_COLUMNS: [&str; 10] = [
+    "night (UTC)",
+    "commit",
+    "runs",
+    "invalid",
+    "operations",
+    "effective faults",
+    "fault classes",
+    "leader changes",
+    "median recovery",
+    "longest recovery",
+];

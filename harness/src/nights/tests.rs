@@ -1,0 +1,355 @@
+//! Tests plans, journals, causes and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
+
+use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
+use super::plan::RunId;
+use super::record::RunRecord;
+use super::summary::NightSummary;
+use super::{formats, html, plan_file::parse};
+use crate::batch::RunCommand;
+use crate::cli::Shard;
+use crate::nights::merge::merge;
+use reader::verdicts::{Check, Verdict, VerdictDocument};
+use records::values::seed::Seed;
+use std::io::Write;
+use std::path::Path;
+
+fn header(day: u8, shard: Shard) -> NightHeader {
+    let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
+    let started = format!("2026-01-0{day}T02:00:00.000Z");
+    let commit = Some(format!("c{day}"));
+    NightHeader { night: FORMAT, started, seed: Seed(1), shard, programs: Vec::new(), commit, plan }
+}
+
+fn record(verdict: Verdict, message: &str, suspects: &[&str]) -> RunRecord {
+    checked(vec![Check::new("crashes", verdict, message)], suspects)
+}
+
+fn checked(checks: Vec<Check>, suspects: &[&str]) -> RunRecord {
+    let document = VerdictDocument::of("run", checks);
+    let id = RunId { repetition: 0, combination: 0 };
+    let record = RunRecord::new(id, &RunCommand::default(), &document, Path::new("/nonexistent"));
+    RunRecord { suspects: suspects.iter().map(|class| (*class).to_owned()).collect(), ..record }
+}
+
+fn failed(message: &str, suspects: &[&str]) -> RunRecord {
+    record(Verdict::Invalid, message, suspects)
+}
+
+fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
+    NightJournal {
+        runs,
+        has_ended: true,
+        ..NightJournal::new("night".into(), header(day, Shard::SINGLE))
+    }
+}
+
+fn rows(summary: &NightSummary<'_>) -> Vec<String> {
+    let rows = summary.rows().map(|row| {
+        let fault = row.cause.fault.unwrap_or("none needed");
+        format!(
+            "{}, {fault}, {}, {}",
+            row.cause.symptom.kind,
+            row.cause.runs.len(),
+            row.badge().0.to_lowercase()
+        )
+    });
+    rows.collect()
+}
+
+/// The id of `failed("lost", &["kill"])`. Users' plans hold such ids, so it must never change.
+const LOST: &str = "14ac2d-kill";
+
+/// Returns a night of 12 runs, with `LOST` listed as known.
+fn listed(day: u8, mut runs: Vec<RunRecord>) -> NightJournal {
+    runs.resize(12, record(Verdict::Valid, "fine", &[]));
+    let mut night = night(day, runs);
+    let plan = format!("[[runs]]\n[[known]]\nid = '{LOST}'\nreason = 'bug 7'");
+    night.header.plan = parse("plan", &plan).unwrap();
+    night
+}
+
+#[test]
+fn six_nights_have_the_right_verdicts_words_and_commits() {
+    use Verdict::{Invalid, Valid};
+    let bug = vec![failed("lost", &["kill"]); 4];
+    let other = vec![failed("lost", &[]), failed("lost", &["kill"])];
+    let nights = [
+        (&bug, Invalid, "<failure", ["NEW ID", "last good unknown, first bad c1"]),
+        (&bug, Valid, "<skipped", ["KNOWN ID", "Listed: bug 7"]),
+        (&vec![], Valid, "<system-out", ["ABSENT ID", "12 passed since, too few"]),
+        (&vec![], Valid, "<system-out", ["GONE ID", "8 of 24 failed until c2"]),
+        (&other, Invalid, "<failure", ["GONE ID", "1 cause of failure, 1 new"]),
+        (&bug, Invalid, "<failure", ["BACK ID", "last good c4 (2026-01-04), first bad c6"]),
+        (&bug, Invalid, "<failure", ["BACK ID", "4/12 4/12 0/12 0/12 0/12 4/12 4/12"]),
+    ];
+    let mut earlier = Vec::new();
+    for (day, (runs, verdict, tag, parts)) in (1..).zip(nights) {
+        let mut night = listed(day, runs.clone());
+        if day == 1 {
+            night.header.plan.known.clear();
+        }
+        let summary = NightSummary::new(&night, &earlier);
+        let text = formats::markdown(&summary).replace(LOST, "ID");
+        assert_eq!(summary.verdict, verdict, "{text}");
+        assert!(parts.iter().all(|part| text.contains(part)), "{text}");
+        assert!(
+            formats::junit(&summary).contains(&format!("name=\"harness run\">{tag}")),
+            "{text}"
+        );
+        earlier.insert(0, night);
+    }
+    let mut accepted = listed(8, bug.clone());
+    accepted.header.plan.known.insert(LOST.to_owned(), "bug 8".to_owned());
+    assert_eq!(NightSummary::new(&accepted, &earlier).verdict, Valid);
+}
+
+#[test]
+fn a_known_cause_hides_no_other_result() {
+    use Verdict::{Error, Invalid, Unknown, Valid};
+    let crash = || Check::new("crashes", Invalid, "lost");
+    let beside =
+        |name, verdict| checked(vec![crash(), Check::new(name, verdict, "other")], &["kill"]);
+    let twice = checked(vec![crash().fact("unexplained", vec!["lost", "other"])], &["kill"]);
+    for (run, verdict, part) in [
+        (failed("lost", &["pause"]), Invalid, "1 new, 1 known"),
+        (failed("lost", &[]), Invalid, "fault: none needed"),
+        (beside("replicas", Invalid), Invalid, "Example: Other"),
+        (twice, Invalid, "Example: Other"),
+        (record(Unknown, "slow", &[]), Unknown, "not everything was tested"),
+        (beside("linearizable", Unknown), Valid, "may have missed"),
+        (beside("coverage", Unknown), Valid, "1 run may have missed another failure: other"),
+        (failed("lost", &["pause", "kill"]), Valid, "1 run failed after another fault"),
+    ] {
+        let night = listed(1, vec![failed("lost", &["kill"]), run]);
+        let summary = NightSummary::new(&night, &[]);
+        let text = formats::markdown(&summary);
+        assert!(summary.verdict == verdict && text.contains(part), "{text}");
+        assert_eq!(formats::junit(&summary).contains("<skipped"), verdict == Valid, "{text}");
+    }
+    let indirect = failed("lost", &["pause", "kill"]);
+    for (before, run, verdict) in [
+        (&indirect, beside("linearizable", Unknown), Unknown),
+        (&indirect, beside("programs", Error), Unknown),
+        (&indirect, beside("coverage", Unknown), Valid),
+        (&indirect, indirect.clone(), Valid),
+        (&failed("lost", &["kill"]), indirect.clone(), Unknown),
+    ] {
+        let earlier = [listed(1, vec![before.clone(); 4])];
+        assert_eq!(NightSummary::new(&listed(2, vec![run; 12]), &earlier).verdict, verdict);
+    }
+}
+
+#[test]
+fn a_crash_in_another_file_is_another_cause() {
+    let places = ["/x/a.go:1", "/y/a.go:2", "/x/b.go:1"];
+    let runs = places.map(|place| failed(&format!("nil ({place})"), &[]));
+    let mut old = runs[0].clone();
+    old.symptoms[0].file = None;
+    let found = rows(&NightSummary::new(&night(2, runs.to_vec()), &[night(1, vec![old])]));
+    assert_eq!(found, ["nil, none needed, 1, new", "nil, none needed, 2, old"]);
+}
+
+#[test]
+fn only_decided_runs_of_the_same_command_show_that_a_cause_is_gone() {
+    let earlier = [night(1, vec![failed("lost", &["kill"]); 12])];
+    let mut without_faults = listed(2, Vec::new());
+    without_faults.header.plan = parse("plan", "[[runs]]\nfaults = 'none'").unwrap();
+    let unknown = checked(vec![Check::new("coverage", Verdict::Unknown, "short")], &[]);
+    for night in [without_faults, listed(2, vec![unknown; 12])] {
+        assert_eq!(
+            rows(&NightSummary::new(&night, &earlier)).pop().unwrap(),
+            "lost, kill, 12, absent"
+        );
+    }
+}
+
+#[test]
+fn lists_multiply_and_tables_override_the_defaults() {
+    let text = "time = '5s'\nfail_fast = true\n[[runs]]\nnodes = [3, 5]\nfaults = ['kill', 'all']\n\
+                [[runs]]\ntime = '1m'\nfail-fast = false\narguments = ['a b']";
+    let plan = parse("plan", text).unwrap();
+    let commands: Vec<String> =
+        plan.combinations.iter().map(|combination| combination.command.to_string()).collect();
+    assert_eq!(commands.len(), 5);
+    assert_eq!(commands[3], "harness run --fail-fast --faults=all --nodes=5 --time=5s");
+    assert_eq!(commands[4], "harness run --time=1m -- a\\ b");
+}
+
+#[test]
+fn mistakes_in_a_plan_are_named() {
+    for (text, expected) in [
+        ("", "no `[[runs]]`"),
+        ("[[runs]]\nnodes =", "line 2"),
+        ("[[runs]]\n[[runs]]\nworkloads = 'kv'", "`[[runs]]` 2: unknown key `workloads`"),
+        ("[[runs]]\ncount = 3", "unknown key `count`"),
+        ("[[runs]]\ntime = 'long'", "`--time`"),
+        ("[[runs]]\n[[known]]\nid = 'a'", "`id` and `reason`"),
+        ("[[runs]]\nfaults = []", "empty list"),
+        ("[[runs]]\nseeds = [1, 2]", "number of runs"),
+        ("[[runs]]\nseeds = 60000\nnodes = [3, 5]", "at most"),
+    ] {
+        let message = parse("plan", text).unwrap_err().message;
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
+fn shards_share_all_runs_and_take_about_equally_long() {
+    let plan = parse("plan", "[[runs]]\nseeds = 40\ntime = ['1s', '10s']").unwrap();
+    for count in 1..=9 {
+        let shards: Vec<Vec<RunId>> =
+            (1..=count).map(|number| plan.runs(Shard { number, count })).collect();
+        for runs in &shards {
+            let seconds: u64 =
+                runs.iter().map(|run| plan.combinations[run.combination].time.as_secs()).sum();
+            assert!(seconds.abs_diff(440 / count as u64) <= 10, "{count} shards: {seconds} s");
+        }
+        let mut all = shards.concat();
+        all.sort();
+        assert_eq!((all.len(), &all), (80, &plan.runs(Shard::SINGLE)));
+    }
+}
+
+#[test]
+fn a_row_is_one_symptom_after_the_fault_that_its_runs_share() {
+    let mut runs = vec![
+        failed("lost 7", &["pause", "kill"]),
+        failed("lost 9", &["partition", "kill"]),
+        failed("lost 3", &["clock"]),
+        failed("stuck", &["pause", "kill"]),
+        failed("wrong", &["kill"]),
+        failed("wrong", &[]),
+        record(Verdict::Valid, "fine", &[]),
+    ];
+    let expected = [
+        "lost …, clock, 1, new",
+        "lost …, kill, 2, new",
+        "stuck, pause, 1, new",
+        "wrong, none needed, 2, new",
+    ];
+    for _ in 0..runs.len() {
+        runs.rotate_left(1);
+        assert_eq!(rows(&NightSummary::new(&night(1, runs.clone()), &[])), expected);
+    }
+}
+
+#[test]
+fn new_causes_come_first_and_old_ones_are_missed() {
+    let earlier = [
+        night(2, vec![failed("lost", &["kill"]), failed("rare", &[])]),
+        night(1, vec![failed("lost", &["kill"]), failed("stuck", &["clock"])]),
+    ];
+    let today = night(3, vec![failed("lost", &["pause", "kill"]), failed("stuck", &["kill"])]);
+    let summary = NightSummary::new(&today, &earlier);
+    assert_eq!(rows(&summary)[..2], ["stuck, kill, 1, new", "lost, kill, 1, old"]);
+    assert_eq!(rows(&summary)[2..], ["rare, none needed, 1, absent", "stuck, clock, 1, absent"]);
+    let gone = &serde_json::json!(summary)["gone"];
+    assert!(gone[0]["kind"] == "rare" && gone[0]["status"] == "absent" && gone[1].is_null());
+}
+
+#[test]
+fn only_a_complete_night_of_valid_runs_is_valid() {
+    use Verdict::{Error, Invalid, Unknown, Valid};
+    let of = |verdicts: &[Verdict]| {
+        night(1, verdicts.iter().map(|verdict| record(*verdict, "text", &[])).collect())
+    };
+    let mut untested = of(&[Valid]);
+    untested.header.plan = parse("plan", "[[runs]]\nnodes = [3, 5]").unwrap();
+    for (journal, expected) in [
+        (of(&[Valid]), Valid),
+        (of(&[Valid, Unknown]), Unknown),
+        (of(&[Valid, Error]), Unknown),
+        (of(&[Error, Invalid]), Invalid),
+        (of(&[Error]), Error),
+        (of(&[]), Error),
+        (NightJournal { has_ended: false, ..of(&[Valid]) }, Unknown),
+        (untested, Unknown),
+    ] {
+        assert_eq!(NightSummary::new(&journal, &[]).verdict, expected, "{journal:?}");
+    }
+}
+
+#[test]
+fn the_text_of_a_system_stays_text() {
+    let text = "<img src=x> | \u{1b}c";
+    let mut journal =
+        night(1, vec![RunRecord { system: text.to_owned(), ..failed(text, &[text]) }]);
+    journal.header.plan.name = text.to_owned();
+    journal.header.commit = Some(text.to_owned());
+    journal.header.plan.known.insert(text.to_owned(), text.to_owned());
+    journal.gaps.insert(text.to_owned());
+    let summary = NightSummary::new(&journal, &[]);
+    for page in [html::page(&summary), formats::junit(&summary), formats::markdown(&summary)] {
+        assert!(
+            page.contains("img src") && !page.contains("src=x>") && !page.contains('\u{1b}'),
+            "{page}"
+        );
+    }
+}
+
+#[test]
+fn a_journal_has_one_writer_and_survives_a_torn_line() {
+    let results = tempfile::tempdir().unwrap();
+    let run = || JournalLine::Run(Box::new(failed("lost", &[])));
+    let mut writer = JournalWriter::create(results.path(), header(1, Shard::SINGLE)).unwrap();
+    writer.append(run()).unwrap();
+    assert!(JournalWriter::resume(&writer.journal.folder).is_err());
+    // A copy has no lock, like the journal of a killed process.
+    let folder = results.path().join("copy");
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::copy(writer.journal.folder.join("journal.jsonl"), folder.join("journal.jsonl"))
+        .unwrap();
+    let mut file =
+        std::fs::File::options().append(true).open(folder.join("journal.jsonl")).unwrap();
+    file.write_all(b"{\"run\":{\"rep").unwrap();
+    JournalWriter::resume(&folder).unwrap().append(run()).unwrap();
+    assert_eq!(NightJournal::read(&folder).unwrap().runs.len(), 2);
+}
+
+#[test]
+fn merging_names_missing_shards_and_refuses_other_nights() {
+    let shards = tempfile::tempdir().unwrap();
+    let results = tempfile::tempdir().unwrap();
+    let shard = |number| header(1, Shard { number, count: 3 });
+    let merged = || merge(&[shards.path().to_owned()], results.path(), true);
+    JournalWriter::create(shards.path(), shard(1)).unwrap().append(JournalLine::End).unwrap();
+    JournalWriter::create(shards.path(), shard(2)).unwrap();
+    let damaged =
+        JournalWriter::create(shards.path(), header(2, shard(3).shard)).unwrap().journal.folder;
+    std::fs::write(damaged.join("journal.jsonl"), "").unwrap();
+    assert_eq!(
+        Vec::from_iter(merged().unwrap().gaps),
+        ["shard 2/3 did not finish", "shard 3/3 is missing"]
+    );
+    JournalWriter::create(shards.path(), NightHeader { seed: Seed(9), ..shard(3) }).unwrap();
+    assert!(merged().unwrap_err().message.ends_with("their `--seed` differs"));
+}
+
+#[test]
+fn merging_drops_no_failure_silently() {
+    let shards = tempfile::tempdir().unwrap();
+    let results = tempfile::tempdir().unwrap();
+    let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
+        .map(|shard| {
+            let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
+            writer.append(JournalLine::Run(Box::new(failed("lost", &[])))).unwrap();
+            writer.journal.folder
+        });
+    let merged = |count| merge(&folders[..count], results.path(), true);
+    assert_eq!(merged(2).unwrap().runs.len(), 2);
+    assert!(merged(1).unwrap_err().message.ends_with("already has more runs of this night"));
+    assert!(merged(3).unwrap_err().message.ends_with("is a whole night, not a shard"));
+}
+
+#[test]
+fn a_seeded_bug_that_was_not_found_is_named() {
+    let plan = parse("plan", "[[runs]]\nbug = ['local-read', 'double-vote']").unwrap();
+    let of = |combination, run| RunRecord { id: RunId { repetition: 0, combination }, ..run };
+    let valid = || RunRecord { is_bug_triggered: true, ..record(Verdict::Valid, "", &[]) };
+    let mut journal = night(1, vec![of(0, valid()), of(0, failed("crash", &[])), of(1, valid())]);
+    journal.header.plan = plan;
+    let summary = NightSummary::new(&journal, &[]);
+    let missed = "the seeded bug double-vote, in 1 run; it changed what a node did in 1";
+    assert_eq!(summary.missed_bugs, [missed]);
+    assert!(html::page(&summary).contains(missed) && formats::markdown(&summary).contains(missed));
+}

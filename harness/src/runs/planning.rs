@@ -1,0 +1,113 @@
+//! Makes the plan of a run, from the flags or from the run that is replayed.
+
+use crate::cli::RunArgs;
+use crate::exact;
+use reader::output::terminal;
+use reader::output::terminal::progress::{Progress, busy};
+use reader::verdicts::judging::{self, read_plan};
+use records::deployment::DeploymentRecord;
+use records::record::read_json;
+use records::values::exit::Failure;
+use records::values::secrets::masked;
+use records::values::seed::Seed;
+use records::{RunFolder, moments};
+use runner::plans::{Plan, Subject};
+use runner::systems::compose::starts_containers;
+use std::path::Path;
+
+/// Returns the file that carries moments from run to run. By default, only a series with drawn faults has one.
+pub(crate) fn moments_file(args: &RunArgs) -> Option<std::path::PathBuf> {
+    // Nothing may enter an emulated machine while it runs.
+    if args.exact.is_on {
+        return None;
+    }
+    if let Some(file) = &args.moments {
+        return Some(file.clone());
+    }
+    let learns = args.is_series() && args.replay.is_none() && args.request.schedule.is_none();
+    learns.then(|| moments::usual_shared_file(&args.results))
+}
+
+/// Returns the plan of the only run, or of the first run of a series.
+pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
+    if let Some(path) = &args.replay {
+        return replay_plan(args, path, false);
+    }
+    if starts_containers(&args.request.system) {
+        terminal::announce(args.output.quiet, "Reading", &args.request.system);
+    }
+    let seed = match args.request.seed {
+        Some(seed) => seed,
+        None => {
+            Seed::draw().map_err(|e| Failure::environment(format!("cannot draw a seed: {e}")))?
+        }
+    };
+    let _connecting = args.request.hosts.as_ref().map(|hosts| connecting(args, hosts));
+    let subject = Subject { is_emulated: args.exact.is_on, ..Subject::default() };
+    Plan::resolve_for(&args.request, seed, subject)
+}
+
+/// Reads the plan of the run at `path`, and says which files it runs. If the current checkout has none of them, they
+/// are those of the original run, unless the caller `needs_checkout`.
+pub(super) fn replay_plan(
+    args: &RunArgs,
+    path: &Path,
+    needs_checkout: bool,
+) -> Result<Plan, Failure> {
+    let folder = RunFolder::open(path).map_err(|e| {
+        Failure::usage(e.to_string()).hint("`harness list runs` lists the existing runs")
+    })?;
+    tracing::debug!("reading the plan of {}", folder.root().display());
+    let mut plan = Plan::from(read_plan(&folder)?);
+    plan.subject.is_emulated = args.exact.is_on;
+    if args.exact.is_on {
+        exact::check_system(&plan.system, !plan.hosts.is_empty())?;
+    }
+    if plan.pacing.strikes_moments && !args.exact.is_repetition() {
+        let log = moments::read(&folder)?.unwrap_or_default();
+        plan.strikes = log.strikes;
+        plan.strike_sources = log.sources;
+    }
+    let time = plan.time;
+    plan.strikes
+        .iter_mut()
+        .flat_map(|round| &mut round.entries)
+        .for_each(|entry| entry.limit_wait(time));
+    let deployment = read_json::<DeploymentRecord>(&folder.deployment_json(), "deployment", 1);
+    if let Some(original) = deployment.present().and_then(|record| record.directory) {
+        let here = std::env::current_dir().unwrap_or_default();
+        match plan.in_checkout(&original, &here) {
+            // Other paths would change an exact run.
+            Some(moved) if !args.exact.is_repetition() => plan = moved,
+            None if needs_checkout => {
+                let text = format!("{} lacks the files of `{}`", here.display(), plan.system);
+                let hint = format!("change to your checkout of {}", original.display());
+                return Err(Failure::usage(text).hint(hint));
+            }
+            _ => plan.base_directory = judging::original_directory(&folder),
+        }
+    }
+    args.request.hosts.iter().try_for_each(|hosts| plan.move_to(hosts))?;
+    if plan.containers.is_some() {
+        terminal::announce(args.output.quiet, "Reading", &plan.system);
+    }
+    let progress = (!plan.hosts.is_empty()).then(|| connecting(args, &plan.hosts.join(",")));
+    plan.check()
+        .map_err(|failure| failure.within(&format!("cannot play {} again", path.display())))?;
+    drop(progress);
+    terminal::announce(args.output.quiet, "Testing", &masked(&tested_files(&plan)));
+    Ok(plan)
+}
+
+fn tested_files(plan: &Plan) -> String {
+    let files = Vec::from_iter(plan.tested_files().iter().map(|file| file.display().to_string()));
+    if files.is_empty() {
+        let harness = std::env::current_exe().unwrap_or_default();
+        return format!("the system `{}` of {}", plan.system, harness.display());
+    }
+    format!("in {}: {}", plan.directory().unwrap_or_default().display(), files.join(", "))
+}
+
+fn connecting(args: &RunArgs, hosts: &str) -> Progress {
+    Progress::start(args.output.quiet, busy("Connecting", format!("to {hosts}")))
+}

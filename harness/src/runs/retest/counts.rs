@@ -1,0 +1,99 @@
+//! Counts the runs of a retest, and decides when they are enough and what they show.
+
+use crate::batch::FailureRate;
+use records::values::exit::Exit;
+
+/// The accepted chance of calling a failure fixed that is still there.
+const RISK: f64 = 0.01;
+/// The fewest passes for a fix. Even a failure of every run may be rarer under another load.
+const MIN_PASSES: usize = 8;
+/// The most runs without `--count`.
+const MAX_RUNS: usize = 100;
+/// How many failures give a rate that is worth recording.
+const FAILURES_FOR_RATE: usize = 5;
+/// By how many the runs that say nothing may outnumber the others.
+const MAX_WASTED: usize = 3;
+
+#[derive(Default)]
+pub(super) struct RunCounts {
+    pub(super) before: FailureRate,
+    /// The value of `--count`.
+    pub(super) count: Option<usize>,
+    pub(super) failures: usize,
+    pub(super) passes: usize,
+    pub(super) other_failures: usize,
+    /// The runs that were unknown or did not start.
+    pub(super) undecided: usize,
+}
+
+impl RunCounts {
+    pub(super) fn now(&self) -> FailureRate {
+        FailureRate { failures: self.failures, runs: self.failures + self.passes }
+    }
+
+    /// Returns how many passes show a fix. A single failure gives no rate, because its run was picked for failing.
+    pub(super) fn needed_passes(&self) -> Option<usize> {
+        if self.before.failures < 2 {
+            return None;
+        }
+        (MIN_PASSES..=100_000).find(|passes| self.before.chance_of_passes(*passes) <= RISK)
+    }
+
+    /// Returns whether to start a run beside those that are `running`.
+    pub(super) fn wants_run(&self, running: usize) -> bool {
+        let runs = self.now().runs;
+        if self.other_failures + self.undecided >= runs + MAX_WASTED {
+            return false;
+        }
+        if self.failures > 0 {
+            let lacks_rate = self.before.failures.max(self.failures) < FAILURES_FOR_RATE;
+            return lacks_rate && runs + running < self.count.unwrap_or(MAX_RUNS);
+        }
+        let affordable = self.needed_passes().filter(|passes| *passes <= MAX_RUNS);
+        runs + running < self.count.or(affordable).unwrap_or(MIN_PASSES)
+    }
+
+    pub(super) fn exit(&self) -> Exit {
+        let has_enough = self.needed_passes().is_some_and(|needed| self.passes >= needed);
+        match (self.failures, self.other_failures) {
+            (1.., _) => Exit::Invalid,
+            (0, 0) if has_enough => Exit::Valid,
+            _ => Exit::Unknown,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_enough_passes_are_good_and_only_the_same_failure_is_bad() {
+        for (failures, runs, outcomes, expected) in [
+            (5, 5, "pass", (Exit::Valid, 8)),
+            (5, 10, "pass", (Exit::Valid, 12)),
+            (5, 10, "unknown pass", (Exit::Valid, 24)),
+            (5, 10, "pass other same", (Exit::Invalid, 3)),
+            (0, 0, "pass same", (Exit::Invalid, 10)),
+            (1, 1, "pass", (Exit::Unknown, 8)),
+            (2, 50, "pass", (Exit::Unknown, 8)),
+            (5, 5, "unknown", (Exit::Unknown, 3)),
+            (5, 5, "other pass", (Exit::Unknown, 16)),
+        ] {
+            let mut counts =
+                RunCounts { before: FailureRate { failures, runs }, ..RunCounts::default() };
+            let mut next = outcomes.split(' ').cycle();
+            let mut started = 0;
+            while counts.wants_run(0) {
+                started += 1;
+                match next.next().unwrap() {
+                    "pass" => counts.passes += 1,
+                    "same" => counts.failures += 1,
+                    "other" => counts.other_failures += 1,
+                    _ => counts.undecided += 1,
+                }
+            }
+            assert_eq!((counts.exit(), started), expected, "{failures} of {runs}, {outcomes}");
+        }
+    }
+}

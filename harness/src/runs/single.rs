@@ -1,0 +1,156 @@
+//! Executes one run in this process or in an emulated machine, and shows its plan and its result.
+
+use super::planning::moments_file;
+use crate::cli::RunArgs;
+use crate::engine::{self, RunResult, Signals};
+use crate::exact;
+use reader::output::terminal::style::Style;
+use reader::output::terminal::{self, Terminal, status, summary};
+use reader::verdicts::VerdictDocument;
+use reader::verdicts::judging;
+use records::RunFolder;
+use records::event::{Event, Sink};
+use records::values::exit::{Exit, Failure};
+use runner::plans::Plan;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Executes the only run of a command, and prints its summary.
+pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {
+    let (finished, folder) = execute_one(args, plan, signals)?;
+    exact::show_comparison(&folder, args.output.quiet);
+    let style = Style::stdout();
+    let text = if args.output.json {
+        summary::json(&finished.verdict)?
+    } else if let Some(text) = exact::stop_summary(&folder, &style) {
+        text
+    } else {
+        summary::render(&finished.verdict, &context(plan, &folder), &style)
+    };
+    Ok(terminal::print(&text, finished.exit))
+}
+
+pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
+    let if_written = |path: &Path| path.is_file().then(|| path.display().to_string());
+    summary::Context {
+        workload: summary::subject(&plan.workload, plan.bug.as_deref()),
+        counterexample: if_written(&folder.counterexample()),
+        report: if_written(&folder.report()),
+        replay: Some(folder.root().display().to_string()),
+        // The summary says that a seed does not fix the timing.
+        seed: (!plan.subject.is_emulated).then(|| plan.seed.to_string()),
+        report_arguments: None,
+    }
+}
+
+/// Executes one run in its own folder. With `--json`, a failed run prints a document too.
+pub(super) fn execute_one(
+    args: &RunArgs,
+    plan: &Plan,
+    signals: &Signals,
+) -> Result<(RunResult, RunFolder), Failure> {
+    let screen = Arc::new(Terminal::new(args.output.quiet));
+    announce(plan, screen.as_ref());
+    if !plan.drawn_arguments.is_empty() {
+        terminal::announce(args.output.quiet, "Choosing", &plan.drawn_arguments.join(" "));
+    }
+    let folder = create_folder(args, plan).inspect_err(|failure| {
+        show_failed(args, &judging::error_document("", failure));
+    })?;
+    tracing::debug!(
+        system = plan.system,
+        workload = plan.workload,
+        faults = ?plan.faults,
+        time = ?plan.time,
+        seed = %plan.seed,
+        "executing a plan in {}",
+        folder.root().display()
+    );
+    let options = engine::Options {
+        fail_fast: args.fail_fast,
+        prove: args.prove,
+        capture: args.capture,
+        moments: moments_file(args),
+        ..engine::Options::default()
+    };
+    let sink: Arc<dyn Sink> = Arc::clone(&screen) as Arc<dyn Sink>;
+    let ended = if args.exact.is_on {
+        let screen = exact::Screen::new(&screen, args.output.quiet);
+        exact::execute(&args.exact, plan, &folder, &screen, signals)
+    } else {
+        engine::execute_plan(plan, &folder, &options, sink, signals)
+    };
+    screen.finish();
+    match ended {
+        Ok(finished) => Ok((finished, folder)),
+        Err(failure) => {
+            exact::show_comparison(&folder, args.output.quiet);
+            let judged = judging::read_verdict(&folder).filter(|document| !document.provisional);
+            let document =
+                judged.unwrap_or_else(|| judging::error_document(&folder.name(), &failure));
+            show_failed(args, &document);
+            Err(failure)
+        }
+    }
+}
+
+fn create_folder(args: &RunArgs, plan: &Plan) -> Result<RunFolder, Failure> {
+    let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S").to_string();
+    RunFolder::create(&args.results, &stamp, &plan.workload, plan.seed).map_err(|e| {
+        Failure::environment(e.to_string()).hint("`--results DIR` puts run folders elsewhere")
+    })
+}
+
+/// With `--json`, prints the document of a failed run in the same format as for other runs. The
+/// failure itself is printed elsewhere.
+fn show_failed(args: &RunArgs, document: &VerdictDocument) {
+    if args.output.json {
+        let text =
+            if args.is_series() { summary::json_line(document) } else { summary::json(document) };
+        terminal::print(&text.unwrap_or_default(), Exit::Error);
+    }
+}
+
+/// Shows what a plan tests, its warnings, and what it leaves out.
+pub(super) fn announce(plan: &Plan, screen: &dyn Sink) {
+    let layers = [(plan.shards, "shard"), (plan.relays, "relay")].into_iter();
+    let layers = layers
+        .filter_map(|(number, noun)| Some(format!(" · {}", status::count(number?.into(), noun))));
+    let planned = Event::Planned {
+        workload: plan.workload.clone(),
+        system: plan.system().name().to_owned() + &layers.collect::<String>(),
+        nodes: plan.nodes,
+        clients: plan.clients.total(),
+        seed: plan.seed.to_string(),
+    };
+    screen.emit(Duration::ZERO, planned);
+    if let Some(bug) = &plan.bug {
+        screen.emit(Duration::ZERO, Event::SeededBug(bug.clone()));
+    }
+    if let Some(why) = &plan.shared_network {
+        screen.emit(Duration::ZERO, Event::SharedNetwork(why.clone()));
+    }
+    if let Some(how) = plan.names_note() {
+        screen.emit(Duration::ZERO, Event::NodeNames(how));
+    }
+    if let Some(warning) = &plan.warning {
+        screen.emit(Duration::ZERO, Event::Warning(warning.clone()));
+    }
+    if let Some(workload) = plan.workload() {
+        let asked = plan.functions(workload);
+        for f in workload.functions().iter().filter(|f| !asked.contains(f)) {
+            let reason = format!("system `{}` has no such operation", plan.system().name());
+            screen.emit(Duration::ZERO, Event::Omitted { fault: (*f).to_owned(), reason });
+        }
+    }
+    let mut omitted: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for omission in &plan.omitted {
+        omitted.entry(&omission.reason).or_default().push(&omission.fault);
+    }
+    for (reason, faults) in omitted {
+        let omitted = Event::Omitted { fault: faults.join(", "), reason: reason.to_owned() };
+        screen.emit(Duration::ZERO, omitted);
+    }
+}

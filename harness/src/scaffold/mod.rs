@@ -1,0 +1,298 @@
+//! `harness init`: writes a system file and a client into a new folder. The files are embedded in the binary.
+
+use clap::ValueEnum;
+use faults::disk::Confined;
+use reader::output::terminal;
+use records::values::exit::{Exit, Failure};
+use records::values::text::shell_path;
+use runner::systems::compose::{self, Outline};
+use std::fs::Permissions;
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+/// A file's name and content.
+type File = (&'static str, &'static str);
+
+/// Embeds files of a folder below `examples`.
+macro_rules! embedded {
+    ($folder:literal: $($name:literal),+) => {
+        &[$(($name, include_str!(concat!("../../../examples/", $folder, "/", $name)))),+]
+    };
+}
+
+/// The real servers and the other examples, each with its files. The system file comes first.
+const EXAMPLES: &[(&str, &[File])] = &[
+    ("galera", embedded!("servers": "galera.toml", "galera_client.py", "protocol.py")),
+    ("mariadb", embedded!("servers": "mariadb.toml", "mariadb_client.py", "protocol.py")),
+    ("model", embedded!("booking": "system.toml", "model.py", "client.py", "service.py")),
+    ("mongodb", embedded!("servers": "mongodb.toml", "mongodb_client.py", "protocol.py")),
+    ("nats", embedded!("servers": "nats.toml", "nats_client.py", "protocol.py")),
+    ("nats-queue", embedded!("servers": "nats-queue.toml", "nats_queue_client.py", "protocol.py")),
+    ("patroni", embedded!("servers": "patroni.toml")),
+    ("rabbitmq", embedded!("servers": "rabbitmq.toml", "rabbitmq_client.py", "protocol.py")),
+    ("redis-cluster", embedded!("servers": "redis-cluster.toml")),
+    ("redis-lock", embedded!("servers": "redis-lock.toml", "redis_lock_client.py", "protocol.py")),
+    ("redis-replicas", embedded!("servers": "redis-replicas.toml")),
+    ("tls", embedded!("init": "tls.toml", "http_stand_in.py")),
+    ("zookeeper", embedded!("servers": "zookeeper.toml", "zookeeper_client.py", "protocol.py")),
+];
+/// The system file to start from, and the server that it runs until the user names another.
+const TEMPLATE: &[File] = embedded!("init": "system.toml", "stand_in.py");
+/// The system file for a compose file. [`compose_file`] fills in the words in capitals.
+const COMPOSE_TEMPLATE: &str = include_str!("../../../examples/init/compose.toml.in");
+/// The line of the template that depends on the language.
+const PYTHON_CLIENT: &str = r#"client = ["python3", "{here}/client.py"]"#;
+const MANIFEST: &str = "[package]\nname = \"client\"\nedition = \"2024\"\n\n[[bin]]\nname = \"client\"\npath = \"client.rs\"\n\n\
+    [dependencies]\nserde_json = \"1\"\n\n[workspace]\n";
+
+/// `harness init`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The folder to write to; it must be new or empty
+    #[arg(value_name = "FOLDER")]
+    folder: PathBuf,
+    /// The language of the client, or the protocol of a built-in one
+    #[arg(long, value_name = "LANGUAGE", default_value = "python")]
+    client: Language,
+    /// Write the files for a real server instead: galera, mariadb, mongodb, nats, nats-queue, patroni, rabbitmq, redis-cluster, redis-lock, redis-replicas or zookeeper; `tls` for mutual TLS and a token; or `model` for a service with operations of its own
+    #[arg(long, value_name = "NAME", conflicts_with = "client")]
+    example: Option<String>,
+    /// Write the system file for the containers of this compose file
+    #[arg(long, value_name = "FILE", conflicts_with = "example")]
+    from: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Language {
+    Python,
+    Go,
+    Javascript,
+    Rust,
+    Redis,
+    Postgres,
+    Etcd,
+    Http,
+}
+
+/// The client in one language, or a built-in one.
+struct Client {
+    /// The system file to start from, and the server that it runs if that is a stand-in.
+    template: &'static [File],
+    /// The program. Empty for a built-in client.
+    files: Vec<File>,
+    /// The lines of the system file that name the client.
+    line: String,
+    /// The command that builds the client, if it has to be built.
+    build: Option<&'static str>,
+}
+
+impl Client {
+    /// Takes the lines of a built-in client from the system file of `template`, including those in comments.
+    fn built_in(template: &'static [File]) -> Self {
+        let is_of_client = |line: &&str| line.trim_start_matches("# ").starts_with("client.");
+        let (_, system_file) = template[0];
+        let mut line = Vec::from_iter(system_file.lines().filter(is_of_client)).join("\n");
+        // These lines are for containers, which bring their own certificates.
+        for name in ["authority", "client_certificate", "client_key"] {
+            line = line.replace(&format!("{{{name}}}"), &format!("{{here}}/{name}.pem"));
+        }
+        Self { template, files: Vec::new(), line, build: None }
+    }
+}
+
+impl Language {
+    fn client(self) -> Client {
+        let (files, line, build): (&[File], _, _) = match self {
+            Self::Python => (embedded!("init": "client.py"), PYTHON_CLIENT, None),
+            Self::Javascript => {
+                (embedded!("init": "client.js"), r#"client = ["node", "{here}/client.js"]"#, None)
+            }
+            Self::Go => (
+                embedded!("init": "client.go"),
+                r#"client = ["{here}/client"]"#,
+                Some("go build client.go"),
+            ),
+            Self::Rust => (
+                embedded!("init": "client.rs"),
+                r#"client = ["{here}/target/release/client"]"#,
+                Some("cargo build --release"),
+            ),
+            Self::Redis => return Client::built_in(embedded!("init": "redis.toml")),
+            Self::Postgres => return Client::built_in(embedded!("init": "postgres.toml")),
+            Self::Etcd => return Client::built_in(embedded!("init": "etcd.toml")),
+            Self::Http => {
+                return Client::built_in(embedded!("init": "http.toml", "http_stand_in.py"));
+            }
+        };
+        let manifest = (self == Self::Rust).then_some(("Cargo.toml", MANIFEST));
+        let files = files.iter().copied().chain(manifest).collect();
+        Client { template: TEMPLATE, files, line: line.to_owned(), build }
+    }
+}
+
+/// Writes the files, and prints the commands that run them.
+pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
+    let client = args.client.client();
+    let is_program = !client.files.is_empty();
+    let mut outline = args.from.as_deref().map(compose::outline).transpose()?;
+    // A protocol that the user names replaces the client of a system that the harness recognises.
+    if !is_program && let Some(outline) = &mut outline {
+        outline.built_in = None;
+    }
+    let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
+    let (mut files, page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
+        (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
+        (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "tls"),
+        (Some(name), _) => (example(name)?.to_vec(), "servers"),
+        (None, Some(_)) if needs_client => (client.files.clone(), "compose"),
+        (None, Some(_)) => (Vec::new(), "compose"),
+        (None, None) if is_program => ([client.template, &client.files].concat(), "systems"),
+        (None, None) => (client.template.to_vec(), "protocols"),
+    };
+    create_empty(&args.folder)?;
+    let of_compose = args.from.as_ref().zip(outline.as_ref());
+    let of_compose =
+        of_compose.map(|(file, found)| compose_file(found, file, &args.folder, is_program));
+    files.splice(..0, of_compose.as_deref().map(|text| ("system.toml", text)));
+    for (name, text) in &files {
+        let path = args.folder.join(name);
+        write(&path, &text.replace(PYTHON_CLIENT, &client.line)).map_err(|error| {
+            Failure::environment(format!("cannot write {}: {error}", path.display()))
+        })?;
+    }
+    let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
+    let folder = shell_path(&args.folder.to_string_lossy());
+    let build = match client.build {
+        Some(build) if needs_client => format!("  {build}\n"),
+        _ => String::new(),
+    };
+    let step = match outline.is_some() && needs_client && is_program {
+        true => {
+            "Make the client speak your system's protocol, and check system.toml. Then run them"
+        }
+        false => "To run them",
+    };
+    let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
+    let written = names.join(", ");
+    let system = names[0];
+    terminal::to_stdout(&format!(
+        "Wrote {written}. {step}:\n\n  cd {folder}\n{build}  harness run --system {system}{model} --rate 100\n\n\
+         `harness help {page}` explains the files.\n"
+    ))?;
+    Ok(Exit::Valid)
+}
+
+/// Writes a file, and makes it executable if it is a script.
+fn write(path: &Path, text: &str) -> std::io::Result<()> {
+    let mut file = Confined::entry(path).create()?;
+    if text.starts_with("#!") {
+        file.set_permissions(Permissions::from_mode(0o755))?;
+    }
+    file.write_all(text.as_bytes())
+}
+
+/// Returns the system file in `folder` for the compose file at `file`. A line of the template that begins with `?` is
+/// only for a file with a `client`, one with `%` only if that is a program, and one with `!` only for a file without it.
+fn compose_file(outline: &Outline, file: &str, folder: &Path, is_program: bool) -> String {
+    let quoted = |text: &str| serde_json::json!(text).to_string();
+    let list = |names: &[String]| Vec::from_iter(names.iter().map(|name| quoted(name))).join(", ");
+    let nodes = if outline.nodes.is_empty() {
+        format!("[{}]  # remove those that are no nodes", list(&outline.services))
+    } else {
+        format!("[{}]", list(&outline.nodes))
+    };
+    let mut kinds = String::new();
+    for (name, services) in &outline.kinds {
+        kinds += &format!("kind.{name}.services = [{}]\n", list(services));
+    }
+    let ports = match outline.port {
+        Some(port) => format!("{{ client = {port} }}"),
+        None => "{ client = 7001 }  # a guess".to_owned(),
+    };
+    let has_client = outline.built_in.is_none();
+    let mut text = String::new();
+    for line in COMPOSE_TEMPLATE.lines() {
+        let line = match line.split_at_checked(1) {
+            Some(("?", rest)) if has_client => rest,
+            Some(("%", rest)) if has_client && is_program => rest,
+            Some(("!", rest)) if !has_client => rest,
+            Some(("?" | "%" | "!", _)) => continue,
+            _ => line,
+        };
+        let filled = match line.split_once(" = ") {
+            Some((key, "NAME")) => format!("{key} = {}\n", quoted(&outline.name)),
+            Some((key, "FILE")) => format!("{key} = {}\n", quoted(&path_from(folder, file))),
+            Some((key, "NODES")) => format!("{key} = {nodes}\n{kinds}"),
+            Some((key, "PORTS")) => format!("{key} = {ports}\n"),
+            _ => line.replace("SYSTEM", outline.built_in.unwrap_or_default()) + "\n",
+        };
+        text += &filled;
+    }
+    text
+}
+
+/// Returns the path that leads from `folder` to `file`. The file itself may be a link, and is not resolved.
+fn path_from(folder: &Path, file: &str) -> String {
+    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let file = Path::new(".").join(file);
+    let from = real(folder);
+    let to = real(file.parent().unwrap_or(&file));
+    let shared = from.iter().zip(&to).take_while(|(a, b)| a == b).count();
+    let up = from.iter().skip(shared).map(|_| "..".as_ref());
+    let down = to.iter().skip(shared);
+    let path: PathBuf = up.chain(down).chain(file.file_name()).collect();
+    path.display().to_string()
+}
+
+fn example(name: &str) -> Result<&'static [File], Failure> {
+    let known: Vec<&str> = EXAMPLES.iter().map(|(name, _)| *name).collect();
+    let found = EXAMPLES.iter().find(|(example, _)| *example == name).map(|(_, files)| *files);
+    found.ok_or_else(|| Failure::unknown_name("example", name, "--example", &known))
+}
+
+/// Creates a folder, or checks that an existing one is empty, so that no file of the user is replaced.
+fn create_empty(folder: &Path) -> Result<(), Failure> {
+    let shown = folder.display();
+    let entries = std::fs::create_dir_all(folder).and_then(|()| std::fs::read_dir(folder));
+    let mut entries = entries
+        .map_err(|error| Failure::usage(format!("cannot create the folder {shown}: {error}")))?;
+    match entries.next() {
+        None => Ok(()),
+        Some(_) => {
+            Err(Failure::usage(format!("the folder {shown} is not empty"))
+                .hint("name a new folder"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_for_containers_has_a_client_unless_one_is_built_in() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("a \"b\".yaml");
+        let new = folder.path().join("new");
+        std::fs::create_dir(&new).unwrap();
+        for built_in in [None, Some("a")] {
+            let services = vec!["db".to_owned()];
+            let found = Outline {
+                name: "shop".into(),
+                nodes: Vec::new(),
+                kinds: Default::default(),
+                services,
+                port: Some(7),
+                built_in,
+            };
+            let text = compose_file(&found, file.to_str().unwrap(), &new, true);
+            let keys: serde_json::Value = toml::from_str(&text).unwrap();
+            assert_eq!([&keys["compose"], &keys["nodes"][0]], ["../a \"b\".yaml", "db"]);
+            assert_eq!(
+                [keys["client"].is_array(), keys["ports"]["client"] == 7],
+                [built_in.is_none(); 2]
+            );
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The first page of the server: the nights, the shrunk runs and the runs of a folder.
+
+use crate::nights::{self, journal::NightJournal, journal::RUNS};
+use maud::{Markup, PreEscaped, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reader::output::report::markup;
+use reader::output::terminal::status::thousands;
+use reader::verdicts::judging::read_verdict;
+use reader::verdicts::{VerdictDocument, explanation};
+use records::values::text::printable;
+use records::{RunFolder, list_runs};
+use serde_json::Value;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The characters that are escaped in a link.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-');
+
+/// `results` is canonical, like the paths of `runs` and `nights`. `name` is what the user called it.
+pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[PathBuf]) -> String {
+    let link = |path: &Path| {
+        let path = path.strip_prefix(results).unwrap_or(path).to_string_lossy();
+        utf8_percent_encode(&path, ESCAPED).to_string()
+    };
+    let of_nights =
+        nights.iter().flat_map(|night| list_runs(&night.join(RUNS)).unwrap_or_default());
+    let shrunk = of_nights.chain(runs.iter().cloned()).filter(|run| run.shrunk_steps().is_file());
+    let shrunk: Vec<RunFolder> = shrunk.collect();
+    let title = format!("Runs in {}", name.display());
+    let night_rows = html! { @for night in nights.iter().rev() { (night_row(night, &link)) } };
+    let shrunk_rows = html! { @for run in shrunk.iter().rev() { (shrunk_row(run, &link)) } };
+    let run_rows = html! { @for run in runs.iter().rev() { (run_row(run, &link)) } };
+    let body = html! {
+        main {
+            section id="runs" {
+                h1 { (printable(&title)) }
+                (PreEscaped(include_str!("filter.html")))
+                @if !nights.is_empty() {
+                    h2 { "Nights" }
+                    (markup::table(&["night", "verdict", "finding", "runs"], night_rows))
+                }
+                @if !shrunk.is_empty() {
+                    h2 { "Shrunk runs" }
+                    (markup::table(&["run", "verdict", "finding", "shrunk"], shrunk_rows))
+                }
+                @if !runs.is_empty() && nights.len() + shrunk.len() > 0 { h2 { "Runs" } }
+                (markup::table(&["run", "verdict", "finding", "settings", "operations"], run_rows))
+            }
+        }
+    };
+    markup::document(&title, body, None, include_str!("filter.js"))
+}
+
+type Link<'a> = &'a dyn Fn(&Path) -> String;
+
+fn night_row(folder: &Path, link: Link<'_>) -> Markup {
+    let name = printable(&folder.file_name().unwrap_or_default().to_string_lossy());
+    html! {
+        tr {
+            @match NightJournal::read(folder) {
+                Ok(journal) => {
+                    @let (verdict, finding, counts) = nights::overview(&journal);
+                    td { a href={ (link(folder)) "/" } { (name) } }
+                    td { (markup::badge(verdict)) }
+                    td { (printable(&finding)) }
+                    td { (counts) }
+                }
+                Err(failure) => { td { (name) } td colspan="3" { (printable(&failure.message)) } }
+            }
+        }
+    }
+}
+
+/// Returns the cells with the name, the verdict and the headline of a run, and the verdict document.
+fn finding(run: &RunFolder, link: Link<'_>) -> (Markup, VerdictDocument) {
+    let name = run.name();
+    let verdict = read_verdict(run).unwrap_or_else(|| VerdictDocument::provisional(&name));
+    let cells = html! {
+        td { a href={ (link(run.root())) "/" } { (printable(&name)) } }
+        td { (markup::badge(verdict.verdict)) }
+        td { (printable(&explanation::headline(&verdict))) }
+    };
+    (cells, verdict)
+}
+
+fn shrunk_row(run: &RunFolder, link: Link<'_>) -> Markup {
+    // The schedule begins with a comment that says how often it failed.
+    let schedule = fs::read_to_string(run.shrunk_schedule()).unwrap_or_default();
+    let result =
+        schedule.lines().next().and_then(|line| line.strip_prefix("# ")?.strip_suffix(':'));
+    let (cells, _) = finding(run, link);
+    let example = list_runs(&run.shrink_trials()).unwrap_or_default().pop();
+    html! {
+        tr {
+            (cells)
+            td {
+                @if let Some(result) = result { (printable(result)) ": " }
+                a href=(link(&run.shrunk_steps())) { "steps" }
+                @if let Some(example) = example { ", " a href={ (link(example.root())) "/" } { "report" } }
+            }
+        }
+    }
+}
+
+fn run_row(run: &RunFolder, link: Link<'_>) -> Markup {
+    let (cells, verdict) = finding(run, link);
+    // The plan is read as plain JSON, because it may be of any version.
+    let plan = fs::read(run.plan_json()).unwrap_or_default();
+    let plan: Value = serde_json::from_slice(&plan).unwrap_or_default();
+    let faults = plan["faults"].as_array().into_iter().flatten();
+    let settings = [&plan["system"], &plan["workload"], &plan["bug"]].into_iter().chain(faults);
+    html! {
+        tr {
+            (cells)
+            td { (printable(&settings.filter_map(Value::as_str).collect::<Vec<_>>().join(", "))) }
+            td { (thousands(verdict.totals().total())) }
+        }
+    }
+}

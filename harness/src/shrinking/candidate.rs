@@ -1,0 +1,259 @@
+//! A candidate run for reproducing the failure, and its smaller variants.
+
+use crate::batch::RunCommand;
+use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger};
+use reader::output::terminal::status::count;
+use records::values::duration;
+use runner::plans::Plan;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use workloads::Emphasis;
+
+/// The minimum work phase of an initial trial.
+const LEAST_TIME: Duration = Duration::from_secs(6);
+/// How often an initial trial repeats its faults, if that fits in [`USUAL_TIME`].
+const USUAL_REPEATS: u32 = 6;
+const USUAL_TIME: Duration = Duration::from_secs(30);
+/// How often an initial trial repeats its faults, however long that takes.
+const LEAST_REPEATS: u32 = 2;
+/// The lowest rate that shrinking tries, in operations per second.
+const LEAST_RATE: u32 = 100;
+/// The allowance for the fault-free periods at the start and end of a run.
+const QUIET_TIME: Duration = Duration::from_secs(4);
+
+/// Faults that are injected whenever the cluster is healthy, with the settings of the run.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Candidate {
+    /// The faults, with ids from 1. Their times are relative to the moment the cluster becomes healthy.
+    pub(super) faults: Vec<Entry>,
+    pub(super) clients: usize,
+    pub(super) rate: u32,
+    pub(super) keys: usize,
+    pub(super) nodes: u16,
+    pub(super) time: Duration,
+    pub(super) election: Duration,
+    /// The flags that are not shrunk.
+    pub(super) fixed: RunCommand,
+}
+
+/// Returns how long clients work before the first fault, so that the nodes have something to lose.
+pub(super) fn lead_in(election: Duration) -> Duration {
+    Duration::from_millis(election.as_millis() as u64)
+}
+
+/// Returns a trigger with its times moved by `shift`.
+pub(super) fn delayed(trigger: Trigger, shift: impl Fn(Duration) -> Duration) -> Trigger {
+    match trigger {
+        Trigger::At { time } => Trigger::At { time: shift(time) },
+        Trigger::OnLeaderChange { armed, after, latest } => {
+            Trigger::OnLeaderChange { armed: shift(armed), after, latest: shift(latest) }
+        }
+    }
+}
+
+impl Candidate {
+    /// Returns the settings of a plan, without its faults.
+    pub(super) fn from_plan(plan: &Plan) -> Self {
+        let selection = plan.selection();
+        let nodes = &plan.system().profile().nodes;
+        // With hosts, the default depends on a round trip that each run measures again.
+        let is_tuned = (nodes.takes_settings && !plan.hosts.is_empty())
+            || (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
+        let programs = plan.anchored_programs();
+        let shown = |path: PathBuf| path.display().to_string();
+        let workload = programs.workload.map_or(plan.workload.clone(), shown);
+        let snapshot_every = if plan.varies_snapshots { None } else { plan.snapshot_every };
+        let flags = [
+            ("system", Some(selection.name)),
+            ("bin", selection.program.map(shown)),
+            ("upgrade-to", plan.upgrade_flag()),
+            ("workload", if programs.model.is_none() { Some(workload) } else { None }),
+            ("model", programs.model.map(shown)),
+            ("check", programs.check.map(shown)),
+            ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
+            ("consistency", plan.consistency.clone()),
+            ("bug", plan.bug.clone()),
+            ("hosts", (!plan.hosts.is_empty()).then(|| plan.hosts.join(","))),
+            ("shards", plan.shards.map(|shards| shards.to_string())),
+            ("relays", plan.relays.map(|relays| relays.to_string())),
+            ("attempt", Some(duration::text(plan.attempt))),
+            ("heartbeat", is_tuned.then(|| duration::text(plan.heartbeat))),
+            ("election", is_tuned.then(|| duration::text(plan.election))),
+            ("snapshot-every", snapshot_every.map(|entries| entries.to_string())),
+            ("lease-drift", plan.lease_drift_ppm.map(|ppm| ppm.to_string())),
+            ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
+            ("slow-node", plan.slow_node.map(|node| node.to_string())),
+        ];
+        let flags = flags.into_iter().filter(|(_, value)| value.is_some());
+        let flags = flags.map(|(flag, value)| (flag.to_owned(), value)).collect();
+        Self {
+            faults: Vec::new(),
+            clients: plan.clients.total(),
+            // The user's programs ignore both, so they begin at their least.
+            rate: if plan.has_only_programs() { 1 } else { plan.rate_per_second },
+            keys: if plan.has_only_programs() { 1 } else { plan.keys },
+            nodes: plan.nodes,
+            time: LEAST_TIME,
+            election: plan.election,
+            fixed: RunCommand { flags, arguments: selection.arguments }
+                .with_switch("fail-fast", true),
+        }
+    }
+
+    /// Returns a copy with these faults. Renumbers them, shifts them to the start of the round, and extends the run so
+    /// that they can repeat.
+    pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
+        let ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
+        if let Some(first) = faults.first_mut() {
+            // The first fault cannot wait for an event, because no earlier fault would cause it.
+            first.trigger = Trigger::At { time: first.trigger.earliest() };
+        }
+        let start = faults.iter().map(|entry| entry.trigger.earliest()).min().unwrap_or_default();
+        for (id, entry) in (1..).zip(&mut faults) {
+            entry.id = id;
+            let followed = ids.iter().position(|old| Some(*old) == entry.same_as);
+            entry.same_as = followed.map(|position| position as u64 + 1);
+            entry.trigger = delayed(entry.trigger, |time| time - start + lead_in(self.election));
+        }
+        let length = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
+        let time_for_faults = (length * USUAL_REPEATS).min(USUAL_TIME).max(length * LEAST_REPEATS);
+        let whole_seconds = (time_for_faults + QUIET_TIME).as_secs();
+        let time = self.time.max(Duration::from_secs(whole_seconds));
+        Self { faults, time, ..self.clone() }
+    }
+
+    /// Returns a run like the plan's stretches without faults, if it has any.
+    pub(super) fn stretch(&self, plan: &Plan) -> Option<Self> {
+        let load = plan.playback().heavy_load(LoadMix::Contention)?;
+        let most = if load.mix == LoadMix::Contention { Emphasis::FEW_KEYS } else { self.keys };
+        let rate = self.rate * u32::from(load.speedup.get());
+        Some(Self { rate, keys: self.keys.min(most), time: LEAST_TIME * 2, ..self.clone() })
+    }
+
+    /// Returns the command for a run whose faults are in the file `schedule`. The seed is not set.
+    pub(super) fn command(&self, schedule: &Path) -> RunCommand {
+        let command = self
+            .fixed
+            .clone()
+            .with("schedule", schedule.display())
+            .with("time", duration::text(self.time));
+        command
+            .with("clients", self.clients)
+            .with("rate", self.rate)
+            .with("keys", self.keys)
+            .with("nodes", self.nodes)
+    }
+
+    /// Describes the size, such as `1 fault, 5 clients, 2 keys, 3 nodes`.
+    pub(super) fn size(&self) -> String {
+        let parts = [
+            (self.faults.len(), "fault"),
+            (self.clients, "client"),
+            (self.keys, "key"),
+            (self.nodes.into(), "node"),
+        ];
+        parts.map(|(number, noun)| count(number as u64, noun)).join(", ")
+    }
+
+    /// Returns variants with half of the faults removed, then a quarter, and so on down to single faults.
+    pub(super) fn fewer_faults(&self) -> Vec<Self> {
+        let total = self.faults.len();
+        let sizes = std::iter::successors(Some(total / 2), |size| Some(size / 2))
+            .take_while(|size| *size > 0);
+        let parts = sizes.flat_map(|size| {
+            (0..total).step_by(size).map(move |from| (from, total.min(from + size)))
+        });
+        parts
+            .map(|(from, to)| self.with_faults([&self.faults[..from], &self.faults[to..]].concat()))
+            .collect()
+    }
+
+    /// Returns a variant without changes of the load, and then variants in which all loads lack one part.
+    fn plainer_loads(&self) -> Vec<Self> {
+        let removals: [fn(&mut LoadChange); 5] = [
+            |load| *load = LoadChange::default(),
+            |load| load.value_bytes = None,
+            |load| load.cold_keys = None,
+            |load| load.weights = None,
+            |load| load.rest_ms = None,
+        ];
+        let mut variants = Vec::new();
+        for remove in removals {
+            let mut variant = self.clone();
+            for entry in &mut variant.faults {
+                let Some(mut load) = entry.load_change() else { continue };
+                remove(&mut load);
+                if entry.load_change() != Some(load) {
+                    entry.set_load_change((load != LoadChange::default()).then_some(load));
+                }
+            }
+            if variant != *self && !variants.contains(&variant) {
+                variants.push(variant);
+            }
+        }
+        variants
+    }
+
+    /// Returns variants with one fault simplified: either it is triggered by the election that the previous fault
+    /// causes, or a partition just isolates the leader. The [plainer loads](Self::plainer_loads) come first.
+    pub(super) fn plainer_faults(&self) -> Vec<Self> {
+        let mut variants = self.plainer_loads();
+        for (position, entry) in self.faults.iter().enumerate() {
+            let mut offer = |changed| {
+                let mut faults = self.faults.clone();
+                faults[position] = changed;
+                variants.push(self.with_faults(faults));
+            };
+            let unseats = |earlier: &&Entry| {
+                matches!(earlier.target, Target::Leader | Target::LeaderMinority)
+            };
+            if let (Trigger::At { time }, Some(earlier)) =
+                (entry.trigger, self.faults[..position].last().filter(unseats))
+                && time > earlier.trigger.earliest() + self.election
+            {
+                let trigger = Trigger::OnLeaderChange {
+                    armed: earlier.trigger.earliest(),
+                    after: Duration::ZERO,
+                    latest: time,
+                };
+                offer(Entry { trigger, ..entry.clone() });
+            }
+            if entry.fault == "partition" && entry.shape != Some(PartitionShape::Isolate) {
+                let shape = Some(PartitionShape::Isolate);
+                let how = serde_json::Value::Null;
+                let mut plain = Entry { shape, how, target: Target::Leader, ..entry.clone() };
+                entry.kind().into_iter().for_each(|kind| plain.set_kind(kind));
+                plain.set_load_change(entry.load_change());
+                offer(plain);
+            }
+        }
+        variants
+    }
+
+    pub(super) fn fewer_clients(&self) -> Vec<Self> {
+        Vec::from_iter(
+            (self.clients > 2).then(|| Self { clients: self.clients.div_ceil(2), ..self.clone() }),
+        )
+    }
+
+    /// Returns variants with fewer keys or a lower rate.
+    pub(super) fn fewer_operations(&self) -> Vec<Self> {
+        let mut variants = Vec::new();
+        for keys in [1, 2] {
+            if keys < self.keys {
+                variants.push(Self { keys, ..self.clone() });
+            }
+        }
+        if self.rate > LEAST_RATE {
+            variants.push(Self { rate: LEAST_RATE.max(self.rate / 5), ..self.clone() });
+        }
+        variants
+    }
+
+    pub(super) fn fewer_nodes(&self) -> Vec<Self> {
+        let relays = self.fixed.value("relays").and_then(|relays| relays.parse::<u16>().ok());
+        let least = relays.map_or(1, |relays| relays + 2);
+        let sizes = [1, 3, 5].into_iter().filter(|nodes| (least..self.nodes).contains(nodes));
+        sizes.map(|nodes| Self { nodes, ..self.clone() }).collect()
+    }
+}

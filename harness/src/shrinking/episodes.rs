@@ -1,0 +1,302 @@
+//! Reconstructs schedules from the faults that a run injected.
+//!
+//! An episode is a round, or else a group of faults that overlap. Most failures come from one of the last episodes.
+
+use super::candidate::{delayed, lead_in};
+use faults::{Counting, Entry, NodeKind, Receipt, Target, Trigger};
+use history::{Nanos, NodeId};
+use records::{Observation, Role};
+use runner::plans::Plan;
+use std::ops::Range;
+use std::time::Duration;
+
+/// How many of the last episodes to try individually.
+const SINGLE_EPISODES: usize = 8;
+
+/// Returns the initial schedules of the search, cheapest and most likely first: no faults, single episodes, and growing
+/// suffixes of the episodes. Finally, the first and last of these fault ranges are retried on the exact nodes that the
+/// run hit.
+pub(super) fn schedules(
+    plan: &Plan,
+    mut receipts: Vec<Receipt>,
+    observations: &[Observation],
+) -> Vec<Vec<Entry>> {
+    receipts.sort_by_key(due);
+    let has_rounds = !plan.rounds.is_empty();
+    let ranges = ranges(&starts(&receipts, has_rounds), receipts.len());
+    let replay = |range: &Range<usize>| entries(plan, &receipts[range.clone()], observations);
+    let mut schedules = vec![Vec::new()];
+    schedules.extend(ranges.iter().map(replay));
+    for range in ranges.first().into_iter().chain(ranges.last()) {
+        let on_same_node = |(entry, receipt): (Entry, &Receipt)| match receipt.nodes[..] {
+            [_] if plan.pacing.explores && entry.same_as.is_some() => entry,
+            [node] => Entry { target: Target::Node(node), same_as: None, ..entry },
+            _ => entry,
+        };
+        let named: Vec<Entry> =
+            replay(range).into_iter().zip(&receipts[range.clone()]).map(on_same_node).collect();
+        if !schedules.contains(&named) {
+            schedules.push(named);
+        }
+    }
+    schedules
+}
+
+/// Returns the position of the first fault of each episode.
+fn starts(receipts: &[Receipt], has_rounds: bool) -> Vec<usize> {
+    let mut starts = Vec::new();
+    let mut busy_until = 0;
+    for (position, receipt) in receipts.iter().enumerate() {
+        // A round's planned times are relative to its start.
+        let offset = match receipt.planned {
+            Some(trigger) if has_rounds => trigger.earliest(),
+            _ => Duration::ZERO,
+        };
+        let episode_start = due(receipt).0.saturating_sub(offset.as_nanos() as u64);
+        if episode_start >= busy_until {
+            starts.push(position);
+        }
+        busy_until = busy_until.max(receipt.healed.unwrap_or(receipt.injected).0);
+    }
+    starts
+}
+
+/// Returns when a fault was injected, or began to wait for its moment.
+fn due(receipt: &Receipt) -> Nanos {
+    let waited = receipt.strike().map_or(0, |strike| strike.waited.as_nanos() as u64);
+    Nanos(receipt.injected.0.saturating_sub(waited))
+}
+
+/// Returns the ranges of faults to try. The last one has all faults.
+fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    let mut end = faults;
+    for (count, &start) in (1_usize..).zip(starts.iter().rev()) {
+        if count <= SINGLE_EPISODES {
+            ranges.push(start..end);
+        }
+        if count > 1 && (count.is_power_of_two() || start == 0) {
+            ranges.push(start..faults);
+        }
+        end = start;
+    }
+    ranges
+}
+
+/// Returns schedule entries that replay these faults with their observed delays and roles.
+fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> Vec<Entry> {
+    let entries =
+        (0..receipts.len()).map(|position| replayed_entry(plan, receipts, position, observations));
+    as_written(entries.collect(), plan)
+}
+
+/// Returns the entry of the plan that led to `receipt`. With rounds, it may be an equal entry of another round.
+fn planned_entry<'a>(plan: &'a Plan, receipt: &Receipt) -> Option<&'a Entry> {
+    let has_rounds = !plan.rounds.is_empty();
+    plan.schedules().flat_map(|schedule| &schedule.entries).find(|entry| {
+        entry.fault == receipt.fault
+            && Some(entry.trigger) == receipt.planned
+            && entry.target == receipt.target
+            && entry.shape == receipt.shape
+            && entry.how == receipt.how
+            && (has_rounds || entry.id == receipt.id)
+    })
+}
+
+/// Returns the entry that replays the fault at `position`.
+fn replayed_entry(
+    plan: &Plan,
+    receipts: &[Receipt],
+    position: usize,
+    observations: &[Observation],
+) -> Entry {
+    let receipt = &receipts[position];
+    let planned = planned_entry(plan, receipt);
+    let target = match receipt.failover() {
+        // The others took over from this node, so it led, even if no probe said so.
+        Some(_) => Target::Leader,
+        // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
+        None if plan.shards.is_some() => receipt.target,
+        None => role(receipt.target, &receipt.nodes, leader_at(plan, observations, receipt)),
+    };
+    let surrounds = |earlier: &Receipt| {
+        earlier.nodes == receipt.nodes && earlier.healed.is_none_or(|end| end > receipt.injected)
+    };
+    // The rounds that a run has chosen itself are not in its plan.
+    let is_nested = plan.pacing.explores && receipts[..position].iter().any(surrounds);
+    let follows = is_nested
+        || matches!(target, Target::Follower | Target::Followers)
+        || receipt.aim().is_some()
+        || planned.is_some_and(|entry| entry.same_as.is_some());
+    // A strike may also wait beside other faults, which then neither follow it nor wait for it.
+    let before = receipts[..position].iter().filter(|earlier| match earlier.aim() {
+        Some(_) => earlier.injected <= due(receipt),
+        None => !between(earlier.injected, due(receipt)).is_zero(),
+    });
+    let has_nodes = |earlier: &&Receipt| {
+        earlier.nodes == receipt.nodes
+            || earlier.target == Target::Followers
+                && receipt.nodes.iter().all(|node| earlier.nodes.contains(node))
+    };
+    let same = if follows { before.clone().rfind(has_nodes) } else { None };
+    // An earlier strike may have to wait longer for its moment than it did.
+    let waits = before.filter_map(|earlier| {
+        let aim = earlier.aim()?;
+        let class = faults::registry::by_name(&earlier.fault)?;
+        Some(aim.within + class.heal_time())
+    });
+    let trigger = replayed_trigger(plan, receipts, receipt, waits.sum());
+    Entry {
+        id: receipt.id,
+        fault: receipt.fault.clone(),
+        trigger: delayed(trigger, |time| time + lead_in(plan.election)),
+        duration: duration(plan, receipt, planned),
+        target,
+        same_as: same.map(|earlier| earlier.id),
+        shape: receipt.shape,
+        heal: receipt.heal,
+        how: receipt.how.clone(),
+        seed: 0,
+    }
+}
+
+/// Returns when to inject the fault of `receipt`, counted from the first of `receipts` and delayed by `waits`.
+fn replayed_trigger(
+    plan: &Plan,
+    receipts: &[Receipt],
+    receipt: &Receipt,
+    waits: Duration,
+) -> Trigger {
+    let first = &receipts[0];
+    let time = between(due(first), due(receipt)) + waits;
+    match receipt.event_seen {
+        Some(seen) if seen > first.injected => {
+            // The last fault before the change of leader counts as its cause.
+            let cause = receipts.iter().rfind(|earlier| earlier.injected < seen).unwrap_or(receipt);
+            let armed = (between(due(first), cause.injected) + waits).min(time);
+            let after = between(seen, receipt.injected);
+            Trigger::OnLeaderChange { armed, after, latest: time + plan.election }
+        }
+        _ => Trigger::At { time },
+    }
+}
+
+/// Adds what a written schedule must state, and an exploring run does by itself.
+fn as_written(mut entries: Vec<Entry>, plan: &Plan) -> Vec<Entry> {
+    if plan.pacing.tests_first_start {
+        for loss in entries.iter_mut().filter(|entry| entry.fault == "power-loss") {
+            faults::PowerLoss::include_first_start(&mut loss.how);
+        }
+    }
+    if plan.pacing.explores {
+        let space = || space_out(&mut entries, |near| is_claimed(near, plan));
+        plan.system().own_classes().sync_scope(space);
+    }
+    entries
+}
+
+/// Returns whether the system claims to survive these faults. Each kind of node has its own budget.
+fn is_claimed(entries: &[Entry], plan: &Plan) -> bool {
+    let kinds = Vec::from_iter(plan.kinds.iter().map(|profile| profile.kind.clone()));
+    if kinds.is_empty() {
+        return plan.fault_budget.check(entries, plan.nodes.into(), Counting::WithOutages).is_ok();
+    }
+    kinds.iter().all(|kind| {
+        let mut own = entries.to_vec();
+        own.retain(|entry| NodeKind::of(entry, &kinds).is_none_or(|hit| hit == kind));
+        kind.budget.check(&own, kind.nodes.len(), Counting::WithOutages).is_ok()
+    })
+}
+
+/// Delays faults until the schedule stays within the claims. A theme goes on as soon as a heal is complete, but a
+/// schedule must allow for the longest usual heal.
+pub(super) fn space_out(entries: &mut [Entry], is_claimed: impl Fn(&[Entry]) -> bool) {
+    const STEP: Duration = Duration::from_millis(200);
+    const MOST_STEPS: usize = 25;
+    /// How many earlier entries can still be in effect.
+    const NEIGHBOURS: usize = 12;
+    let mut delay = Duration::ZERO;
+    for position in 0..entries.len() {
+        let recorded = entries[position].trigger;
+        for _ in 0..MOST_STEPS {
+            entries[position].trigger = delayed(recorded, |time| time + delay);
+            let near = &entries[position.saturating_sub(NEIGHBOURS)..=position];
+            if is_claimed(near) {
+                break;
+            }
+            delay += STEP;
+        }
+    }
+}
+
+/// Returns a fault's intended duration. The receipt's times are inexact: they include the heal, and a failure may have
+/// cut the fault short.
+fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration {
+    let measured = match (receipt.in_effect, receipt.healed) {
+        (Some(from), Some(to)) => Some(between(from, to)),
+        _ => None,
+    };
+    let planned = planned.map(|entry| entry.duration);
+    // In rounds, `planned` may be a similar entry of another round.
+    let duration = if plan.rounds.is_empty() { planned.or(measured) } else { measured.or(planned) };
+    let duration = duration.unwrap_or(plan.election).max(Duration::from_millis(1));
+    // A restart may take far longer than the failover that the fault waited for.
+    match receipt.failover() {
+        Some(failover) => duration.min(failover * 2 + plan.attempt),
+        None => duration,
+    }
+}
+
+/// Returns the role of the nodes that a fault really hit, or the node itself if no leader was observed.
+fn role(target: Target, hit: &[NodeId], leader: Option<NodeId>) -> Target {
+    let hits_leader = leader.map(|leader| hit.contains(&leader));
+    match (target, hits_leader, hit) {
+        (Target::One | Target::Follower, Some(true), _) => Target::Leader,
+        (Target::One, Some(false), _) => Target::Follower,
+        (Target::Minority | Target::Followers, Some(true), _) => Target::LeaderMinority,
+        (Target::Minority, Some(false), _) => Target::Followers,
+        (Target::All, ..) => target,
+        (_, None, [node]) => Target::Node(*node),
+        (Target::Followers, None, _) => Target::Minority,
+        _ => target,
+    }
+}
+
+/// Returns the node that led when a fault began, among the kind of node that it hit.
+fn leader_at(plan: &Plan, observations: &[Observation], receipt: &Receipt) -> Option<NodeId> {
+    let mut kinds = plan.kinds.iter().map(|planned| &planned.kind.nodes);
+    let kind = kinds.find(|nodes| receipt.nodes.iter().any(|node| nodes.contains(node)));
+    let leaders = observations.iter().filter_map(|observation| match observation.status()? {
+        (node, Role::Leader, term) if observation.time <= receipt.injected => {
+            Some((term, observation.time, node))
+        }
+        _ => None,
+    });
+    let leaders = leaders.filter(|(.., node)| kind.is_none_or(|nodes| nodes.contains(node)));
+    leaders.max().map(|(.., node)| node)
+}
+
+/// Returns the time between two moments in whole milliseconds, the resolution of schedules.
+fn between(from: Nanos, to: Nanos) -> Duration {
+    Duration::from_millis(to.0.saturating_sub(from.0) / 1_000_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{NodeId, Target, role};
+
+    #[test]
+    fn a_node_is_called_a_follower_only_if_another_one_led() {
+        let [n1, n2] = [1, 2].map(NodeId);
+        assert_eq!(role(Target::Followers, &[n1], None), Target::Node(n1));
+        assert_eq!(role(Target::Followers, &[n1, n2], None), Target::Minority);
+        assert_eq!(role(Target::Follower, &[n1], Some(n1)), Target::Leader);
+        assert_eq!(role(Target::Follower, &[n1], Some(n2)), Target::Follower);
+    }
+
+    #[test]
+    fn the_last_episode_is_tried_first_and_all_faults_last() {
+        assert_eq!(super::ranges(&[0, 2, 3], 5), [3..5, 2..3, 2..5, 0..2, 0..5]);
+        assert!(super::ranges(&[], 0).is_empty());
+    }
+}

@@ -1,0 +1,202 @@
+//! Tests the search against a simulated probabilistic bug, and the descriptions of faults.
+
+use super::candidate::Candidate;
+use super::search::{Shrunk, Trials, shrink};
+use super::steps::{fault, steps};
+use super::trials::MeasuredRun;
+use crate::batch::RunCommand;
+use faults::{Entry, Random, Target, Trigger};
+use records::values::exit::Failure;
+use std::time::Duration;
+
+fn start(classes: &[&str]) -> Candidate {
+    let entry = |(id, class): (u64, &&str)| Entry {
+        id,
+        fault: (*class).to_owned(),
+        trigger: Trigger::At { time: Duration::from_millis(100 * id) },
+        duration: Duration::from_millis(50),
+        target: Target::Follower,
+        same_as: (id > 1).then(|| id - 1),
+        shape: None,
+        heal: None,
+        how: serde_json::Value::Null,
+        seed: 0,
+    };
+    let plan =
+        RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap();
+    Candidate::from_plan(&plan).with_faults((1..).zip(classes).map(entry).collect())
+}
+
+/// A bug that needs a kill, a pause, 5 clients and 3 nodes. Given those, it triggers with a fixed probability per
+/// second.
+struct SimulatedBug {
+    random: Random,
+    percent: u64,
+}
+
+impl Trials for SimulatedBug {
+    fn failures(
+        &mut self,
+        candidate: &mut Candidate,
+        runs: usize,
+        _: Option<usize>,
+    ) -> Result<usize, Failure> {
+        let has = |class: &str| candidate.faults.iter().any(|entry| entry.fault == class);
+        let can_fail =
+            has("kill") && has("pause") && candidate.clients >= 5 && candidate.nodes >= 3;
+        let mut fails = || (0..candidate.time.as_secs()).any(|_| self.random.chance(self.percent));
+        let mut failures = 0;
+        for _ in 0..runs {
+            if can_fail && fails() {
+                failures += 1;
+            }
+        }
+        Ok(failures)
+    }
+
+    fn has_time(&self) -> bool {
+        true
+    }
+}
+
+fn starts() -> [Candidate; 3] {
+    [
+        start(&[]),
+        start(&["pause"]),
+        start(&["slow", "kill", "clock", "clock", "slow", "pause", "slow"]),
+    ]
+}
+
+#[test]
+fn exactly_what_a_certain_bug_needs_remains() {
+    let mut bug = SimulatedBug { random: Random::new(0, 0), percent: 100 };
+    let shrunk = shrink(&starts(), &mut bug).unwrap().unwrap();
+    assert_eq!(
+        (shrunk.candidate.size().as_str(), shrunk.failures),
+        ("2 faults, 5 clients, 1 key, 3 nodes", 10)
+    );
+    assert!(shrink(&starts()[..2], &mut bug).unwrap().is_none());
+}
+
+#[test]
+fn each_part_of_a_load_is_dropped_by_itself() {
+    let mut candidate = start(&["kill"]);
+    candidate.faults[0].how = serde_json::json!({"load": {"rest_ms": 5, "cold_keys": 9}});
+    let parts = |variant: &Candidate| {
+        variant.faults[0].load_change().map(|load| (load.rest_ms, load.cold_keys))
+    };
+    let left = Vec::from_iter(candidate.plainer_faults().iter().map(parts));
+    assert_eq!(left, [None, Some((Some(5), None)), Some((None, Some(9)))]);
+}
+
+#[test]
+fn a_rare_bug_gets_runs_that_are_long_enough() {
+    let is_shrunk = |seed: &u64| {
+        let mut bug = SimulatedBug { random: Random::new(*seed, 0), percent: 10 };
+        let shrunk = shrink(&starts(), &mut bug).unwrap().unwrap();
+        shrunk.is_reliable() && shrunk.candidate.faults.len() <= 3
+    };
+    let shrunk = (0..100).filter(is_shrunk).count();
+    assert!(shrunk >= 70, "{shrunk} of 100");
+}
+
+#[test]
+fn steps_refer_to_each_other_after_a_fault_is_removed() {
+    let smaller = start(&["slow", "pause", "kill"]).fewer_faults().remove(0);
+    let steps: Vec<String> = smaller.faults.iter().map(|entry| fault(entry, 5)).collect();
+    assert_eq!(
+        steps,
+        [
+            "300ms after step 3, stop 1 follower with SIGSTOP, and send SIGCONT after 50ms.",
+            "400ms after step 3, kill the node of step 4 with SIGKILL, and restart on the same data after 50ms.",
+        ]
+    );
+}
+
+#[test]
+fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
+    let plan = RunCommand::default()
+        .with("faults", "none")
+        .with("shards", 4)
+        .resolve(&mut Default::default())
+        .unwrap();
+    let mut faults = start(&["partition"]).faults;
+    faults[0].how = serde_json::json!({"from": "map"});
+    let example = reader::verdicts::VerdictDocument::provisional("run");
+    let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example);
+    assert!(steps[0].contains(", with 4 shards, "), "{steps:?}");
+    assert!(steps[3].ends_with("and the leader of the shard map for 50ms."), "{steps:?}");
+}
+
+#[test]
+fn trials_on_hosts_keep_the_timeouts_of_the_failed_run() {
+    let mut plan =
+        RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap();
+    assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), None);
+    plan.hosts = vec!["a".to_owned()];
+    assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), Some("300ms"));
+}
+
+#[test]
+fn the_confirmation_gets_the_time_that_its_runs_need() {
+    let seconds = Duration::from_secs;
+    let late = MeasuredRun { length: seconds(60), time: seconds(50) };
+    assert_eq!((late.reserve(1), late.reserve(4)), (seconds(900), seconds(270)));
+    assert_eq!(late.longest_time(late.reserve(1), 1), seconds(71));
+    let early = MeasuredRun { length: seconds(5), ..late };
+    assert_eq!(early.longest_time(early.reserve(1), 1), Duration::MAX);
+}
+
+#[test]
+fn confirming_runs_are_shortened_to_fit_but_not_below_the_trials() {
+    struct Hurried(Duration);
+    impl Trials for Hurried {
+        fn failures(
+            &mut self,
+            _: &mut Candidate,
+            runs: usize,
+            _: Option<usize>,
+        ) -> Result<usize, Failure> {
+            Ok(runs)
+        }
+        fn has_time(&self) -> bool {
+            true
+        }
+        fn longest_confirmation(&self) -> Duration {
+            self.0
+        }
+    }
+    let time = |limit| shrink(&[start(&[])], &mut Hurried(limit)).unwrap().unwrap().candidate.time;
+    let trial = time(Duration::MAX) / 6;
+    assert_eq!((time(trial * 2), time(Duration::ZERO)), (trial * 2, trial));
+}
+
+#[test]
+fn an_unconfirmed_result_says_so_and_replaces_no_schedule() {
+    let earlier = tempfile::NamedTempFile::new().unwrap();
+    let result = |runs, path: &std::path::Path| {
+        super::result(&Shrunk { candidate: start(&[]), failures: runs, runs }, path)
+    };
+    let absent = earlier.path().with_extension("toml");
+    assert!(result(0, &absent).unwrap().starts_with("Not confirmed"));
+    assert!(result(0, earlier.path()).unwrap_err().message.contains("not confirmed"));
+    assert!(result(3, earlier.path()).unwrap().starts_with("Failed in 3 of 3 runs"));
+}
+
+#[test]
+fn the_faults_of_a_theme_are_delayed_only_as_far_as_the_claims_need() {
+    let starts = |crash| {
+        let mut entries = [(0, "kill"), (300, "kill"), (310, "snapshot")].map(|(ms, class)| {
+            let entry = serde_json::json!({"id": ms + 1, "fault": class, "trigger": {"at": {"ms": ms}},
+                "duration_ms": 100, "target": "n1", "seed": 1});
+            serde_json::from_value::<Entry>(entry).unwrap()
+        });
+        let budget = faults::Budget { crash, ..faults::Budget::majority(3) };
+        super::episodes::space_out(&mut entries, |near| {
+            budget.check(near, 3, faults::Counting::WithOutages).is_ok()
+        });
+        entries.map(|entry| entry.trigger.earliest().as_millis())
+    };
+    assert_eq!(starts(3), [0, 300, 310]);
+    assert_eq!(starts(1), [0, 700, 710]);
+}

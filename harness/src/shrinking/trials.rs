@@ -1,0 +1,239 @@
+//! Runs a candidate on real nodes with different seeds, and counts how often the original failure recurs.
+
+use super::candidate::Candidate;
+use super::search::{CONFIRMATIONS, Trials};
+use crate::batch::{RunPool, Symptom, symptoms};
+use crate::cli::ShrinkArgs;
+use crate::engine::Signals;
+use faults::disk::Confined;
+use reader::output::terminal::announce;
+use reader::verdicts::{Verdict, VerdictDocument, explanation};
+use records::values::duration;
+use records::values::exit::{Exit, Failure};
+use records::{RunFolder, list_runs, point_latest, write_text};
+use runner::plans::Subject;
+use runner::plans::schedule_text;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+/// After this many consecutive runs that could not be judged, the environment is considered broken.
+const MAX_ERRORS: usize = 6;
+
+/// The longest run that reproduced the failure in the last trial that had one. It predicts the confirmation.
+#[derive(Clone, Copy, Default)]
+pub(super) struct MeasuredRun {
+    /// How long the whole run took.
+    pub(super) length: Duration,
+    /// How long its work phase was allowed to take.
+    pub(super) time: Duration,
+}
+
+impl MeasuredRun {
+    /// Returns the time to keep for the confirmation, with a margin for slower runs.
+    pub(super) fn reserve(self, jobs: u16) -> Duration {
+        self.length.mul_f64(1.5) * rounds(jobs)
+    }
+
+    /// Returns the longest work phase with which the confirmation fits into `left`, with a run to spare. A run that
+    /// failed early sets no limit, because a longer one would end just as early.
+    pub(super) fn longest_time(self, left: Duration, jobs: u16) -> Duration {
+        self.length.checked_sub(self.time).map_or(Duration::MAX, |overhead| {
+            Duration::from_secs((left / (rounds(jobs) + 1)).saturating_sub(overhead).as_secs())
+        })
+    }
+}
+
+/// Returns how many runs of the confirmation follow each other.
+fn rounds(jobs: u16) -> u32 {
+    (CONFIRMATIONS as u32).div_ceil(jobs.into())
+}
+
+pub(super) struct RealTrials<'a> {
+    /// The verdict of the last run that reproduced the failure. Only the folder of this run is kept.
+    pub(super) example: Option<VerdictDocument>,
+    folder: PathBuf,
+    wanted: Vec<Symptom>,
+    args: &'a ShrinkArgs,
+    signals: Signals,
+    start: Instant,
+    last_seed: u64,
+    errors: usize,
+    ended: usize,
+    measured: MeasuredRun,
+    known: Subject,
+}
+
+impl<'a> RealTrials<'a> {
+    pub(super) fn new(
+        run: &RunFolder,
+        wanted: Vec<Symptom>,
+        args: &'a ShrinkArgs,
+    ) -> Result<Self, Failure> {
+        let folder = run.shrink_trials();
+        let signals = Signals::listen()?;
+        fs::create_dir_all(&folder).map_err(|e| {
+            Failure::environment(format!("cannot create {}: {e}", folder.display()))
+        })?;
+        Ok(Self {
+            example: None,
+            folder,
+            wanted,
+            args,
+            signals,
+            start: Instant::now(),
+            last_seed: 0,
+            errors: 0,
+            ended: 0,
+            measured: MeasuredRun::default(),
+            known: Subject::default(),
+        })
+    }
+
+    fn schedule(&self) -> PathBuf {
+        self.folder.join("trial.toml")
+    }
+
+    /// Returns the time that is left for the search, or else for the confirmation.
+    fn time_left(&self, is_search: bool) -> Duration {
+        let reserve =
+            if is_search { self.measured.reserve(self.args.jobs) } else { Duration::ZERO };
+        self.args.budget.saturating_sub(self.start.elapsed() + reserve)
+    }
+
+    /// Returns three counts: runs that reproduced the failure, runs that did not, and those of the latter that failed
+    /// differently. Runs that outlast the budget are killed, and not counted.
+    fn count(
+        &mut self,
+        candidate: &Candidate,
+        runs: usize,
+        needed: Option<usize>,
+    ) -> Result<[usize; 3], Failure> {
+        let command = candidate.command(&self.schedule());
+        let mut pool = RunPool::new(&self.folder, self.args.jobs, &self.signals)?;
+        let mut started = 0;
+        let mut hits = 0;
+        let mut misses = 0;
+        let mut others = 0;
+        // With `needed`, the trial ends as soon as that count is reached or out of reach.
+        while hits + misses < runs
+            && needed.is_none_or(|needed| hits < needed && runs - misses >= needed)
+        {
+            while started < runs && pool.has_room() {
+                started += 1;
+                self.last_seed += 1;
+                pool.add(
+                    Instant::now(),
+                    command.clone().with("seed", self.last_seed),
+                    candidate.time,
+                );
+            }
+            let left = self.time_left(needed.is_some());
+            let Some((began, document)) = pool.wait_within(left) else {
+                if !self.signals.any() {
+                    break;
+                }
+                let failure = Failure::usage("interrupted before a schedule was confirmed")
+                    .hint(format!("the last candidate was `{command}`"));
+                return Err(Failure { exit: Exit::Interrupted, ..failure });
+            };
+            self.errors = if document.verdict == Verdict::Error { self.errors + 1 } else { 0 };
+            if self.errors == MAX_ERRORS {
+                let failure =
+                    Failure::environment(format!("{MAX_ERRORS} runs in a row could not be judged"));
+                return Err(failure.details([explanation::headline(&document)]));
+            }
+            let found = symptoms(&document, command.value("workload").unwrap_or_default());
+            if found.iter().any(|symptom| self.wanted.iter().any(|wanted| wanted.is_same(symptom)))
+            {
+                if hits == 0 || began.elapsed() > self.measured.length {
+                    self.measured = MeasuredRun { length: began.elapsed(), time: candidate.time };
+                }
+                hits += 1;
+                self.example = Some(document);
+            } else {
+                misses += 1;
+                others += usize::from(document.verdict == Verdict::Invalid);
+            }
+            let progress = format!("{}/{runs}", hits + misses);
+            announce(
+                self.args.output.quiet || needed.is_some(),
+                &progress,
+                &format!("{hits} failed so far"),
+            );
+        }
+        Ok([hits, misses, others])
+    }
+
+    /// Removes the folders of all runs but the example. A folder that is still in use is removed next time.
+    fn tidy(&self) {
+        for run in list_runs(&self.folder).unwrap_or_default() {
+            if self.example.as_ref().is_some_and(|example| example.run == run.name()) {
+                let _ = point_latest(&self.folder, &run.name());
+            } else {
+                let _ = Confined::entry(&self.folder).join(run.name()).remove();
+            }
+        }
+    }
+}
+
+impl Trials for RealTrials<'_> {
+    fn failures(
+        &mut self,
+        candidate: &mut Candidate,
+        runs: usize,
+        needed: Option<usize>,
+    ) -> Result<usize, Failure> {
+        write_text(&self.schedule(), &schedule_text(&candidate.faults))?;
+        // A variant may be invalid. For example, its faults may exceed the budget of a smaller cluster.
+        if let Err(failure) = candidate.command(&self.schedule()).resolve(&mut self.known) {
+            announce(
+                self.args.output.quiet,
+                "Skipping",
+                &format!("{}: {failure}", candidate.size()),
+            );
+            self.ended = 0;
+            return Ok(0);
+        }
+        let quiet = self.args.output.quiet;
+        if needed.is_none() && !self.has_time() {
+            announce(
+                quiet,
+                "Warning",
+                "the search has used its part of the `--budget`, so the result may not be the smallest",
+            );
+        }
+        let text = format!(
+            "{}, rate {}, runs of up to {}",
+            candidate.size(),
+            candidate.rate,
+            duration::text(candidate.time)
+        );
+        announce(quiet, if needed.is_some() { "Trying" } else { "Confirming" }, &text);
+        let counts = self.count(candidate, runs, needed);
+        self.tidy();
+        let [hits, misses, others] = counts?;
+        self.ended = hits + misses;
+        let other =
+            if others > 0 { format!(", and in another way in {others}") } else { String::new() };
+        announce(quiet, "", &format!("failed in {hits} of {}{other}", hits + misses));
+        // With `--fail-fast`, another symptom of the bug may have ended the runs before the wanted one appeared.
+        let may_be_hidden = others > 0 && hits == 0 && needed.is_some();
+        if may_be_hidden && candidate.fixed.flags.remove("fail-fast").is_some() {
+            return self.failures(candidate, runs, needed);
+        }
+        Ok(hits)
+    }
+
+    fn has_time(&self) -> bool {
+        !self.time_left(true).is_zero()
+    }
+
+    fn longest_confirmation(&self) -> Duration {
+        self.measured.longest_time(self.time_left(false), self.args.jobs)
+    }
+
+    fn ended(&self) -> usize {
+        self.ended
+    }
+}
