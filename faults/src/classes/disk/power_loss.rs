@@ -6,7 +6,7 @@
 //! with the remaining data. The data is dropped only after the processes are dead, because no real power loss changes
 //! the files of a running process.
 //!
-//! With the option `after_rename_ms`, each disk instead stops by itself at a crash point (`disk/crash_point.rs`).
+//! With the option `after_rename_ms`, each disk instead stops by itself at a crash point (`disk/mount/crash_point.rs`).
 
 use crate::classes::disks::{
     NodeReply, check_crash_budget, command_all, crash_load, disks, first_not_running, heal_all,
