@@ -3,7 +3,7 @@
 use super::find_workload;
 use crate::plans::{Plan, Subject};
 use crate::systems::System;
-use crate::systems::described::command_bound_to_thread;
+use crate::systems::process::command_bound_to_thread;
 use records::plan::model::{self, HINT};
 use records::values::exit::Failure;
 use std::path::Path;
@@ -11,7 +11,8 @@ use workloads::{ExternalModel, Workload};
 
 /// Returns the model at `path`. Its process ends with this one, even after SIGKILL.
 pub fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure> {
-    model::load(path, Some(command_bound_to_thread))
+    ExternalModel::load(path, Some(command_bound_to_thread), model::OUTPUT)
+        .map_err(|why| model::failure(path, &why))
 }
 
 impl Subject {
