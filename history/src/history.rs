@@ -4,19 +4,9 @@
 //! operations. Each operation can be converted back into its recorded events. The `pairing` module
 //! refuses inconsistent events.
 
-use crate::pairing::{BorrowedEvent, Pairing};
+use crate::pairing::{BorrowedEvent, Order, Pairing};
 use crate::{Event, Header, HistoryError, Operation};
 use std::collections::BTreeSet;
-
-/// How the events of a history are ordered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
-    /// By timestamp. Used for native histories, which are recorded with a single clock. Events with
-    /// equal times are concurrent.
-    Time,
-    /// By position in the file. Used for histories from other tools, whose clocks are unreliable.
-    Position,
-}
 
 /// A validated history.
 #[derive(Clone, Debug, PartialEq)]

@@ -87,12 +87,12 @@ pub use foreign::{
     ForeignOptions, Format, ParseFormatError, Unrecognised, line_of_event, read_foreign,
 };
 pub use header::{CONSISTENCY_MODELS, Header, VERSION};
-pub use history::{History, Order};
+pub use history::History;
 pub use jsonl::{
     LONGEST_LINE_BYTES, LineBlocks, Writer, read_jsonl, read_jsonl_parallel, scan_event,
     write_counterexample,
 };
 pub use name::{Name, key_text};
 pub use operation::{Operation, Outcome, Unusual};
-pub use pairing::BorrowedEvent;
+pub use pairing::{BorrowedEvent, Order};
 pub use shell::shell_word;

@@ -9,9 +9,19 @@
 
 use crate::name::NameInterner;
 use crate::operation::Unusual;
-use crate::{Event, Kind, Nanos, NodeId, Operation, Order, Outcome, Process};
+use crate::{Event, Kind, Nanos, NodeId, Operation, Outcome, Process};
 use serde_json::Value;
 use std::collections::HashMap;
+
+/// How the events of a history are ordered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// By timestamp. Used for native histories, which are recorded with a single clock. Events with
+    /// equal times are concurrent.
+    Time,
+    /// By position in the file. Used for histories from other tools, whose clocks are unreliable.
+    Position,
+}
 
 /// An event that borrows its strings. `V` is the form in which its value was read.
 #[derive(Debug)]
