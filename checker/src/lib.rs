@@ -144,6 +144,7 @@
 //! counterexample before it is reported.
 
 mod budget;
+mod contract;
 mod explain;
 mod fast;
 mod hash;
@@ -151,6 +152,7 @@ mod judgement;
 mod key;
 mod linearizable;
 pub mod online;
+mod options;
 mod problem;
 mod proof;
 pub mod registers;
@@ -165,16 +167,13 @@ mod tests;
 pub mod transactions;
 
 pub use budget::{Budget, Halt, Limits};
+pub use contract::{Answer, Call, Excerpt, Finding, Postcondition, Precondition, Shape, Spec};
 pub use judgement::{
     Blocked, CheckResult, Configuration, Earlier, Order, Step, UnknownKey, Verdict, Violation,
 };
 pub use key::coarse::{Span, refine_times, touching_successors};
-pub use linearizable::{
-    Coordinates, KeyCalls, Options, Part, linearizable, linearizable_keys, linearizable_parts,
-};
-pub use specs::contract::{
-    Answer, Call, Excerpt, Finding, Postcondition, Precondition, Shape, Spec,
-};
+pub use linearizable::{KeyCalls, Part, linearizable, linearizable_keys, linearizable_parts};
+pub use options::{Coordinates, Options};
 pub use stateright::semantics::SequentialSpec;
 
 pub use released::*;

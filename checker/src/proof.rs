@@ -12,7 +12,7 @@ use crate::explain::explain;
 use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::key::{DynCalls, KeyHistory};
 use crate::problem::Problem;
-use crate::search::{Rules, SearchOutcome, search};
+use crate::search::{MOST_CONFIRMED, Rules, SearchOutcome, search};
 use crate::shrink::{Counterexample, Start, search_up_to, shrink};
 use crate::{Finding, Options, UnknownKey, Violation};
 
@@ -33,8 +33,6 @@ pub(crate) enum Decision {
     Unknown(UnknownKey),
 }
 
-/// The maximum size of a counterexample for which the confirming search is expected to finish.
-pub(crate) const MOST_CONFIRMED: usize = 60;
 /// The maximum size of a counterexample for which the confirming search runs at all. On larger ones
 /// it would make little progress.
 const MOST_RECHECKED: usize = 20_000;

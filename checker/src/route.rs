@@ -6,14 +6,14 @@
 //! gets a second attempt, in which it also guesses which write a read saw.
 
 use crate::budget::{Budget, Halt};
+use crate::contract::NO_ALGORITHM;
 use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::key::KeyHistory;
 use crate::key::coarse::{CoarseTimes, lower_extreme_times};
 use crate::problem::Problem;
 use crate::proof::{self, Decision, SEARCH};
-use crate::search::{Progress, Rules, SearchOutcome, search};
+use crate::search::{MOST_CONFIRMED, Progress, Rules, SearchOutcome, search};
 use crate::shrink::{self, Counterexample};
-use crate::specs::contract::NO_ALGORITHM;
 use crate::{Finding, Options, UnknownKey};
 
 /// The reason that is reported if the fast algorithms cannot decide a history with a coarse clock.
@@ -174,7 +174,7 @@ fn prove_conflict(
     let near = stuck.and_then(|stuck| {
         guess_counterexample(history, stuck, short_limit, options, budget).ok().flatten()
     });
-    match near.filter(|found| found.calls.len() <= proof::MOST_CONFIRMED) {
+    match near.filter(|found| found.calls.len() <= MOST_CONFIRMED) {
         Some(found) => proof::confirm(history, by, &found, options),
         None => proof::from_register_algorithm(policy, history, conflict, options, budget),
     }
@@ -283,10 +283,7 @@ fn search_fully(
                 };
             // A larger counterexample cannot be confirmed by a second search, so the full search
             // has to prove the history illegal.
-            if counterexample
-                .as_ref()
-                .is_some_and(|found| found.calls.len() <= proof::MOST_CONFIRMED)
-            {
+            if counterexample.as_ref().is_some_and(|found| found.calls.len() <= MOST_CONFIRMED) {
                 return (SearchOutcome::Illegal, farthest, counterexample);
             }
         }

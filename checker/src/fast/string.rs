@@ -46,7 +46,7 @@ use super::layers::{Span, illegal};
 use super::{blocks, list};
 use crate::budget::{Budget, Halt};
 use crate::key::{KeyHistory, erase};
-use crate::proof::MOST_CONFIRMED;
+use crate::search::MOST_CONFIRMED;
 use crate::specs::register::{self, Register};
 use crate::specs::string::{Op, Ret, Text};
 use crate::{Answer, Call, Finding, SequentialSpec};

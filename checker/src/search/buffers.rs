@@ -31,21 +31,6 @@ pub(crate) struct SearchBuffers {
 /// The size above which a search's allocations are freed instead of reused.
 const MOST_BYTES: u64 = 1 << 18;
 
-/// Returns a vector of `count` copies of `value` that reuses the allocation of `buffer`.
-pub(super) fn filled<T: Clone>(mut buffer: Vec<T>, count: usize, value: T) -> Vec<T> {
-    buffer.clear();
-    buffer.resize(count, value);
-    buffer
-}
-
-/// Returns an empty vector with capacity for `most` elements that reuses the allocation of
-/// `buffer`.
-pub(super) fn emptied<T>(mut buffer: Vec<T>, most: usize) -> Vec<T> {
-    buffer.clear();
-    buffer.reserve(most);
-    buffer
-}
-
 impl Search<'_> {
     /// Returns the allocations of this search, so that the next one can reuse them.
     pub(super) fn into_buffers(self) -> SearchBuffers {

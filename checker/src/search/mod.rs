@@ -51,18 +51,22 @@ mod slots;
 mod state_uses;
 mod sweeps;
 mod transitions;
+mod vectors;
 
 use crate::budget::{Budget, Halt};
 use crate::key::{KeyHistory, StateId};
 use crate::problem::{CallRow, Event, NONE, Problem};
 use crate::{Postcondition, Precondition};
 pub(crate) use buffers::SearchBuffers;
-use buffers::{emptied, filled};
 use memo::Memo;
 use slots::{Slots, slots_in};
 use state_uses::StateUses;
 use sweeps::{Origin, Sweeps};
 use transitions::Transitions;
+use vectors::{emptied, filled};
+
+/// The maximum size of a counterexample for which the confirming search is expected to finish.
+pub(crate) const MOST_CONFIRMED: usize = 60;
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! Bit masks of the occupied slots let the search visit only the calls that a rule applies to.
 
-use super::buffers::filled;
+use super::vectors::filled;
 use crate::problem::{CallRow, NONE};
 
 /// The bit masks of 64 slots.

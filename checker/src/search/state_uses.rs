@@ -1,7 +1,7 @@
 //! Counts, for each state, the remaining calls that need it and the remaining calls that can
 //! restore it.
 
-use super::buffers::filled;
+use super::vectors::filled;
 use crate::key::StateId;
 use crate::problem::{CallRow, Problem};
 use crate::{Postcondition, Precondition};

@@ -1,7 +1,8 @@
 //! Summarises the calls before a *window*: the last few calls before the horizon at which the
 //! history is cut.
 
-use super::dependencies::{CallDependencies, CallSummary};
+use super::call_summary::CallSummary;
+use super::dependencies::CallDependencies;
 use super::left_out::LeftOutCalls;
 use crate::hash::Table;
 use crate::key::{KeyHistory, StateId};
@@ -16,6 +17,18 @@ pub(crate) struct EarlierCalls {
     settled: LeftOutCalls<Table<StateId, u64>>,
     /// The calls answered after the first horizon. A later window may include their answers.
     others: Vec<usize>,
+}
+
+impl CallDependencies {
+    /// Collects all calls that started up to `horizon`.
+    pub(crate) fn new(history: &KeyHistory<'_>, horizon: u64) -> Self {
+        Self::ending(history, horizon, usize::MAX)
+    }
+
+    /// Collects only the last `most` calls that started up to the horizon.
+    pub(crate) fn ending(history: &KeyHistory<'_>, horizon: u64, most: usize) -> Self {
+        EarlierCalls::before(history, horizon, most).window(history, horizon, most)
+    }
 }
 
 impl EarlierCalls {

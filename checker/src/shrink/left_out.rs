@@ -4,7 +4,7 @@
 //! Only the latest end times are stored. If a kept call is shielded (see the parent module) from
 //! the call that ended last, it is also shielded from the others.
 
-use super::dependencies::CallSummary;
+use super::call_summary::CallSummary;
 use crate::hash::Table;
 use crate::key::StateId;
 use crate::{Postcondition, Precondition};

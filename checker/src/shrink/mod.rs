@@ -58,6 +58,7 @@
 //! follows soon after the verdict.
 
 mod call_set;
+mod call_summary;
 mod dependencies;
 mod earlier_calls;
 mod left_out;

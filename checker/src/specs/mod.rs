@@ -1,6 +1,5 @@
 //! Sequential specifications for common data types, which all implement [`Spec`](crate::Spec).
 
-pub(crate) mod contract;
 pub mod counter;
 pub mod keyed;
 pub mod list;
