@@ -6,13 +6,13 @@
 //! differently.
 
 use super::{Bug, Bugs, Mark};
-use crate::config::Lease;
 use crate::raft::gate::DeferredAction;
 use crate::raft::log::{Log, LogChange};
 use crate::raft::quorum::Quorum;
 use crate::raft::rules::{Campaign, PaperRules, Rules};
 use crate::raft::{
-    Body, ClockReading, Configuration, Effect, Entry, Index, NodeId, Payload, Position, Role, Term,
+    Body, ClockReading, Configuration, Effect, Entry, Index, Lease, NodeId, Payload, Position,
+    Role, Term,
 };
 use std::fmt::Arguments;
 

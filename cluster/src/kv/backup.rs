@@ -4,8 +4,9 @@
 //! Nothing that they remember may become valid again, so a restore keeps only keys and values.
 
 use super::Store;
-use super::keys::{Keys, StoredValue};
+use super::keys::Keys;
 use super::recent::RecentChanges;
+use super::stored_value::StoredValue;
 use crate::raft::Index;
 
 impl Store {

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::keys::{Keys, StoredValue};
+use super::keys::Keys;
+use super::stored_value::StoredValue;
 use super::transaction::{
     Condition, Operation, OperationResult, Test, Transaction, TransactionResult,
 };

@@ -27,11 +27,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use super::keys::{Keys, StoredValue};
+use super::keys::Keys;
 use super::leases::Lease;
 use super::range::RangeResult;
 use super::recent::RecentChanges;
 use super::sessions::{Session, Sessions, value_bytes};
+use super::stored_value::StoredValue;
 use super::transaction::{OperationResult, TransactionResult};
 use super::{Answer, Store};
 use crate::bug::{Bug, Bugs};

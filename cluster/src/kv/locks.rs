@@ -11,7 +11,7 @@
 
 use bytes::Bytes;
 
-use super::keys::StoredValue;
+use super::stored_value::StoredValue;
 use super::{Answer, Store};
 use crate::bug::Bug;
 use crate::raft::Index;

@@ -12,7 +12,7 @@
 //! | file | what it adds |
 //! |---|---|
 //! | `command` | the commands, and their encoding in the log |
-//! | `keys` | the keys with their revisions |
+//! | `keys`, `stored_value` | the keys with their revisions |
 //! | `range` | reading the keys in a range |
 //! | `transaction`, `execution` | transactions on several keys |
 //! | `leases`, `lease_timers` | keys that are deleted unless a client renews their lease |
@@ -35,6 +35,7 @@ mod locks;
 mod range;
 mod recent;
 pub mod sessions;
+mod stored_value;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -51,12 +52,12 @@ pub use digest::Digests;
 pub use execution::RESULT_BYTES_MAX;
 pub use export::BLOCK_MAX;
 use keys::Keys;
-pub use keys::StoredValue;
 pub use lease_timers::LeaseTimers;
 pub use range::{KeyRange, RANGE_KEYS_MAX, RangeRead, RangeResult};
 use recent::RecentChanges;
 pub use recent::{Change, ChangeBatch, TooOld};
 use sessions::{Lookup, Sessions};
+pub use stored_value::StoredValue;
 pub use transaction::{
     Condition, Operation, OperationResult, Test, Transaction, TransactionResult,
 };

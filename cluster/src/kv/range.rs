@@ -5,7 +5,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::keys::{Keys, StoredValue};
+use super::keys::Keys;
+use super::stored_value::StoredValue;
 use crate::encoding::{put_field, put_length, take_field, take_length};
 
 /// The maximum number of keys in the result of a range.

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Store;
-use super::keys::StoredValue;
 use super::range::KeyRange;
+use super::stored_value::StoredValue;
 use crate::bug::Bug;
 use crate::encoding::{put_field, take_bool, take_slice};
 use crate::raft::Index;

@@ -11,8 +11,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::keys::StoredValue;
 use super::range::{RangeRead, RangeResult};
+use super::stored_value::StoredValue;
 use crate::encoding::{
     put_field, put_length, put_number, take, take_bool, take_field, take_list, take_number,
 };

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use super::keys::{Keys, StoredValue};
+use super::keys::Keys;
 use super::range::{RANGE_BYTES, RANGE_KEYS_MAX, RangeRead, RangeResult};
+use super::stored_value::StoredValue;
 use super::transaction::{Condition, Operation, OperationResult};
 
 /// Keys with their values. A copy is cheap.

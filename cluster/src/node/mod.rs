@@ -16,7 +16,8 @@
 //! 1. `driver`: the loop around the Raft core, and when a client gets which answer.
 //! 2. `reply` and `results`: the requests to the driver, and its answers as clients see them.
 //! 3. `server`: the gRPC services, which receive all calls.
-//! 4. `transport`: the connections on which this node calls the others. [`tap`] lets a test watch them.
+//! 4. `transport`: the connections on which this node calls the others. `wire` converts the
+//!    messages, and [`tap`] lets a test watch them.
 //! 5. `admission` and `notices`: how a node knows its cluster, and learns that it must stop.
 //! 6. `config`, `process`, `data_directory` and [`serve_with`]: how a node starts.
 //! 7. `metrics`: what a node reports to Prometheus.
@@ -47,6 +48,7 @@ pub mod tap;
 #[cfg(test)]
 mod tests;
 mod transport;
+pub(crate) mod wire;
 
 use std::future::Future;
 use std::io;
@@ -65,7 +67,7 @@ pub use process::{Addresses, run, run_with};
 use crate::advice::{self, REPLACE_THIS};
 pub(crate) use admission::founders::RESTORED_CLUSTERS;
 pub(crate) use restored::{Remains, found};
-pub(crate) use transport::{connect, wire};
+pub(crate) use transport::connect;
 
 use crate::bug_counters::BugCounters;
 use crate::kv::Store;

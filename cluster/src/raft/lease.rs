@@ -47,9 +47,9 @@
 //! while the machine is suspended. A wall clock guarantees neither.
 
 use super::event::{ClockReading, Effect};
+use super::limits::Lease;
 use super::node::{Raft, RoleState};
 use super::rules::Effects;
-use crate::config::Lease;
 
 /// The state of a leader's lease in its term.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -3,8 +3,8 @@
 //! Invariants: indexes are consecutive from `base.index + 1`, and terms never decrease.
 //! [`gate`](super::gate) tracks which entries are durable, and the node tracks which are committed.
 
+use super::limits::Limits;
 use super::message::{Entry, Index, Position, Term};
-use crate::config::Limits;
 
 /// The changes that an append makes to a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -101,7 +101,7 @@
 //! 10. `transfer`: handing over leadership (thesis §3.10)
 //! 11. `membership`, with `quorum`: changing members (§6)
 //!
-//! The other files are small: `log`, `status`, `invariants`, `trace`, `normal`.
+//! The other files are small: `log`, `limits`, `status`, `invariants`, `trace`, `normal`.
 //!
 //! # What the driver must do
 //!
@@ -131,6 +131,7 @@ mod event;
 pub(crate) mod gate;
 mod invariants;
 mod lease;
+mod limits;
 pub(crate) mod log;
 mod membership;
 mod message;
@@ -146,11 +147,12 @@ mod status;
 mod trace;
 mod transfer;
 
-pub use crate::config::{Config, Lease, Limits};
+pub use crate::config::Config;
 pub use event::{
     Batch, ClockReading, Effect, Event, HardState, Proposal, Recovered, Rejection, Role, Snapshot,
     Timer,
 };
+pub use limits::{Lease, Limits};
 pub use message::{Body, Entry, Hint, Index, Message, NodeId, Payload, Position, Term};
 pub use node::Raft;
 pub use quorum::{Change, Configuration};

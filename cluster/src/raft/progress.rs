@@ -7,10 +7,10 @@
 //! appends.
 
 use super::lease::LeaseState;
+use super::limits::Limits;
 use super::message::{Index, NodeId};
 use super::reads::Reads;
 use super::transfer::Transfer;
-use crate::config::Limits;
 use std::collections::{BTreeMap, VecDeque};
 
 /// After this many heartbeat timeouts, an unanswered append counts as lost, provided that the

@@ -9,10 +9,10 @@
 
 use super::event::{ClockReading, Effect, Role};
 use super::gate::DeferredAction;
+use super::limits::Lease;
 use super::log::{Log, LogChange};
 use super::message::{Body, Entry, Index, NodeId, Position, Term};
 use super::quorum::{Configuration, Quorum};
-use crate::config::Lease;
 use std::fmt::Arguments;
 use std::ops::{Deref, DerefMut};
 

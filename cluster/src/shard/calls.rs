@@ -5,14 +5,15 @@
 //! if every sending that could have committed it was refused.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use super::context::{Context, Time};
+use super::Time;
+use super::context::Context;
 use super::coordinator::Coordinator;
 use super::duties::{Duty, follow_up};
 use super::map::{GroupId, Shard, ShardMap};
-use super::protocol::{CallId, Letter, Refusal, Request, Response, SessionTag, TransactionId};
-use crate::kv::{Transaction, TransactionResult};
+use super::protocol::{CallId, Letter, Refusal, Request, Response};
+use super::transaction::{Hindrance, Outcome, SessionTag, TransactionId};
+use crate::kv::Transaction;
 use crate::raft::NodeId;
 
 /// The maximum number of tasks on a node.
@@ -21,32 +22,6 @@ const TASKS_MAX: usize = 16 << 10;
 const CHAIN_ELECTIONS: u64 = 16;
 /// Up to this many refusals of a request, a redirection is followed without waiting for a tick.
 const IMMEDIATE_REDIRECTIONS: u32 = 2;
-
-/// How a client's transaction has ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Executed {
-        result: Arc<TransactionResult>,
-        replayed: bool,
-    },
-    TooLarge,
-    SessionExpired,
-    SessionStale,
-    /// The transaction has had no effect, and never will.
-    NotApplied(Hindrance),
-    /// The transaction may have committed, or may still commit.
-    Unknown,
-}
-
-/// What kept a transaction from its goal at its last try.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Hindrance {
-    NoMap,
-    NoLeader(GroupId),
-    Moved(GroupId),
-    Blocked(GroupId),
-    Overloaded,
-}
 
 enum Work {
     Client { tag: u64, coordinator: Box<Coordinator> },

@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-use super::calls::Outcome;
+use super::Time;
 use super::journal::Record;
 use super::map::GroupId;
-use super::protocol::{Letter, SessionTag};
+use super::protocol::Letter;
+use super::seeded_bugs::SeededBugs;
+use super::transaction::{Outcome, SessionTag};
 use crate::bug::{Bugs, LayerBug, Mark};
 use crate::raft::{Index, Limits, NodeId, Term};
-
-/// A time or a duration in microseconds.
-pub(crate) type Time = u64;
 
 /// The settings of the shards on one node.
 #[derive(Clone, Debug)]
@@ -60,28 +59,6 @@ pub(crate) struct Output {
     pub(crate) marks: Vec<(LayerBug, Mark)>,
     /// Values that may take long to free, so that another thread should drop them.
     pub(crate) garbage: Vec<Box<dyn Send>>,
-}
-
-/// The enabled bugs, and their marks.
-#[derive(Debug, Default)]
-pub(super) struct SeededBugs {
-    pub(super) enabled: Bugs,
-    pub(super) marks: Vec<(LayerBug, Mark)>,
-}
-
-impl SeededBugs {
-    pub(super) fn has(&self, bug: LayerBug) -> bool {
-        self.enabled.has_layer(bug)
-    }
-
-    /// Checks whether a bug is enabled. If so, counts that its code ran, and whether that matters.
-    pub(super) fn apply(&mut self, bug: LayerBug, is_triggered: bool) -> bool {
-        if self.has(bug) {
-            self.marks.push((bug, Mark::Reached));
-            self.marks.extend(is_triggered.then_some((bug, Mark::Triggered)));
-        }
-        self.has(bug)
-    }
 }
 
 pub(super) struct Context {

@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use super::map::{End, Shard, ShardMap};
 use super::part::{Part, Vote};
-use super::protocol::{Commit, Request, Response, SessionTag, TransactionId};
+use super::protocol::{Commit, Request, Response};
+use super::transaction::{SessionTag, TransactionId};
 use crate::kv::{KeyRange, Transaction};
 
 /// One attempt at a transaction.

@@ -3,11 +3,12 @@
 //! Each duty follows from replicated state, so a new leader takes it up. A duty is a chain of
 //! requests, each of which may be repeated at any time.
 
-use super::context::SeededBugs;
 use super::handover::Cursor;
 use super::machine::Machine;
 use super::map::{End, GroupId, Handover};
-use super::protocol::{Request, Response, Step, TransactionId};
+use super::protocol::{Request, Response, Step};
+use super::seeded_bugs::SeededBugs;
+use super::transaction::TransactionId;
 use crate::bug::LayerBug;
 
 /// Names a chain of requests, so that a node runs it only once at a time.

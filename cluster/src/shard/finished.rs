@@ -8,7 +8,7 @@
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::protocol::TransactionId;
+use super::transaction::TransactionId;
 use crate::raft::NodeId;
 
 /// How many transactions of one coordinator are remembered singly.

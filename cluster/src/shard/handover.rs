@@ -16,12 +16,12 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::context::SeededBugs;
 use super::finished::Finished;
 use super::machine::Machine;
 use super::map::{End, GroupId};
 use super::pieces::{Item, take_piece};
 use super::protocol::{Response, Step};
+use super::seeded_bugs::SeededBugs;
 use super::sessions::Sessions;
 use crate::bug::LayerBug;
 use crate::kv::KeyRange;

@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Time;
 use super::calls::Calls;
-use super::context::{Context, Output, Settings, Time};
+use super::context::{Context, Output, Settings};
 use super::duties::Duty;
 use super::journal::{Checkpoint, Record, SavedReplica};
 use super::map::{GroupId, ShardMap};
 use super::placement::Voters;
-use super::protocol::{Letter, Refusal, SessionTag};
+use super::protocol::{Letter, Refusal};
 use super::replica::Replica;
+use super::transaction::SessionTag;
 use crate::kv::Transaction;
 use crate::raft::NodeId;
 

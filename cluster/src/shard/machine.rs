@@ -9,13 +9,14 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::context::SeededBugs;
 use super::finished::Finished;
 use super::handover::{Cursor, Outgoing};
 use super::map::{End, GroupId};
 use super::part::{Locks, Part};
-use super::protocol::{Commit, Committed, Refusal, Request, Response, TransactionId};
+use super::protocol::{Commit, Refusal, Request, Response};
+use super::seeded_bugs::SeededBugs;
 use super::sessions::Sessions;
+use super::transaction::{Committed, TransactionId};
 use crate::bug::LayerBug;
 use crate::kv::KeyRange;
 use crate::kv::values::Values;

@@ -30,7 +30,7 @@
 //!
 //! # Reading order
 //!
-//! 1. `map`, `protocol`: the map, and what a group can be asked
+//! 1. `map`, `transaction`, `protocol`: the map, how a transaction can end, and what a group can be asked
 //! 2. `part`: how a transaction is cut along the shards, and its results are joined
 //! 3. `machine`, with `sessions` and `finished`: the replicated state of a shard
 //! 4. `coordinator`, `duties`: the two-phase commit
@@ -38,7 +38,7 @@
 //! 6. `calls`: finding the leader of a group, and retrying
 //! 7. `replica`, with `pieces`: a Raft core with its machine
 //! 8. `host`, with `context` and `journal`: all replicas and calls of one node
-//! 9. [`simulator`], and `tests/model.rs`: how all of this is checked
+//! 9. [`simulator`], `seeded_bugs` and `tests/model.rs`: how all of this is checked
 
 mod calls;
 mod context;
@@ -55,13 +55,14 @@ mod pieces;
 mod placement;
 mod protocol;
 mod replica;
+mod seeded_bugs;
 mod sessions;
 pub mod simulator;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
-pub(crate) use calls::{Hindrance, Outcome};
-pub(crate) use context::{Output, Settings, Time};
+pub(crate) use context::{Output, Settings};
 pub(crate) use handover::Phase;
 pub(crate) use host::Host;
 pub(crate) use journal::{Checkpoint, Record};
@@ -69,4 +70,8 @@ pub(crate) use machine::Machine;
 pub(crate) use map::{GroupId, Shard, ShardMap};
 pub(crate) use placement::{Refused, Voters};
 pub use placement::{SHARDS_MAX, founding_key};
-pub(crate) use protocol::{Letter, SessionTag};
+pub(crate) use protocol::Letter;
+pub(crate) use transaction::{Hindrance, Outcome, SessionTag};
+
+/// A time or a duration in microseconds.
+pub(crate) type Time = u64;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::map::{End, intersection};
-use super::protocol::{Answer, Committed};
+use super::transaction::{Answer, Committed};
 use crate::kv::values::{self, Values};
 use crate::kv::{
     Condition, KeyRange, Operation, OperationResult, RESULT_BYTES_MAX, RangeRead, StoredValue,

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::context::Time;
+use super::Time;
 use super::handover::Opening;
 use super::machine::{Decision, Machine, Prepared};
-use super::protocol::{Answer, TransactionId};
+use super::transaction::{Answer, TransactionId};
 use crate::kv::StoredValue;
 use crate::raft::{NodeId, Snapshot, Term};
 

@@ -3,8 +3,6 @@
 //! A request that changes a shard is also its log entry. Entries are stored, so the order of the
 //! variants and fields in this file is part of the format of the journal.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -12,36 +10,8 @@ use super::handover::Cursor;
 use super::map::{End, GroupId, Shard, ShardMap};
 use super::part::{Part, Vote};
 use super::pieces::{Item, Piece};
-use crate::kv::TransactionResult;
+use super::transaction::{Answer, Committed, SessionTag, TransactionId};
 use crate::raft::{Index, Message, NodeId};
-
-/// Identifies one attempt at a transaction across shards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) struct TransactionId {
-    /// The coordinator.
-    pub(super) node: NodeId,
-    /// How often the coordinator has started, and a number that grows while it runs.
-    pub(super) serial: (u64, u64),
-}
-
-/// Says which of a client's operations a transaction is, so that retries take effect once.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct SessionTag {
-    /// 0 without a session.
-    pub(crate) session: u64,
-    pub(crate) sequence: u64,
-    /// The client has the answers up to this sequence number.
-    pub(crate) acknowledged: u64,
-}
-
-/// How a transaction has committed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Committed {
-    /// Whether the conditions held in all shards, which selects the branch.
-    pub(super) holds: bool,
-    /// The revision of the writes in all shards.
-    pub(super) revision: u64,
-}
 
 /// The last part of a transaction, or its only one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -128,9 +98,6 @@ impl Request {
         }
     }
 }
-
-/// What a transaction has returned; `None` if a value or the result was too large.
-pub(super) type Answer = Option<Arc<TransactionResult>>;
 
 /// The answer of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::context::{Context, Time};
+use super::Time;
+use super::context::Context;
 use super::duties::Duty;
 use super::journal::{Record, SavedReplica};
 use super::machine::Machine;
 use super::map::{GroupId, Shard, ShardMap};
 use super::part::{Locks, Part};
 use super::pieces::{Piece, SnapshotReceiver, SnapshotSender};
-use super::protocol::{CallId, Letter, Refusal, Request, Response, TransactionId};
+use super::protocol::{CallId, Letter, Refusal, Request, Response};
+use super::transaction::TransactionId;
 use crate::bug::LayerBug;
 use crate::raft::{
     Body, Config, Configuration, Effect, Entry, Event, Index, Message, NodeId, Payload, Proposal,

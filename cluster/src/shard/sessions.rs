@@ -10,7 +10,8 @@
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use super::protocol::{Answer, Response, SessionTag};
+use super::protocol::Response;
+use super::transaction::{Answer, SessionTag};
 use crate::kv::sessions::{ANSWERS_MAX, SESSION_BYTES_MAX, SESSIONS_MAX, TOTAL_BYTES_MAX};
 
 /// The sessions that have written to a shard.

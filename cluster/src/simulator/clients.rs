@@ -11,6 +11,7 @@
 
 use super::event_queue::{EventQueue, SimulationEvent};
 use super::random::{Purpose, Random};
+use super::requests::{Call, Reply, Request, RequestKind};
 use super::{MS, Plan, SECOND, Time};
 use crate::raft::NodeId;
 
@@ -27,49 +28,6 @@ const KEYS: u64 = 8;
 const KEY_OPERATIONS_MAX: u64 = 300;
 /// A key is retired after this many operations with an unknown outcome.
 const KEY_UNKNOWN_MAX: u64 = 10;
-
-/// An operation. Keys are numbers, and each value is written only once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Call {
-    /// Reads a key.
-    Read {
-        /// The key.
-        key: u64,
-    },
-    /// Sets a key to a value.
-    Write {
-        /// The key.
-        key: u64,
-        /// The new value.
-        value: i64,
-    },
-    /// Sets a key to a value if its current value is `from`.
-    Cas {
-        /// The key.
-        key: u64,
-        /// The expected value; `None` if the key must not exist.
-        from: Option<i64>,
-        /// The new value.
-        to: i64,
-    },
-    /// Removes a key.
-    Delete {
-        /// The key.
-        key: u64,
-    },
-}
-
-impl Call {
-    /// Returns the key of the operation.
-    pub fn key(self) -> u64 {
-        match self {
-            Call::Read { key }
-            | Call::Write { key, .. }
-            | Call::Cas { key, .. }
-            | Call::Delete { key } => key,
-        }
-    }
-}
 
 /// The kind of a history event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,40 +60,6 @@ pub struct ClientEvent {
     /// Why the operation failed, or why its outcome is unknown. `mismatch` means that a
     /// compare-and-set found another value.
     pub error: Option<&'static str>,
-}
-
-/// The content of a client request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RequestKind {
-    OpenSession,
-    Call(Call),
-}
-
-/// A client request.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Request {
-    pub(super) client: usize,
-    pub(super) attempt: u64,
-    pub(super) session: u64,
-    pub(super) sequence: u64,
-    pub(super) kind: RequestKind,
-    /// Whether a follower should forward the request to the leader.
-    pub(super) forward: bool,
-    /// Whether this read may be served from a lease.
-    pub(super) by_lease: bool,
-}
-
-/// The answer to a client request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reply {
-    Done,
-    Mismatch,
-    Value(Option<i64>),
-    Opened(u64),
-    NotLeader(Option<NodeId>),
-    /// The request was rejected and not executed.
-    Refused(&'static str),
-    Unknown,
 }
 
 #[derive(Clone, Debug)]

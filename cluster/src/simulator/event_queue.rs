@@ -1,10 +1,9 @@
 //! The queue of future events, ordered by time. Ties are broken by insertion order.
 
 use super::Time;
-use super::clients::{Reply, Request};
 use super::disk::SnapshotFile;
-use super::snapshots::SnapshotTransfer;
-use crate::raft::{Index, Message, NodeId, Timer};
+use super::requests::{Reply, Request};
+use crate::raft::{Index, Message, NodeId, Term, Timer};
 use crate::relay::Packet;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -48,6 +47,20 @@ pub(super) enum SimulationEvent {
     ClientStep { client: usize, attempt: u64 },
     /// A client uses leases or locks.
     UseLocks,
+}
+
+/// A snapshot that is being transferred.
+#[derive(Clone, Debug)]
+pub(super) struct SnapshotTransfer {
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    pub(super) term: Term,
+    /// The incarnations of the sender and the receiver when the transfer began. The transfer fails
+    /// if either has restarted since.
+    pub(super) incarnations: (u64, u64),
+    /// Whether the sender has abandoned the transfer.
+    pub(super) abandoned: bool,
+    pub(super) file: SnapshotFile,
 }
 
 #[derive(Clone, Debug)]

@@ -61,14 +61,17 @@ mod oracle;
 mod quorums;
 pub(crate) mod random;
 mod random_settings;
+mod relays;
+mod requests;
 mod server;
 mod shrink;
 mod snapshots;
 mod world;
 
 pub use actions::{Action, Direction, MembershipRequest, Target, Timed};
-pub use clients::{Call, ClientEvent, Kind};
+pub use clients::{ClientEvent, Kind};
 pub use oracle::{Facts, Promise, Violation};
+pub use requests::Call;
 pub use shrink::{shrink, shrink_with};
 
 #[allow(deprecated)]

@@ -5,7 +5,7 @@
 //! another entry was committed in its place, and its outcome is unknown if leadership is lost.
 //! Reads have no effect.
 
-use super::clients::{Call, Reply, Request, RequestKind};
+use super::requests::{Call, Reply, Request, RequestKind};
 use crate::kv::{Action, Answer, Applied, Command, Store};
 use crate::raft::{Index, Position, Term};
 use bytes::Bytes;

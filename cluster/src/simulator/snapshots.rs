@@ -7,26 +7,12 @@
 //! after a crash the file may be ahead of the log.
 
 use super::disk::SnapshotFile;
-use super::event_queue::SimulationEvent;
+use super::event_queue::{SimulationEvent, SnapshotTransfer};
 use super::world::World;
 use super::{MS, Time, place};
 use crate::bug::{Bug, Mark};
 use crate::kv::Store;
-use crate::raft::{Event, Index, NodeId, Snapshot, Term};
-
-/// A snapshot that is being transferred.
-#[derive(Clone, Debug)]
-pub(super) struct SnapshotTransfer {
-    pub(super) from: NodeId,
-    pub(super) to: NodeId,
-    term: Term,
-    /// The incarnations of the sender and the receiver when the transfer began. The transfer fails
-    /// if either has restarted since.
-    incarnations: (u64, u64),
-    /// Whether the sender has abandoned the transfer.
-    abandoned: bool,
-    file: SnapshotFile,
-}
+use crate::raft::{Event, Index, NodeId, Snapshot};
 
 impl World {
     /// Takes a snapshot if enough entries were applied since the last one.

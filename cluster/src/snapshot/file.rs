@@ -16,7 +16,6 @@
 use std::io::{self, Read};
 use std::sync::Arc;
 
-use super::Offer;
 use crate::encoding::{put_field, put_length, put_numbers, take_number, u32_at};
 use crate::kv::BLOCK_MAX;
 use crate::members;
@@ -36,6 +35,17 @@ const BODY_MAX: usize = 1 << 20;
 pub(super) struct SnapshotHeader {
     pub(super) cluster: u64,
     pub(super) snapshot: Snapshot,
+}
+
+/// The description of a snapshot that a sender offers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Offer {
+    /// The last position that the snapshot covers.
+    pub(crate) last: Position,
+    /// The size of the file in bytes.
+    pub(crate) size: u64,
+    /// The checksum of all blocks.
+    pub(crate) crc: u32,
 }
 
 /// Returns the name of the snapshot file whose last entry is `last`.

@@ -27,7 +27,7 @@ use crate::bug::{Bug, Bugs};
 use crate::kv::Store;
 use crate::raft::{Position, Snapshot};
 use crate::wal::Disk;
-pub(crate) use receive::Offer;
+pub(crate) use file::Offer;
 pub use writer::RateLimiter;
 
 #[allow(deprecated)]

@@ -19,23 +19,12 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::writer::FileWriter;
-use super::{SnapshotError, SnapshotFiles, file};
+use super::{Offer, SnapshotError, SnapshotFiles, file};
 use crate::kv::Store;
-use crate::raft::{Position, Snapshot};
+use crate::raft::Snapshot;
 
 /// How many bytes of a partially received snapshot to rewrite at a time.
 const RENEW_BYTES: usize = 1 << 18;
-
-/// The description of a snapshot that a sender offers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Offer {
-    /// The last position that the snapshot covers.
-    pub(crate) last: Position,
-    /// The size of the file in bytes.
-    pub(crate) size: u64,
-    /// The checksum of all blocks.
-    pub(crate) crc: u32,
-}
 
 impl SnapshotFiles {
     /// Returns how many bytes of this snapshot have already arrived. Removes the partial files of

@@ -64,6 +64,7 @@ use crate::node::notices::Notice;
 use crate::node::reply::{
     Outcome, PendingRequest, Query, Reply, RequestKind, STOPPING, not_applied,
 };
+use crate::node::shards::view::MapLink;
 use crate::node::transport::Transport;
 use crate::proto::{Error, ListMembersResponse, ReadKind, Reason, StatusResponse};
 use crate::raft::{Body, Effect, Event, Message, Proposal, Raft, Role};
@@ -150,7 +151,7 @@ pub(crate) struct Driver {
     pub(crate) counters: StatusCounters,
     pub(crate) watches: Watches,
     pub(crate) leases: LeaseClock,
-    pub(crate) shards: Option<shards::MapLink>,
+    pub(crate) shards: Option<MapLink>,
     pub(crate) relays: RelayDriver,
 }
 

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::Driver;
 use crate::bug::{LayerBug, Mark};
 use crate::log::{info, warning};
-use crate::node::server::layers::FRAME_QUEUE;
+use crate::node::config::FRAME_QUEUE;
 use crate::node::tap::{self, Step};
 use crate::node::transport::Transport;
 use crate::node::{Config, NodeError, Options};

@@ -1,7 +1,5 @@
 //! What the ordinary group does for the shards: it publishes their map, and keeps their nodes.
 
-use tokio::sync::watch;
-
 use super::Driver;
 use crate::advice::REJOIN_WITH_SHARDS;
 use crate::node::NodeError;
@@ -10,22 +8,6 @@ use crate::node::shards::view::{MAP_KEY, MapView, proposed_map};
 use crate::proto::{Error, Reason};
 use crate::raft::{Change, NodeId, Role};
 use crate::shard::{Shard, ShardMap, Voters};
-use crate::wal::Progress;
-
-/// The driver's end of the connection to the shards.
-pub(crate) struct MapLink {
-    view: watch::Sender<MapView>,
-    /// The last map that this leader has proposed. It may not be applied yet.
-    proposed: Option<ShardMap>,
-    journal: watch::Receiver<Progress>,
-}
-
-impl MapLink {
-    pub(crate) fn new(journal: watch::Receiver<Progress>) -> (MapLink, watch::Receiver<MapView>) {
-        let (view, receiver) = watch::channel(MapView::default());
-        (MapLink { view, proposed: None, journal }, receiver)
-    }
-}
 
 impl Driver {
     /// Checks whether the log or the journal of the shards has run out of disk space.

@@ -22,7 +22,7 @@ use crate::kv::Store;
 use crate::node::driver::backups::{BackupInput, CopyRequest, Feed, StateCopy, other_cluster};
 use crate::node::reply::{STOPPING, not_applied};
 use crate::node::shards::requests::unsupported;
-use crate::node::transport::wire;
+use crate::node::wire;
 use crate::proto::backup_response::Part;
 use crate::proto::backup_server::Backup;
 use crate::proto::{

@@ -10,9 +10,6 @@ use crate::proto::layers_server::Layers;
 use crate::proto::{Closed, Frame};
 use crate::raft::NodeId;
 
-/// The capacity of the queue of each layer.
-pub(crate) const FRAME_QUEUE: usize = 256;
-
 /// The queues that take the sender and the content of each frame. The frames of a layer without a
 /// queue are dropped.
 #[derive(Clone, Default)]

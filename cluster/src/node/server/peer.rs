@@ -10,8 +10,8 @@ use crate::log::warning;
 use crate::node::notices::{Notice, NoticeKind};
 use crate::node::reply::STOPPING;
 use crate::node::tap::{self, Step};
-use crate::node::transport::wire::{self, Received};
 use crate::node::transport::{CLIENT_ADDRESS, PEER_ADDRESS};
+use crate::node::wire::{self, Received};
 use crate::proto::peer_server::Peer;
 use crate::proto::{
     Closed, Envelope, ForwardRequest, ForwardResponse, SnapshotAnswer, SnapshotChunk,

@@ -21,10 +21,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::NodeError;
+use super::config::FRAME_QUEUE;
 use super::config::{Config, Options};
-use super::driver::shards::MapLink;
 use super::reply::{PendingRequest, Reply, ReplyTo, RequestKind, not_applied};
-use super::server::layers::FRAME_QUEUE;
 use super::transport::Transport;
 use crate::bug_counters::BugCounters;
 use crate::log::{info, warning};
@@ -34,7 +33,7 @@ use crate::raft::{NodeId, Role};
 use crate::shard::{Checkpoint, Host, Letter, Machine, Output, Settings, ShardMap, Time};
 use requests::Shape;
 use storage::Storage;
-use view::MapView;
+use view::{MapLink, MapView};
 
 /// The capacity of the queue of requests, and how many of them are taken at once.
 const REQUEST_QUEUE: usize = 1024;

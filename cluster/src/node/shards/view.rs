@@ -1,10 +1,12 @@
 //! The map of the shards as a value in the ordinary Raft group.
 
 use bytes::Bytes;
+use tokio::sync::watch;
 
 use crate::kv::{Action, Command, KEY_MAX};
 use crate::node::reply::RequestKind;
 use crate::shard::{Shard, ShardMap, Voters};
+use crate::wal::Progress;
 
 /// The key of the map. It is longer than any key that a client can write.
 pub(crate) static MAP_KEY: [u8; KEY_MAX + 1] = [0; KEY_MAX + 1];
@@ -32,6 +34,21 @@ impl MapView {
         let to = postcard::to_stdvec(next).unwrap_or_default().into();
         let action = Action::Cas { key, from, to, decided: false };
         RequestKind::Command(Command { session: 0, sequence: 0, acknowledged: 0, action })
+    }
+}
+
+/// The driver's end of the connection to the shards.
+pub(crate) struct MapLink {
+    pub(crate) view: watch::Sender<MapView>,
+    /// The last map that this leader has proposed. It may not be applied yet.
+    pub(crate) proposed: Option<ShardMap>,
+    pub(crate) journal: watch::Receiver<Progress>,
+}
+
+impl MapLink {
+    pub(crate) fn new(journal: watch::Receiver<Progress>) -> (MapLink, watch::Receiver<MapView>) {
+        let (view, receiver) = watch::channel(MapView::default());
+        (MapLink { view, proposed: None, journal }, receiver)
     }
 }
 

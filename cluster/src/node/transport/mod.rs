@@ -8,12 +8,11 @@
 //! that no longer responds. Without them, messages could be delayed by many seconds after a long
 //! partition, because TCP waits longer before each retransmission.
 //!
-//! `addresses` says where the other nodes are, and `wire` converts the messages. `frames` carries
-//! the messages of relays and shards in the same way.
+//! `addresses` says where the other nodes are. `frames` carries the messages of relays and shards
+//! in the same way.
 
 pub(super) mod addresses;
 mod frames;
-pub(crate) mod wire;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -34,6 +33,7 @@ use crate::node::admission::Admission;
 use crate::node::config::Config;
 use crate::node::notices::NoticeKind;
 use crate::node::tap::{self, Step};
+use crate::node::wire;
 use crate::proto::Envelope;
 use crate::proto::peer_client::PeerClient;
 use crate::raft::{Body, Configuration, Message, NodeId};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use super::{append, bytes, id, read, transaction};
 use crate::kv::sessions::{ANSWERS_MAX, SESSIONS_MAX};
 use crate::kv::{KeyRange, Operation, OperationResult, Transaction, TransactionResult, VALUE_MAX};
-use crate::shard::context::SeededBugs;
 use crate::shard::coordinator::Coordinator;
 use crate::shard::duties::follow_up;
 use crate::shard::finished::{Finished, REMEMBERED_MAX};
 use crate::shard::protocol::{Refusal, Request, Response};
+use crate::shard::seeded_bugs::SeededBugs;
 use crate::shard::{Machine, SessionTag, ShardMap};
 
 /// The groups of a cluster, each as one machine. It begins with two shards, which meet at `na`.

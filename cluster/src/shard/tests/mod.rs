@@ -7,7 +7,7 @@ mod simulation;
 
 use bytes::Bytes;
 
-use super::protocol::TransactionId;
+use super::transaction::TransactionId;
 use crate::kv::{Operation, Transaction};
 
 fn bytes(text: &str) -> Bytes {

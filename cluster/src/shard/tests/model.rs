@@ -13,10 +13,10 @@ use super::{append, bytes, id, read, transaction};
 use crate::bug::{Bugs, LayerBug};
 use crate::kv::values::{self, Values};
 use crate::kv::{OperationResult, Transaction};
-use crate::shard::context::SeededBugs;
 use crate::shard::coordinator::Coordinator;
 use crate::shard::duties::{Duty, follow_up};
 use crate::shard::protocol::{Request, Response};
+use crate::shard::seeded_bugs::SeededBugs;
 use crate::shard::{GroupId, Machine, SessionTag, ShardMap};
 
 struct Protocol {

@@ -1,12 +1,12 @@
 //! Runs the [relay layer](crate::relay) on the simulated nodes. Its packets use the same links as
 //! Raft's messages, with the same faults.
 
-use super::World;
+use super::event_queue::SimulationEvent;
+use super::node::ELECTION_TIMEOUT;
+use super::place;
+use super::world::World;
 use crate::raft::{Effect, Event, NodeId};
 use crate::relay::{Output, Packet, Relays, Settings};
-use crate::simulator::event_queue::SimulationEvent;
-use crate::simulator::node::ELECTION_TIMEOUT;
-use crate::simulator::place;
 
 impl World {
     /// Creates the layer of a node that starts, if the episode has relays.

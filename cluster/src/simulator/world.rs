@@ -1,10 +1,8 @@
 //! The event loop: takes the next event, passes it to the node or client that it concerns, and
 //! carries out the effects.
 
-mod relays;
-
 use super::actions::{self, Timed};
-use super::clients::{Call, Clients, Reply, Request, RequestKind};
+use super::clients::Clients;
 use super::disk::SnapshotFile;
 use super::event_faults::EventFaults;
 use super::event_queue::{EventQueue, SimulationEvent};
@@ -14,6 +12,7 @@ use super::node::{Node, timer_duration};
 use super::oracle::Oracle;
 use super::random::{Purpose, Random};
 use super::random_settings::RandomSettings;
+use super::requests::{Call, Reply, Request, RequestKind};
 use super::{Layers, MS, Outcome, Plan, SECOND, Time, place, server};
 use crate::bug::{Bug, Mark};
 use crate::raft::{
@@ -24,7 +23,7 @@ use std::collections::VecDeque;
 /// The state of a running episode.
 pub(super) struct World {
     pub(super) plan: Plan,
-    layers: Layers,
+    pub(super) layers: Layers,
     pub(super) settings: RandomSettings,
     pub(super) now: Time,
     pub(super) queue: EventQueue,
@@ -44,8 +43,8 @@ pub(super) struct World {
     timers: Random,
     next_tag: u64,
     digest: u64,
-    reached: u64,
-    triggered: u64,
+    pub(super) reached: u64,
+    pub(super) triggered: u64,
     effects: Vec<Effect>,
     trace: VecDeque<String>,
 }
@@ -434,7 +433,7 @@ impl World {
         replies.into_iter().for_each(|(request, reply)| self.reply(request, reply));
     }
 
-    fn read_ready(&mut self, id: NodeId, tag: u64, index: u64) {
+    pub(super) fn read_ready(&mut self, id: NodeId, tag: u64, index: u64) {
         let node = &mut self.nodes[place(id)];
         self.oracle.check_read(id, tag, index, node.store.applied());
         if let Some((Request { kind: RequestKind::Call(Call::Read { key }), .. }, _)) =
@@ -445,7 +444,7 @@ impl World {
         }
     }
 
-    fn read_failed(&mut self, id: NodeId, tag: u64, reason: Rejection) {
+    pub(super) fn read_failed(&mut self, id: NodeId, tag: u64, reason: Rejection) {
         self.oracle.read_rejected(tag);
         self.answer_tag(id, tag, rejection_reply(reason));
     }
