@@ -7,21 +7,21 @@
 //!
 //! [`all`] lists the built-in workloads. A workload of your own needs no registration: make it from a sequential
 //! specification with [`Linearizable`], or implement [`Workload`]. This crate opens no files and reads no clock, and all
-//! its random choices follow from the seed.
+//! its random choices follow from the seed. The only exception is the process of an external model.
 //!
 //! Read the modules in this order:
 //!
 //! | module | question |
 //! |---|---|
 //! | `workload`, `properties`, `options` | what is a workload? |
-//! | `generator` | which operations do clients invoke? |
+//! | `invocation`, `generator` | which operations do clients invoke? |
 //! | `evidence` | which answers must a history have, to test the whole promise? |
 //! | `client` | how does an operation reach the system? |
 //! | `decode`, `linearizable` | how is a history judged by a sequential specification? |
 //! | `external` | how does a program in any language serve as that specification? |
 //! | `promise`, `per_key`, `rule`, `isolation` | how is a history judged by invariants, or by isolation levels? |
-//! | `models` | how are registers judged if they promise less than linearizability? |
 //! | `builtin` | which workloads are there? |
+//! | `builtin::register::models` | how are registers judged if they promise less than linearizability? |
 //! | `analysis` | what else does a history show? |
 
 mod analysis;
@@ -31,9 +31,9 @@ mod decode;
 mod evidence;
 mod external;
 mod generator;
+mod invocation;
 mod isolation;
 mod linearizable;
-mod models;
 mod options;
 mod per_key;
 mod promise;
@@ -54,6 +54,8 @@ pub use analysis::observations::{
 };
 pub use analysis::planting::{PlantedCounts, plant_violations};
 pub use analysis::prefix_judge::online_judge;
+pub use builtin::register::models::comparison::{ModelViolation, RegisterHistory, Staleness};
+pub use builtin::register::models::{register_model, weaker_register_promise};
 pub use builtin::transactions::{StreamedTransactions, anomaly_in_words, anomaly_phrase};
 pub use builtin::{all, by_name, why_model_does_not_fit};
 pub use checker::{SequentialSpec, Spec};
@@ -67,16 +69,18 @@ pub use decode::DecodeError;
 pub use decode::datum::Datum;
 pub use decode::online::{OnlineError, OnlineJudge};
 pub use evidence::NeededAnswer;
+#[cfg(unix)]
+#[doc(hidden)]
+pub use external::ModelOutput;
 pub use external::{ExternalModel, ModelEffects};
 pub use generator::mix::Argument;
 pub use generator::settings::Settings;
-pub use generator::{Caller, Completion, Emphasis, Generator, Invocation, WeightFactors};
+pub use generator::{Caller, Emphasis, Generator, WeightFactors};
+pub use invocation::{Completion, Invocation};
 pub use isolation::{
     AnomalySummary, Dependency, IsolationResult, LevelVerdict, TransactionProof, TransactionVerdict,
 };
 pub use linearizable::Linearizable;
-pub use models::comparison::{ModelViolation, RegisterHistory, Staleness};
-pub use models::{register_model, weaker_register_promise};
 pub use options::JudgeOptions;
 pub use properties::{AnswerSource, Culprit, Object, PlantedViolation, Properties};
 pub use released::*;

@@ -2,6 +2,9 @@
 
 use checker::Violation;
 
+/// The name that reports use for the check that finds impossible answers.
+pub(crate) const IMPOSSIBLE: &str = "the answer itself";
+
 /// Declares [`Rule`]. Each row has a variant, its code and its summary.
 macro_rules! rules {
     ($($rule:ident $code:literal $summary:literal)*) => {
@@ -69,7 +72,7 @@ impl Rule {
     /// Returns the rule that a violation breaks. `None` if the checker found that no order is legal.
     #[must_use]
     pub fn of(violation: &Violation) -> Option<Self> {
-        let is_impossible = violation.by == crate::decode::IMPOSSIBLE;
+        let is_impossible = violation.by == IMPOSSIBLE;
         Self::from_code(violation.by).or(is_impossible.then_some(Self::ImpossibleAnswer))
     }
 

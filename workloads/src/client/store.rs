@@ -7,7 +7,7 @@
 //! the operation.
 
 use crate::client::error::{BoxFuture, ClientError, WRONG_ANSWER};
-use crate::generator::Invocation;
+use crate::invocation::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -29,6 +29,7 @@ pub(crate) mod set;
 pub(crate) mod string;
 
 use crate::promise::{direct_violation, find, route, shortened, wrong_answer};
+use crate::rule::IMPOSSIBLE;
 use crate::{Datum, JudgeOptions};
 use checker::{Answer, Blocked, Call, CheckResult, SequentialSpec, Spec, Violation};
 use history::{History, Operation, Outcome, Process};
@@ -288,9 +289,6 @@ pub(crate) fn call<D: Decode>(
     };
     Ok(Decoded::Call(Call { index, process, start, op, answer }))
 }
-
-/// The name that reports use for the check that finds impossible answers.
-pub(crate) const IMPOSSIBLE: &str = "the answer itself";
 
 /// Returns the violation for an impossible answer.
 pub(crate) fn impossible_answer<D: Decode>(

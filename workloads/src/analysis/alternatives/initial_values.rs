@@ -6,10 +6,11 @@
 
 use super::InvalidHistory;
 use crate::builtin::eventual_counter::{PossibleSums, visible_adds};
+use crate::builtin::register::models;
 use crate::builtin::transactions::unwritten_values;
 use crate::decode::{counter::number, counter::sum, elements};
 use crate::promise::{self, answer_and_end, failed, may_have_happened, select};
-use crate::{Datum, MISMATCH, Object, models};
+use crate::{Datum, MISMATCH, Object};
 use checker::{CheckResult, Verdict};
 use history::{History, Name, Operation, Outcome};
 use serde_json::{Value, json};

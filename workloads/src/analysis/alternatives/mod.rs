@@ -22,11 +22,13 @@ mod queues;
 
 use crate::analysis::judge::judge;
 use crate::analysis::mistakes::are_alike;
-use crate::decode::{IMPOSSIBLE, label};
+use crate::builtin::register::models;
+use crate::decode::label;
 use crate::promise::{
     answer_and_end, explain_failure, failed, find, part, precedes, shortened, truncated,
 };
-use crate::{JudgeOptions, Object, Workload, by_name, models, under_model};
+use crate::rule::IMPOSSIBLE;
+use crate::{JudgeOptions, Object, Workload, by_name, under_model};
 use checker::{CheckResult, Verdict, Violation};
 use history::{History, Name, Operation, Order, Process, shell_word};
 use initial_values::{InitialValues, KeyValues};

@@ -20,10 +20,11 @@ mod values;
 pub(crate) use values::are_alike;
 
 use crate::analysis::judge::counterexample_header;
-use crate::decode::{IMPOSSIBLE, label};
+use crate::decode::label;
 use crate::promise::{
     self, answer_and_end, explain_failure, failed, find, may_have_happened, precedes, truncated,
 };
+use crate::rule::IMPOSSIBLE;
 use crate::{JudgeOptions, MISMATCH, Object, Properties, Workload};
 use checker::{CheckResult, Limits, Verdict, Violation};
 use history::{Header, History, Operation, Outcome, Process};

@@ -12,6 +12,7 @@ mod answers;
 mod edits;
 
 use crate::analysis::judge::judge;
+use crate::builtin::register::models;
 use crate::generator::random::Random;
 use crate::promise::select;
 use crate::{JudgeOptions, Workload, alternatives, under_model};
@@ -45,7 +46,7 @@ pub fn plant_violations(
 ) -> Vec<PlantedCounts> {
     let workload = under_model(workload, history.header.consistency.as_deref());
     let properties = workload.properties();
-    let is_strict = crate::models::weaker_promise(&history.header).is_none();
+    let is_strict = models::weaker_promise(&history.header).is_none();
     let violations = match properties.weak_violations {
         Some(weak) if !is_strict => weak,
         _ => properties.violations,

@@ -3,8 +3,8 @@
 use super::explain::{Explainer, anomaly_in_words};
 use super::names::Names;
 use super::promise::{Criterion, LevelsToCheck, Promise, STRONGEST_FIRST};
-use crate::decode::IMPOSSIBLE;
 use crate::promise::direct_violation;
+use crate::rule::IMPOSSIBLE;
 use crate::{IsolationResult, LevelVerdict, TransactionProof, TransactionVerdict};
 use checker::transactions::{
     self, Cases, DataType, KeyId, Level, Report, TxnId, Undecided, ValueId,

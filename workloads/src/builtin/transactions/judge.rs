@@ -1,22 +1,21 @@
 //! Judges a history by the isolation level that the system promised.
 
+use super::Transactions;
 use super::collect::{Attribution, Collected, Rewrites, collect_primary, collect_with};
 use super::convergence::Convergence;
 use super::findings::Findings;
 use super::initial::may_start_otherwise;
 use super::lost::{LossReport, Losses, Search};
 use super::promise::{Criterion, LevelsToCheck};
-use super::{StreamedTransactions, Transactions};
 use crate::TransactionVerdict;
 use crate::decode::{self, append};
 use crate::{DecodeError, JudgeOptions};
 use checker::specs::list;
-use checker::transactions::{Cases, DataType, Level, Report, TxnId, Undecided};
+use checker::transactions::{Cases, DataType, Level, Report, Undecided};
 use checker::{CheckResult, Verdict};
-use history::{Header, History, Order};
+use history::{Header, History};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::io::Read;
+use std::collections::BTreeMap;
 
 /// From this many transactions on, a second thread looks for lost writes during the check.
 const MANY_TRANSACTIONS: usize = 10_000;
@@ -131,7 +130,7 @@ fn holds(report: &Report, level: Level) -> bool {
 }
 
 /// Checks the levels, and looks for lost writes.
-fn check_with_losses(
+pub(super) fn check_with_losses(
     lost: &Search<'_>,
     to_check: &LevelsToCheck,
     options: &JudgeOptions<'_>,
@@ -192,7 +191,7 @@ fn check_rewritten(
 }
 
 /// Returns whether a level is undecided because a value was written twice, so that the dependencies are unknown.
-fn is_ambiguous(report: &Report, level: Level) -> bool {
+pub(super) fn is_ambiguous(report: &Report, level: Level) -> bool {
     let found = report.levels.iter().find(|found| found.level == level);
     let undecided = found.and_then(|found| found.undecided);
     matches!(undecided, Some(Undecided::WrittenTwice { .. }))
@@ -203,45 +202,4 @@ fn is_ambiguous(report: &Report, level: Level) -> bool {
 fn search(history: &History, options: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
     let lists = append::ListDecoder::of(&history.operations);
     decode::judge(&lists, &list::Transactions(BTreeMap::new()), history, options)
-}
-
-/// Judges streamed transactions. `again` reopens the input, to read the operations that prove a
-/// violation. Returns these operations with the judgement, or `None` if the caller must fall back
-/// to the general reader.
-pub(super) fn judge_streamed<R: Read + Send>(
-    streamed: &StreamedTransactions,
-    again: impl FnOnce() -> Option<R>,
-    options: &JudgeOptions<'_>,
-) -> Option<(TransactionVerdict, History)> {
-    let to_check = LevelsToCheck::new(streamed.workload().default_promise(), &streamed.header);
-    let StreamedTransactions { transactions, clock, .. } = streamed;
-    // The fast reader declines marked reads.
-    let promise = &to_check.promise;
-    let lost =
-        Search { transactions, clock, finals: &[], promise, operations: &[], rewritten: &[] };
-    let ((report, cases), losses) = check_with_losses(&lost, &to_check, options);
-    // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
-    if is_ambiguous(&report, to_check.promise.level) || may_start_otherwise(transactions, &report) {
-        return None;
-    }
-    let proof: BTreeSet<TxnId> =
-        report.anomalies.iter().flat_map(|anomaly| anomaly.transactions.iter().copied()).collect();
-    let history = match proof.is_empty() {
-        true => History::from_events(streamed.header.clone(), Vec::new(), Order::Time).ok()?,
-        false => streamed.select(again()?, &proof)?,
-    };
-    let places: HashMap<TxnId, usize> = proof.iter().copied().zip(0..).collect();
-    let findings = Findings {
-        data_type: streamed.workload().data_type(),
-        report: &report,
-        cases: &cases,
-        names: &streamed.names,
-        transactions,
-        limit_bytes: options.limits.bytes,
-        rewritten_initial: None,
-        operation: &|txn| history.operations.get(*places.get(&txn)?),
-    };
-    let mut verdict = findings.judgement(to_check);
-    LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
-    Some((verdict, history))
 }

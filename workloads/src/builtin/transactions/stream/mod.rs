@@ -19,15 +19,18 @@ mod recorder;
 mod text;
 
 use super::Transactions;
-use super::judge::judge_streamed;
-use super::lost::Clock;
+use super::findings::Findings;
+use super::initial::may_start_otherwise;
+use super::judge::{check_with_losses, is_ambiguous};
+use super::lost::{Clock, LossReport, Search};
 use super::names::Names;
+use super::promise::LevelsToCheck;
 use crate::{IsolationResult, JudgeOptions, TransactionVerdict, Workload};
 use blocks::Blocks;
 use checker::transactions::{DataType, TxnId};
 use events::EventLine;
 use history::{
-    ForeignOptions, Format, Header, History, Kind, Nanos, Outcome, read_foreign, read_jsonl,
+    ForeignOptions, Format, Header, History, Kind, Nanos, Order, Outcome, read_foreign, read_jsonl,
 };
 use recorder::Recorder;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -47,9 +50,9 @@ pub struct StreamedTransactions {
     pub info: u64,
     /// The time of the last event.
     pub end: Nanos,
-    pub(super) transactions: checker::transactions::History,
-    pub(super) names: Names,
-    pub(super) clock: Clock,
+    transactions: checker::transactions::History,
+    names: Names,
+    clock: Clock,
     /// For each transaction, how many events came before its invocation.
     positions: Vec<u32>,
     /// Whether the file numbers its events.
@@ -119,7 +122,42 @@ impl StreamedTransactions {
         again: impl FnOnce() -> Option<R>,
         options: &JudgeOptions<'_>,
     ) -> Option<(TransactionVerdict, History)> {
-        judge_streamed(self, again, options)
+        let to_check = LevelsToCheck::new(self.workload().default_promise(), &self.header);
+        let Self { transactions, clock, .. } = self;
+        // The fast reader declines marked reads.
+        let promise = &to_check.promise;
+        let lost =
+            Search { transactions, clock, finals: &[], promise, operations: &[], rewritten: &[] };
+        let ((report, cases), losses) = check_with_losses(&lost, &to_check, options);
+        // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
+        if is_ambiguous(&report, to_check.promise.level)
+            || may_start_otherwise(transactions, &report)
+        {
+            return None;
+        }
+        let proof: BTreeSet<TxnId> = report
+            .anomalies
+            .iter()
+            .flat_map(|anomaly| anomaly.transactions.iter().copied())
+            .collect();
+        let history = match proof.is_empty() {
+            true => History::from_events(self.header.clone(), Vec::new(), Order::Time).ok()?,
+            false => self.select(again()?, &proof)?,
+        };
+        let places: HashMap<TxnId, usize> = proof.iter().copied().zip(0..).collect();
+        let findings = Findings {
+            data_type: self.workload().data_type(),
+            report: &report,
+            cases: &cases,
+            names: &self.names,
+            transactions,
+            limit_bytes: options.limits.bytes,
+            rewritten_initial: None,
+            operation: &|txn| history.operations.get(*places.get(&txn)?),
+        };
+        let mut verdict = findings.judgement(to_check);
+        LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
+        Some((verdict, history))
     }
 
     /// Returns the number of transactions.
@@ -134,16 +172,12 @@ impl StreamedTransactions {
         self.positions.is_empty()
     }
 
-    pub(super) fn workload(&self) -> Transactions {
+    fn workload(&self) -> Transactions {
         self.workload
     }
 
     /// Reads some transactions of the same input again, as complete operations.
-    pub(super) fn select(
-        &self,
-        input: impl Read + Send,
-        transactions: &BTreeSet<TxnId>,
-    ) -> Option<History> {
+    fn select(&self, input: impl Read + Send, transactions: &BTreeSet<TxnId>) -> Option<History> {
         let mut blocks = Blocks::new(input, self.format);
         if self.format == Format::Jsonl {
             blocks.first_line()?;

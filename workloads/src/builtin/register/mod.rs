@@ -6,6 +6,10 @@
 //! `register` is Jepsen's classic workload, with five small values. With so few values, each one is written many times.
 //! So a compare-and-set can succeed even if the system applies it twice, or evaluates it on a stale node. With unique
 //! values, the second application would be refused and the bug would stay hidden.
+//!
+//! `models` judges registers that promise less than linearizability.
+
+pub(crate) mod models;
 
 use crate::decode::register::{self, RegisterDecoder};
 use crate::evidence::{CHANGE_READ, NeededAnswer};
@@ -15,7 +19,7 @@ use crate::promise::answer_and_end;
 use crate::properties::{DISTINCT_VALUES, Object, PlantedViolation, Properties};
 use crate::{
     DecodeError, Generator, Invocation, JudgeOptions, MISMATCH, OnlineJudge, Settings,
-    TransactionVerdict, Workload, decode, models,
+    TransactionVerdict, Workload, decode,
 };
 use checker::{CheckResult, Limits};
 use history::{Header, History, Operation, Outcome};
