@@ -58,11 +58,13 @@ fn harness_exposes_only_the_listed_items_of_its_parts() {
 fn items_are_found_through_imports_unless_they_are_hidden() {
     let mut source = r##"
         pub use inner::{Plan as Renamed, open::*};
+        mod check {}
         mod inner {
             pub struct Plan<T> { pub seed: Map<u8, T>, private: u8, #[doc(hidden)] pub hidden: u8 }
             pub struct Unreachable;
             pub mod open {
                 use super::Plan;
+                pub fn check() {}
                 pub enum Mode { Fast { by: u8 }, #[doc(hidden)] Hidden }
                 pub trait Sink { fn send(&self); }
                 impl<'a, T: Fn() -> u8> Plan<T> {
@@ -86,7 +88,8 @@ fn items_are_found_through_imports_unless_they_are_hidden() {
             "a::Renamed::seed",
             "a::Renamed::seed()",
             "a::Sink",
-            "a::Sink::send()"
+            "a::Sink::send()",
+            "a::check()"
         ]
     );
 }

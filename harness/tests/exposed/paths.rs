@@ -12,6 +12,12 @@ struct Definition {
     file: PathBuf,
 }
 
+impl Definition {
+    fn is_function(&self) -> bool {
+        self.path.ends_with("()")
+    }
+}
+
 /// Returns each visible path of a crate, with the file that defines the item.
 pub(crate) fn visible_paths(declarations: Declarations, name: &str) -> BTreeMap<String, PathBuf> {
     let Declarations { mut scopes, impls } = declarations;
@@ -27,7 +33,7 @@ pub(crate) fn visible_paths(declarations: Declarations, name: &str) -> BTreeMap<
         for name in resolver.visible_names(&scope) {
             for definition in resolver.look_up(&scope, name) {
                 if definition.is_visible {
-                    let suffix = if definition.path.ends_with("()") { "()" } else { "" };
+                    let suffix = if definition.is_function() { "()" } else { "" };
                     let path = format!("{public_path}::{name}{suffix}");
                     found.insert(path.clone(), definition.file);
                     pending.push((path, definition.path));
@@ -100,9 +106,13 @@ impl<'a> Resolver<'a> {
                 }),
             }
         }
-        if found.is_empty() {
-            for glob in members.iter().filter(|member| member.name == "*") {
-                found.extend(self.follow(scope, glob, &glob.import, name));
+        for glob in members.iter().filter(|member| member.name == "*") {
+            for imported in self.follow(scope, glob, &glob.import, name) {
+                let is_shadowed =
+                    found.iter().any(|own| own.is_function() == imported.is_function());
+                if !is_shadowed {
+                    found.push(imported);
+                }
             }
         }
         found
