@@ -147,7 +147,7 @@ pub fn groups(records: &[ShardRecord]) -> BTreeMap<u64, GroupHistory> {
 /// Records for tests.
 #[cfg(any(test, feature = "samples"))]
 pub mod samples {
-    use crate::*;
+    use super::*;
 
     pub fn leading(node: u16, group: u64, term: u64) -> ShardEvent {
         let replica = ReplicaReport { group, leads: true, term, ..ReplicaReport::default() };
