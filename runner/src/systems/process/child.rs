@@ -188,6 +188,7 @@ impl ExitWatch {
     }
 
     /// Waits until the child has exited. Returns at once if the kernel cannot report that.
+    #[allow(deprecated, reason = "sound for an `OwnedFd`, and older Tokio lacks the replacement")]
     async fn notified(self) {
         let Self(Some(pidfd)) = self else { return };
         if let Ok(pidfd) = AsyncFd::with_interest(pidfd, Interest::READABLE) {
