@@ -17,7 +17,6 @@ use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Returns the rules that hold in the packet network for the whole run.

@@ -262,7 +262,7 @@ impl Plan {
     }
 
     /// Checks that every fault of the schedule and the rounds is well formed, can take effect, and fits the budget.
-    fn check_schedule(&self) -> Result<(), Failure> {
+    pub(super) fn check_schedule(&self) -> Result<(), Failure> {
         let system = &**self.system();
         let machines = self.machines()?;
         self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
