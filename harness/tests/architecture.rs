@@ -119,7 +119,7 @@ fn only_the_reference_system_and_the_node_command_name_the_cluster() {
     forbid(
         PROGRAM,
         &["cluster::"],
-        &["runner/src/systems/reference", "harness/src/commands/node"],
+        &["runner/src/systems/reference", "harness/src/store/node"],
         "the harness knows its cluster as bytes on a socket; go through harness::systems",
     );
     for folder in ["history", "checker", "workloads", "faults"] {
@@ -180,6 +180,12 @@ fn only_records_names_the_files_of_a_run_folder() {
 }
 
 #[test]
+fn records_starts_no_process() {
+    let words = ["process::Command", "Command::new", "ExternalModel::load"];
+    forbid("records/src", &words, &[], "records is plain data; runner and reader start processes");
+}
+
+#[test]
 fn libraries_never_exit() {
     for folder in ["history/src", "checker/src", "workloads/src", "faults/src", "cluster/src"] {
         forbid(folder, &["process::exit"], &[], "a library returns an error; main maps it");
@@ -231,7 +237,24 @@ fn no_catch_all_modules() {
 const PARTS: [(&str, &[&str]); 3] = [
     ("runner", &["recording", "systems", "deployment", "plans", "released"]),
     ("reader", &["verdicts", "output", "commands", "released"]),
-    ("harness", &["engine", "commands", "testing", "released"]),
+    (
+        "harness",
+        &[
+            "engine",
+            "exact",
+            "store",
+            "scaffold",
+            "cli",
+            "batch",
+            "nights",
+            "runs",
+            "shrinking",
+            "server",
+            "commands",
+            "testing",
+            "released",
+        ],
+    ),
 ];
 
 #[test]
@@ -277,12 +300,16 @@ fn shared_code_names_no_system() {
     let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
     let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "mod.rs"]
         .map(|own| format!("runner/src/systems/{own}"));
-    // Commands and the released paths may name systems.
+    // Commands, the parts that serve a particular system, and the released paths may name systems.
     let others = [
         "records/src/plan/built_in",
         "runner/src/released",
         "reader/src/commands",
+        "harness/src/cli",
         "harness/src/commands",
+        "harness/src/exact/image/needs.rs",
+        "harness/src/scaffold",
+        "harness/src/store",
         "harness/src/released",
         "harness/src/lib.rs",
         "runner/src/lib.rs",

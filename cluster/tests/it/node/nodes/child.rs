@@ -1,6 +1,6 @@
 //! Runs nodes as child processes, by re-executing the current program.
 //!
-//! `benches/state.rs` uses this file too. It configures its nodes differently, but starts and stops
+//! `benchmarks/cluster/state.rs` uses this file too. It configures its nodes differently, but starts and stops
 //! them in the same way.
 
 use std::collections::BTreeMap;
