@@ -135,13 +135,33 @@ impl Auditor {
     fn record(&self, failure: &Failure) {
         // Write the line before reporting the failure, so that `harness check` will not judge this run later either.
         self.journal.observe(Observed::Unaudited { text: failure.message.clone() });
-        self.found.send_if_modified(|found| found.replace(failure.clone()).is_none());
+        keep_first(&self.found, failure);
     }
+}
+
+/// Publishes `failure`, unless there is an earlier one.
+fn keep_first(found: &watch::Sender<Option<Failure>>, failure: &Failure) {
+    found.send_if_modified(|found| {
+        let is_first = found.is_none();
+        if is_first {
+            *found = Some(failure.clone());
+        }
+        is_first
+    });
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_later_failure_does_not_replace_the_first() {
+        let found = watch::Sender::new(None);
+        let bypass = Failure::environment("n1 reaches n2");
+        keep_first(&found, &bypass);
+        keep_first(&found, &Failure::environment("the audit took too long"));
+        assert_eq!(*found.borrow(), Some(bypass));
+    }
 
     #[test]
     fn a_leak_says_more_than_any_other_failure() {
