@@ -23,8 +23,6 @@ pub(crate) const FORMAT: u32 = 1;
 /// The subfolder of a night that holds its run folders.
 pub(crate) const RUNS: &str = "runs";
 const JOURNAL: &str = "journal.jsonl";
-/// How many earlier nights a night is compared with.
-const EARLIER_NIGHTS: usize = 30;
 
 /// The first line of a journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -159,13 +157,10 @@ impl NightJournal {
         })
     }
 
-    /// Returns the earlier nights to compare this one with, newest first.
-    pub(crate) fn earlier_nights(&self, results: &Path) -> Vec<Self> {
+    /// Reads the similar nights that started before this one, newest first.
+    pub(crate) fn earlier_nights(&self, results: &Path) -> impl Iterator<Item = Self> {
         let similar = Self::similar(results, &self.header);
-        similar
-            .filter(|night| night.header.started < self.header.started)
-            .take(EARLIER_NIGHTS)
-            .collect()
+        similar.filter(|night| night.header.started < self.header.started)
     }
 }
 

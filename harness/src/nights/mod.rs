@@ -31,6 +31,7 @@ use reader::verdicts::Verdict;
 use records::record::read_json;
 use records::values::exit::{Exit, Failure};
 use records::write_text;
+use rows::compared_nights;
 use serde_json::Value;
 use std::path::Path;
 use summary::NightSummary;
@@ -41,7 +42,10 @@ const JSON: &str = "night.json";
 
 /// Renders the page of a night, which may still be running.
 pub(crate) fn page(journal: &NightJournal) -> String {
-    let earlier = journal.folder.parent().map(|results| journal.earlier_nights(results));
+    let earlier = journal
+        .folder
+        .parent()
+        .map(|results| compared_nights(journal, journal.earlier_nights(results)));
     html::page(&NightSummary::new(journal, &earlier.unwrap_or_default()))
 }
 
@@ -71,7 +75,7 @@ pub(crate) fn publish(
     results: &Path,
     output: OutputArgs,
 ) -> Result<Exit, Failure> {
-    let earlier = journal.earlier_nights(results);
+    let earlier = compared_nights(journal, journal.earlier_nights(results));
     let summary = NightSummary::new(journal, &earlier);
     let json = format!("{:#}\n", serde_json::json!(summary));
     let mut exit = Exit::from(summary.verdict);

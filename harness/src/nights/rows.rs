@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const GONE_CHANCE: f64 = 0.01;
 /// The same for the last good night, which does not decide a verdict.
 const GOOD_CHANCE: f64 = 0.05;
+/// How many earlier nights a night is usually compared with.
+const EARLIER_NIGHTS: usize = 30;
 /// For how many nights a cause that no longer occurs is shown, unless the plan lists it.
 const RECENT_NIGHTS: usize = 7;
 
@@ -284,6 +286,30 @@ fn count_runs<'a>(
         }
     });
     counts.collect()
+}
+
+/// Returns the nights to compare `journal` with. Like `earlier`, they are sorted newest first.
+///
+/// These are the last [`EARLIER_NIGHTS`], or all nights if only the older ones show that a listed cause is back. An
+/// entry that was left in the plan would otherwise accept the regression after a while.
+pub(super) fn compared_nights(
+    journal: &NightJournal,
+    mut earlier: impl Iterator<Item = NightJournal>,
+) -> Vec<NightJournal> {
+    let ids_with = |status: CauseStatus, nights: &[NightJournal]| -> BTreeSet<String> {
+        let matching = rows(journal, nights).into_iter().filter(|row| row.status == status);
+        matching.map(|row| row.cause.id).collect()
+    };
+    let mut nights = Vec::from_iter(earlier.by_ref().take(EARLIER_NIGHTS));
+    let accepted = ids_with(CauseStatus::Known, &nights);
+    if accepted.is_empty() {
+        return nights;
+    }
+    nights.extend(earlier);
+    if accepted.is_disjoint(&ids_with(CauseStatus::Back, &nights)) {
+        nights.truncate(EARLIER_NIGHTS);
+    }
+    nights
 }
 
 /// Returns the causes of a night and those that it no longer has, the worst first. `earlier` is sorted newest first.

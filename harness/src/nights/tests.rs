@@ -3,6 +3,7 @@
 use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
 use super::plan::RunId;
 use super::record::RunRecord;
+use super::rows::compared_nights;
 use super::summary::NightSummary;
 use super::{formats, html, plan_file::parse};
 use crate::batch::RunCommand;
@@ -101,6 +102,22 @@ fn six_nights_have_the_right_verdicts_words_and_commits() {
     let mut accepted = listed(8, bug.clone());
     accepted.header.plan.known.insert(LOST.to_owned(), "bug 8".to_owned());
     assert_eq!(NightSummary::new(&accepted, &earlier).verdict, Valid);
+}
+
+#[test]
+fn a_cause_stays_back_when_its_fix_is_older_than_thirty_nights() {
+    let bad = listed(1, vec![failed("lost", &["kill"]); 4]);
+    let good = listed(1, Vec::new());
+    let earlier = [vec![bad.clone(); 35], vec![good; 3], vec![bad.clone(); 2]].concat();
+    let mut tonight = bad;
+
+    let compared = compared_nights(&tonight, earlier.iter().cloned());
+    assert_eq!(NightSummary::new(&tonight, &compared).verdict, Verdict::Invalid);
+
+    tonight.header.plan.known.insert(LOST.to_owned(), "bug 8".to_owned());
+    let compared = compared_nights(&tonight, earlier.into_iter());
+    assert_eq!(NightSummary::new(&tonight, &compared).verdict, Verdict::Valid);
+    assert_eq!(compared.len(), 30);
 }
 
 #[test]
