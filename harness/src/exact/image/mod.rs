@@ -19,9 +19,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The time of every file, in seconds since 1970.
 const FILE_TIME: u32 = 1_000_000_000;
+const CALL_LIMIT: Duration = Duration::from_secs(60);
 /// The machine holds the archive and its files in memory at the same time.
 const MAX_BYTES: u64 = 1 << 30;
 const MAX_LINKS: usize = 40;

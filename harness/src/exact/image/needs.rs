@@ -4,8 +4,8 @@
 //! needs: the libraries of a program, the interpreter and the commands of a script, and the imports of Python. It cannot
 //! know a path that a program computes; the user names such paths.
 
-use super::Image;
 use super::python::Python;
+use super::{CALL_LIMIT, Image};
 use records::values::exit::Failure;
 use records::values::settings_file::read_settings;
 use runner::plans::Plan;
@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 use std::{env, fs};
 
 /// The variables that say where programs and libraries are.
@@ -26,7 +25,6 @@ const SCRIPT_ENDINGS: [&str; 7] = ["js", "mjs", "cjs", "rb", "pl", "lua", "sh"];
 /// The parts of an installation that no server reads.
 const UNUSED: [&str; 7] = ["bitcode", "jmods", "src.zip", "man", "doc", "include", "legal"];
 const SHARED_PREFIXES: [&str; 3] = ["/", "/usr", "/usr/local"];
-pub(super) const CALL_LIMIT: Duration = Duration::from_secs(60);
 
 /// Splits a text into the words that may be paths or programs. A placeholder such as `{data}` stays part of its word.
 pub(in super::super) fn words(text: &str) -> impl Iterator<Item = &str> {

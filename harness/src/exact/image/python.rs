@@ -1,7 +1,6 @@
 //! The files of Python: the interpreter, its standard library, and the packages that scripts import.
 
-use super::needs::CALL_LIMIT;
-use super::{FILE_TIME, Image};
+use super::{CALL_LIMIT, FILE_TIME, Image};
 use runner::systems::call;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
