@@ -14,7 +14,8 @@ use cli::{CheckArgs, HelpArgs, ReportArgs, WithModel};
 use records::plan::model;
 use records::values::exit::{Exit, Failure};
 use std::panic::UnwindSafe;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use workloads::ExternalModel;
 
 /// The commands of the whole program that this one lacks.
 const ABSENT: &str = "run init list shrink retest nightly merge hunt simulate serve clean generate node client backup";
@@ -85,11 +86,15 @@ fn refuse_absent_command() -> Result<(), Failure> {
     .hint("`harness help rights` says what each kind of fault needs in a container"))
 }
 
+fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure> {
+    ExternalModel::load(path, None, model::OUTPUT).map_err(|why| model::failure(path, &why))
+}
+
 fn execute(cli: Cli) -> Result<Exit, Failure> {
     if cli.verbose {
         terminal::show_log();
     }
-    let load = |path: Option<PathBuf>| path.map(|path| model::load(&path, None)).transpose();
+    let load = |path: Option<PathBuf>| path.as_deref().map(load_model).transpose();
     match cli.command {
         Command::Check(args) => check::execute_with(&args.base, load(args.model)?),
         Command::Report(args) => report::execute_with(&args.base, load(args.model)?),

@@ -9,6 +9,7 @@ use crate::output::report::{self, Inputs};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::{self, style::Style};
 use crate::verdicts::Verdict;
+use crate::verdicts::fact;
 use crate::verdicts::judging::{self, CheckOptions, STDIN};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
@@ -88,8 +89,8 @@ fn export(
 fn beyond_history(path: &Path) -> Option<String> {
     let verdict = judging::read_verdict(&RunFolder::open(path).ok()?)?;
     let (own, others) = verdict.checks.split_first()?;
-    let own = Some(own)
-        .filter(|own| own.verdict == Verdict::Unknown || own.facts.contains_key("wrong_answers"));
+    let own =
+        Some(own).filter(|own| own.verdict == Verdict::Unknown || own.has(fact::WRONG_ANSWERS));
     let others = others.iter().filter(|check| check.verdict != Verdict::Valid);
     let names: Vec<&str> = own.into_iter().chain(others).map(|check| &*check.name).collect();
     (!names.is_empty()).then(|| {

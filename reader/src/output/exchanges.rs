@@ -1,6 +1,7 @@
 //! What a built-in client sent and received for the operations of a proof. The verdict never depends on it.
 
 use super::drawing::describe;
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use history::{History, Nanos, Operation, Outcome};
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ pub(super) const TITLE: &str = "What the client sent (>) and received (<)";
 /// How many characters of a line are shown.
 pub(super) const LINE_LIMIT: usize = 400;
 /// The fact of a check that holds its exchanges.
-const FACT: &str = "exchanges";
+const EXCHANGES: FactKey<Vec<Exchange>> = FactKey::new("exchanges");
 /// For how many operations the exchanges are stored.
 const MAX_OPERATIONS: usize = 12;
 
@@ -45,7 +46,7 @@ pub fn attach(
     });
     let exchanges = Vec::from_iter(exchanges.take(MAX_OPERATIONS));
     if !exchanges.is_empty() {
-        check.facts.insert(FACT.to_owned(), serde_json::json!(exchanges));
+        check.set(EXCHANGES, exchanges);
     }
 }
 
@@ -73,6 +74,5 @@ fn complaint(operation: &Operation) -> Option<&str> {
 
 /// Returns the stored exchanges, the most important first.
 pub(super) fn stored(checks: &[Check]) -> Vec<Exchange> {
-    let fact = checks.iter().find_map(|check| check.facts.get(FACT));
-    fact.and_then(|fact| Vec::deserialize(fact).ok()).unwrap_or_default()
+    checks.iter().find_map(|check| check.get(EXCHANGES)).unwrap_or_default()
 }

@@ -2,7 +2,7 @@
 
 use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::{
-    Check, CheckName, OperationRow, Overlap, Reason, Verdict, VerdictDocument, Violation,
+    Check, CheckName, OperationRow, Overlap, Reason, Verdict, VerdictDocument, Violation, fact,
 };
 use faults::{Link, PartitionShape};
 use history::NodeId;
@@ -61,7 +61,7 @@ fn reason(check: &Check) -> Option<Reason> {
     let says = |phrase| check.message.contains(phrase);
     let first = check.violations.first();
     let has_cycle = first.is_some_and(|first| !first.cycle.is_empty());
-    let is_disordered = says("incompatible-order") && !check.facts.contains_key("lost_writes");
+    let is_disordered = says("incompatible-order") && !check.has(fact::LOST_WRITES);
     Some(match check.known_name()? {
         Linearizable if says("ended before its time") => Reason::Broken(Rule::LeaseEndedEarly),
         Linearizable if says("released twice") => Reason::Broken(Rule::ReleasedTwice),

@@ -33,6 +33,7 @@ pub use checks::revisions::{name_lease_bug, revisions};
 pub use checks::shards::ShardComparison;
 #[doc(hidden)]
 pub use checks::{coverage, limits::can_fail_from_missing_file};
+pub(crate) use document::fact;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,

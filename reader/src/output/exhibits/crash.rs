@@ -6,6 +6,7 @@ use crate::verdicts::Check;
 use crate::verdicts::checks::crashes::is_sanitizer_report;
 use crate::verdicts::evidence::facts::Injection;
 use crate::verdicts::evidence::injection::last_outage;
+use crate::verdicts::fact;
 use history::{Nanos, NodeId};
 use records::{ExitCause, Observation, Observed, SURVIVED_PANIC, fatal_error};
 
@@ -28,7 +29,7 @@ pub(super) fn exhibits(
         Some((observation.time, *node, status, cause, log))
     });
     let Some((time, node, status, cause, log)) = exit else { return Vec::new() };
-    let upgrade = check.facts.get("upgrade_step").and_then(|step| step.as_str());
+    let upgrade = check.get_str(fact::UPGRADE_STEP);
     let upgrade = upgrade.map(|step| format!(" after its {step}"));
     let outage = last_outage(injections, node, time)
         .filter(|fault| fault.end.is_none_or(|end| end >= time))
@@ -48,7 +49,7 @@ pub(super) fn exhibits(
     };
     check.set_headline(headline);
 
-    let all = check.facts.get("unexplained").and_then(|all| all.as_array()).map_or(1, Vec::len);
+    let all = check.get(fact::UNEXPLAINED).map_or(1, |exits| exits.len());
     let others = if all > 1 { format!(", the first of {all} crashes") } else { String::new() };
     let when = format!("at {} s{others}", seconds(time));
     if fatal_error::find(log).is_none() {

@@ -13,6 +13,7 @@ mod tests;
 
 use crate::verdicts::evidence::injection::injections;
 use crate::verdicts::explanation::{effects, scene};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::judging::CheckInput;
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use faults::Receipt;
@@ -24,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use unicode_width::UnicodeWidthStr;
 
 /// The fact of a check that holds its exhibits.
-const FACT: &str = "exhibits";
+const EXHIBITS: FactKey<Vec<Exhibit>> = FactKey::new("exhibits");
 
 /// A table or some quoted lines, under a title.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -80,7 +81,7 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     let injections = injections(sources.receipts, &sources.history.nemesis);
     let Some(scene) = scene(document, &injections, sources.observations) else { return };
     let failed = document.checks.iter_mut().find(|check| check.verdict == Verdict::Invalid);
-    let Some(check) = failed.filter(|check| !check.facts.contains_key(FACT)) else { return };
+    let Some(check) = failed.filter(|check| !check.has(EXHIBITS)) else { return };
     let mut exhibits = match check.known_name() {
         Some(CheckName::Crashes) => {
             crash::exhibits(check, sources, &effects(&injections, sources.observations))
@@ -92,12 +93,11 @@ pub fn attach(document: &mut VerdictDocument, sources: &Sources<'_>) {
     // A table with one row has only the heads of its columns.
     exhibits.retain(|exhibit| exhibit.table.len() > 1 || !exhibit.lines.is_empty());
     quotes::shorten_paths(&mut exhibits, sources.folder);
-    check.facts.insert(FACT.to_owned(), serde_json::json!(exhibits));
+    check.set(EXHIBITS, exhibits);
 }
 
 pub(super) fn stored(checks: &[Check]) -> Vec<Exhibit> {
-    let fact = checks.iter().find_map(|check| check.facts.get(FACT));
-    fact.and_then(|fact| Vec::deserialize(fact).ok()).unwrap_or_default()
+    checks.iter().find_map(|check| check.get(EXHIBITS)).unwrap_or_default()
 }
 
 /// Returns the stored exhibits as printable lines, the most important exhibit first.

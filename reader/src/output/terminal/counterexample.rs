@@ -6,7 +6,7 @@ use super::{log, timeline};
 use crate::output::drawing::{Drawing, Unit};
 use crate::output::{exchanges, exhibits};
 use crate::verdicts::explanation::{self, Origin};
-use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument, fact};
 use records::values::text::{label, printable};
 use std::collections::BTreeSet;
 
@@ -113,7 +113,7 @@ fn others(check: &Check) -> Option<String> {
         && shown.blocked.is_empty()
         && !shown.operations.is_empty();
     let number = count(check.violations.len() as u64, "violation");
-    if sums_up && !others.is_empty() || check.facts.contains_key("wrong_answers") {
+    if sums_up && !others.is_empty() || check.has(fact::WRONG_ANSWERS) {
         return Some(format!("In all, {number}: {}.", printable(&check.message)));
     }
     // The caption counts the keys.
@@ -128,5 +128,3 @@ pub(super) fn row(check: &Check, text: &str, style: &Style) -> String {
     let word = style.ruling(check.verdict, &format!("{word:<7}"));
     style.hanging(&format!("  {:<12}  {word}  ", check.title()), &printable(text))
 }
-
-

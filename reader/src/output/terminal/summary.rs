@@ -12,7 +12,7 @@ use crate::output::next_steps;
 use crate::verdicts::explanation::ShownChecks;
 use crate::verdicts::judging::model_flag;
 use crate::verdicts::{
-    Check, CheckName, Reason, UnknownKey, Verdict, VerdictDocument, explanation,
+    Check, CheckName, Reason, UnknownKey, Verdict, VerdictDocument, explanation, fact,
 };
 use records::values::duration::short;
 use records::values::exit::Failure;
@@ -126,17 +126,17 @@ fn is_about_the_test(check: &Check) -> bool {
 
 /// Returns whether the message of a check that passed limits the pass, or has figures that the user asked for.
 fn has_news(check: &Check, document: &VerdictDocument) -> bool {
-    let has_any = |fact: &str| check.facts.get(fact).is_some_and(|count| *count != 0);
+    let has_any = |key| check.get::<u64>(key).is_some_and(|count| count > 0);
     let is_news = match check.known_name() {
         Some(CheckName::Coverage | CheckName::Planted | CheckName::Messages) => true,
-        Some(CheckName::States) => !has_any("read"),
-        Some(CheckName::Protocol) => has_any("killed_lives") || has_any("dropped"),
+        Some(CheckName::States) => !has_any(fact::READ),
+        Some(CheckName::Protocol) => has_any(fact::KILLED_LIVES) || has_any(fact::DROPPED),
         Some(CheckName::Power) => {
-            document.coverage.leader_changes > 0 && !has_any("reads_across_leader_change")
+            document.coverage.leader_changes > 0 && !has_any(fact::READS_ACROSS_LEADER_CHANGE)
         }
         _ => false,
     };
-    is_news || ["promise", "unsupported"].iter().any(|fact| check.facts.contains_key(*fact))
+    is_news || check.has(fact::PROMISE) || check.has(fact::UNSUPPORTED)
 }
 
 /// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.
@@ -284,8 +284,8 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,
 /// returns only the name of the algorithm.
 fn algorithms(check: &Check) -> Option<&str> {
-    let algorithms = check.facts.get("algorithm").or(check.facts.get("algorithms"))?;
-    algorithms.as_str().filter(|algorithms| !algorithms.is_empty())
+    let algorithms = check.get_str(fact::ALGORITHM).or(check.get_str(fact::ALGORITHMS));
+    algorithms.filter(|algorithms| !algorithms.is_empty())
 }
 
 /// Returns the lines about undecided keys: the reason, how far the search got, and why no faster
@@ -327,7 +327,7 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
     let mut lines = Vec::new();
     if let [check] = &document.checks[..]
         && check.verdict != Verdict::Valid
-        && check.facts.contains_key("levels")
+        && check.has(fact::LEVELS)
     {
         let level = check.strongest_level().map(|level| format!("{level}, and no stronger level"));
         let mut text = level.unwrap_or("none of the levels that were decided".to_owned());
@@ -342,9 +342,9 @@ fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<St
         lines.extend(hints.map(|hint| style.labelled("hint:", &style.path(&hint))));
     }
     let leads = document.checks.iter().flat_map(Check::leads);
-    lines.extend(leads.map(|text| style.labelled("Lead", &printable(text))));
+    lines.extend(leads.map(|text| style.labelled("Lead", &printable(&text))));
     let unreached = document.checks.iter().flat_map(Check::unreached);
-    lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(text))));
+    lines.extend(unreached.map(|text| style.labelled("Not seen", &printable(&text))));
     lines
 }
 

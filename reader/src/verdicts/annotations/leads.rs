@@ -5,6 +5,7 @@
 
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, ok_operations};
+use crate::verdicts::fact::{FactKey, Remark};
 use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use faults::Moment;
 use history::{Nanos, NodeId, Operation, Outcome};
@@ -12,11 +13,10 @@ use records::RunFolder;
 use records::event::Phase;
 use records::logs::{LogFile, LogReader, error_message};
 use records::values::text::{label, without_colours};
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The fact of the check `crashes` that lists the leads.
-const FACT: &str = "leads";
+const LEADS: FactKey<Vec<Remark>> = FactKey::new("leads");
 const LEAD_LIMIT: usize = 3;
 /// How long the nodes may need to reconnect after the cluster serves again.
 const GRACE_NANOS: u64 = 1_000_000_000;
@@ -30,9 +30,8 @@ const LINE_BYTES: u64 = 2_048;
 const QUOTED_CHARACTERS: usize = 200;
 
 impl Check {
-    pub(crate) fn leads(&self) -> impl Iterator<Item = &str> {
-        let all = self.facts.get(FACT).and_then(|all| all.as_array()).into_iter().flatten();
-        all.filter_map(|lead| lead["text"].as_str())
+    pub(crate) fn leads(&self) -> impl Iterator<Item = String> {
+        self.get(LEADS).into_iter().flatten().map(|lead| lead.text)
     }
 }
 
@@ -47,7 +46,7 @@ pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
         records::growth::read(folder).into_iter().map(|growth| ("growth", growth.to_string()));
     let errors = lasting_errors(folder, &evidence.facts).into_iter().map(|text| ("error", text));
     for (code, text) in growth.chain(errors).take(LEAD_LIMIT) {
-        check.push_fact(FACT, json!({ "code": code, "text": text }));
+        check.push(LEADS, Remark { code: code.to_owned(), text });
     }
 }
 
@@ -169,6 +168,7 @@ mod tests {
     use crate::verdicts::evidence::facts::Injection;
     use history::{Header, History, Order};
     use records::{Observation, Observed, write_text};
+    use serde_json::json;
     use std::ops::Range;
 
     const SECOND: u64 = 1_000_000_000;

@@ -8,8 +8,9 @@ mod leads;
 use super::causes::advice;
 use super::checks::coverage::{self, unreached};
 use super::evidence::Evidence;
-use super::explanation::{Origin, add_fault_bars, add_shards, effects, scene};
+use super::explanation::{ORIGIN, Origin, add_fault_bars, add_shards, effects, scene};
 use super::{Check, CheckName, Verdict, VerdictDocument};
+use crate::verdicts::fact;
 use records::plan::built_in::{self, KnownBug};
 
 pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
@@ -35,7 +36,7 @@ fn prefer_live_failure(checks: &mut [Check]) {
     }
     for check in checks.iter_mut().filter(|check| check.is(CheckName::States)) {
         check.violations.clear();
-        check.facts.remove("origin");
+        check.remove(ORIGIN);
     }
 }
 
@@ -81,7 +82,7 @@ fn complete_origin(
     let last = effects.iter().rfind(|fault| fault.start <= scene.to)?;
     let receipt = receipts.iter().find(|receipt| receipt.id == last.id)?;
     let sentence = last.strike_sentence(receipt, scene.to, facts.observations)?;
-    check.facts.insert("last_strike".to_owned(), serde_json::json!(receipt.strike()));
+    check.set(fact::LAST_STRIKE, receipt.strike());
     if check.violations.is_empty() {
         check.warnings.insert(0, format!("before that, {sentence}"));
     }

@@ -1,8 +1,7 @@
 //! Advice for a run whose faults tested too little.
 
-use crate::verdicts::checks::power::TOO_SHORT;
 use crate::verdicts::evidence::facts::{Facts, Injection};
-use crate::verdicts::{Check, CheckName, Coverage};
+use crate::verdicts::{Check, CheckName, Coverage, fact};
 use faults::Cause;
 use records::event::Phase;
 use records::{NO_PEER_TRAFFIC, Observation, Observed};
@@ -63,7 +62,7 @@ pub(in crate::verdicts) fn drop_useless_time(
     }
     for check in checks {
         check.drop_time_warnings();
-        if check.is(CheckName::Coverage) || check.facts.remove(TOO_SHORT).is_some() {
+        if check.is(CheckName::Coverage) || check.remove(fact::TOO_SHORT) {
             check.hints.clear();
         }
     }

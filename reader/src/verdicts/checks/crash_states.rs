@@ -1,7 +1,9 @@
 //! The check `states`: a server must recover from every crash state that the run has tried.
 
 use crate::verdicts::evidence::Evidence;
-use crate::verdicts::{Check, CheckName, Explanation, Reason, Verdict, Violation, explanation};
+use crate::verdicts::{
+    Check, CheckName, Explanation, Reason, Verdict, Violation, explanation, fact,
+};
 use faults::Moment;
 use records::crash_states::{
     CrashState, StateFailure, StateFailureKind, StateFolder, StateRecord, TrialResult,
@@ -69,9 +71,9 @@ fn judge(records: &[StateRecord], has_own_model: bool) -> Result<Check, Vec<Stri
     let message =
         format!("a server started on {started} crash states of {} moments; {data}", moments.len());
     let mut check = Check::of(CheckName::States, Verdict::Valid, message)
-        .fact("started", started)
-        .fact("read", read)
-        .fact("undecided", unknown.len());
+        .with(fact::STARTED, started)
+        .with(fact::READ, read)
+        .with(fact::UNDECIDED, unknown.len() as u64);
     // Wrong answers come last if the model that judged them is not available here.
     failed.sort_by_key(|(.., why)| why.kind == StateFailureKind::WrongAnswer && !has_own_model);
     if let [(folder, state, failure), further @ ..] = &failed[..] {

@@ -2,7 +2,7 @@
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::SANITIZER;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Verdict, fact};
 use faults::{DiskError, Fault, Membership, registry};
 use history::{Nanos, NodeId};
 use records::fatal_error;
@@ -107,7 +107,7 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     .with_symptom(unexplained.first().cloned())
     .fact("by_fault", by_fault)
     .fact("permitted", permitted)
-    .fact("unexplained", unexplained);
+    .with(fact::UNEXPLAINED, unexplained);
     if restarts > 0 { check.fact("restarts", restarts) } else { check }
 }
 

@@ -5,6 +5,7 @@
 use super::coverage::outages::never_synced;
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::fact::{self, Durability};
 use crate::verdicts::{Check, CheckName, Reason, Verdict};
 use faults::disk::Limitation;
 use faults::{Capability, Fault, PowerLoss, Upgrade, registry};
@@ -212,10 +213,9 @@ impl Rule {
         };
         let Some(message) = message else { return check };
         if matches!(self.effect, Effect::HidesLoss(_))
-            && let Some(tested) = check.facts.get_mut("durability")
-            && *tested == PowerLoss.name()
+            && check.get(fact::DURABILITY) == Some(Durability::PowerLoss)
         {
-            *tested = "crash".into();
+            check.set(fact::DURABILITY, Durability::Crash);
         }
         if check.verdict == Verdict::Unknown {
             check.warnings.push(message);
@@ -395,7 +395,7 @@ fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
 /// The replica stands still before it asks for the segment, so a line counts until the failed period ends.
 fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
     let logged = first_logged(evidence, |line| line.contains("has already been removed"))?;
-    let end = check.facts.get("period_seconds").and_then(|period| period[1].as_f64());
+    let end = check.get(fact::PERIOD_SECONDS).map(|(_, end)| end);
     let text =
         "a replica asked for a removed part of the WAL, of which the harness keeps only 256 MB";
     let is_before_end = end.is_none_or(|end| logged.as_seconds() <= end);

@@ -11,7 +11,7 @@
 //! may lose messages too. They are reported, because a node that never retransmits may fail other checks as a result.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Verdict, fact};
 use history::NodeId;
 use records::Observed;
 use records::lost_output::LostOutput;
@@ -66,7 +66,7 @@ pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
     let message = format!("{message}{}", details(&lost, is_complete));
     let check = Check::of(CheckName::Protocol, verdict, message).fact("broken", broken);
     let check = check.fact("lines", breaking).fact("unread", unread);
-    check.fact("killed_lives", lost.killed_lives).fact("dropped", lost.dropped)
+    check.with(fact::KILLED_LIVES, lost.killed_lives).with(fact::DROPPED, lost.dropped)
 }
 
 /// Returns the prefix for a count: "at least " if some output was not read.

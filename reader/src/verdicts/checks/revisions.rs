@@ -7,7 +7,7 @@
 //! look correct. If no rule is broken, the history may still be invalid for other reasons.
 
 use crate::verdicts::evidence::facts::Injection;
-use crate::verdicts::{Check, CheckName, Reason, Verdict};
+use crate::verdicts::{Check, CheckName, Reason, Verdict, fact};
 use faults::Capability;
 use records::Revision;
 use records::values::text::and_more;
@@ -46,7 +46,10 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         check = check.at_nodes(&[later.node, earlier.node]);
         check.set_moment(later.end);
     }
-    check.fact("answers", count).fact("highest", highest).fact("contradictions", contradictions)
+    check
+        .with(fact::ANSWERS, count as u64)
+        .fact("highest", highest)
+        .fact("contradictions", contradictions)
 }
 
 /// Attributes the invalid checks to `bug`, a known bug of the tested version, if stale reads after a pause explain the

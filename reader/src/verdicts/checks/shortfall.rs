@@ -16,4 +16,3 @@ pub enum Remedy {
     /// A further round with this class, without which the run is valid too.
     OptionalRound(String),
 }
-

@@ -1,6 +1,7 @@
 //! The names of checks and the reasons of failures, by which code decides.
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use workloads::Rule;
 
 /// The checks that the harness makes or treats specially. A workload may give its check another name.
@@ -55,4 +56,18 @@ pub enum Reason {
     MissingFiles,
     #[serde(skip)]
     Broken(Rule),
+}
+
+impl Reason {
+    pub(super) fn code(self) -> String {
+        match self {
+            Self::Broken(rule) => rule.code().to_owned(),
+            _ => json!(self).as_str().unwrap_or_default().to_owned(),
+        }
+    }
+
+    pub(super) fn from_code(code: &str) -> Option<Self> {
+        let broken = Rule::from_code(code).map(Self::Broken);
+        broken.or_else(|| Self::deserialize(json!(code)).ok())
+    }
 }

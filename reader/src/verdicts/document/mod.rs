@@ -1,28 +1,29 @@
 //! The verdict document: the contents of `verdict.json` and the output of `--json`.
 
 mod codes;
+pub(crate) mod fact;
 
 pub use codes::{CheckName, Reason};
 
+use fact::FactKey;
 use history::{Nanos, NodeId};
 use records::values::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use workloads::Rule;
 
 /// The fact of a check that has the time of each of its violations, if they have no operations.
-const MOMENTS: &str = "moments";
+const MOMENTS: FactKey<Vec<Nanos>> = FactKey::new("moments");
 /// The fact of a check that has the code of its [`Reason`].
-const REASON: &str = "reason";
+const REASON: FactKey<String> = FactKey::new("reason");
 /// The fact of a check that has the positions of the warnings that only say that the run was short.
-const TIME_WARNINGS: &str = "time_warnings";
+const TIME_WARNINGS: FactKey<Vec<usize>> = FactKey::new("time_warnings");
 /// The fact of a check that has the nodes of its first failure, if that has no operations.
-const NODES: &str = "nodes";
+const NODES: FactKey<Vec<NodeId>> = FactKey::new("nodes");
 /// The fact of a check that tells its first failure from others, if no [`Reason`] does.
-const SYMPTOM: &str = "symptom";
+const SYMPTOM: FactKey<String> = FactKey::new("symptom");
 /// The fact of a check that has the codes or symptoms of the failures that differ from its first.
-const OTHER_FAILURES: &str = "other_failures";
+const OTHER_FAILURES: FactKey<Vec<String>> = FactKey::new("other_failures");
 
 /// The result of judging a run or history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -132,7 +133,7 @@ pub struct Check {
 impl Check {
     /// Returns the model that the check `linearizable` has judged in place of linearizability.
     pub(crate) fn weaker_promise(&self) -> Option<&str> {
-        if self.is(CheckName::Linearizable) { self.facts.get("promise")?.as_str() } else { None }
+        if self.is(CheckName::Linearizable) { self.get_str(fact::PROMISE) } else { None }
     }
 
     /// Returns the name that people are shown. Programs find the check by `name` under every promise.
@@ -182,88 +183,82 @@ impl Check {
     /// Replaces the reason.
     #[doc(hidden)]
     pub fn set_reason(&mut self, reason: Option<Reason>) {
-        match reason {
-            Some(Reason::Broken(rule)) => self.facts.insert(REASON.to_owned(), rule.code().into()),
-            Some(reason) => self.facts.insert(REASON.to_owned(), json!(reason)),
-            None => self.facts.remove(REASON),
-        };
+        if let Some(reason) = reason {
+            self.set(REASON, reason.code());
+        } else {
+            self.remove(REASON);
+        }
     }
 
     /// Returns the code of the reason, which a later version may have written.
     #[doc(hidden)]
     pub fn code(&self) -> Option<&str> {
-        self.facts.get(REASON)?.as_str()
+        self.get_str(REASON)
     }
 
     #[doc(hidden)]
     pub fn reason(&self) -> Option<Reason> {
-        let rule = Rule::from_code(self.code()?).map(Reason::Broken);
-        rule.or_else(|| Reason::deserialize(&self.facts[REASON]).ok())
+        Reason::from_code(self.code()?)
     }
 
     /// Records the nodes at which the first failure showed, if the check is invalid.
     pub(crate) fn at_nodes(self, nodes: &[NodeId]) -> Self {
-        if self.verdict == Verdict::Invalid { self.fact(NODES, json!(nodes)) } else { self }
+        if self.verdict == Verdict::Invalid { self.with(NODES, nodes.to_vec()) } else { self }
     }
 
     pub(crate) fn failed_nodes(&self) -> Vec<NodeId> {
-        let nodes = self.facts.get(NODES).and_then(|nodes| Vec::deserialize(nodes).ok());
-        nodes.unwrap_or_else(|| self.released_nodes())
+        self.get(NODES).unwrap_or_else(|| self.released_nodes())
     }
 
     /// Records what the first failure was, if there is one.
     pub(crate) fn with_symptom(self, symptom: Option<String>) -> Self {
         let Some(symptom) = symptom else { return self };
-        self.fact(SYMPTOM, symptom)
+        self.with(SYMPTOM, symptom)
     }
 
     /// Records each different symptom, starting with that of the first failure.
     pub(crate) fn with_symptoms(mut self, symptoms: Vec<String>) -> Self {
-        symptoms.into_iter().for_each(|symptom| self.add_failure(SYMPTOM, symptom.into()));
+        symptoms.into_iter().for_each(|symptom| self.add_failure(SYMPTOM, symptom));
         self
     }
 
     /// Sets the reason, or records it as that of another failure if the check has one already.
     pub(crate) fn add_reason(&mut self, reason: Reason) {
-        match reason {
-            Reason::Broken(rule) => self.add_failure(REASON, rule.code().into()),
-            _ => self.add_failure(REASON, json!(reason)),
-        }
+        self.add_failure(REASON, reason.code());
     }
 
-    /// Stores the first failure under `fact`, and each different one under [`OTHER_FAILURES`].
-    fn add_failure(&mut self, fact: &str, failure: Value) {
-        let is_first = *self.facts.entry(fact).or_insert(failure.clone()) == failure;
-        let others = self.facts.get(OTHER_FAILURES).and_then(Value::as_array);
-        if !is_first && others.is_none_or(|others| !others.contains(&failure)) {
-            self.push_fact(OTHER_FAILURES, failure);
+    /// Stores the first failure under `key`, and each different one under [`OTHER_FAILURES`].
+    fn add_failure(&mut self, key: FactKey<String>, failure: String) {
+        let Some(first) = self.get_str(key) else { return self.set(key, failure) };
+        if first != failure && !self.get(OTHER_FAILURES).unwrap_or_default().contains(&failure) {
+            self.push(OTHER_FAILURES, failure);
         }
     }
 
     #[doc(hidden)]
     pub fn symptom(&self) -> &str {
-        self.facts.get(SYMPTOM).and_then(Value::as_str).unwrap_or_else(|| self.released_symptom())
+        self.get_str(SYMPTOM).unwrap_or_else(|| self.released_symptom())
     }
 
     /// Adds a warning that only says that the run was short.
     pub(crate) fn warn_of_time(&mut self, warning: String) {
-        self.push_fact(TIME_WARNINGS, self.warnings.len() as u64);
+        self.push(TIME_WARNINGS, self.warnings.len());
         self.warnings.push(warning);
     }
 
     /// Returns the warnings that do not come from [`Self::warn_of_time`].
     pub(crate) fn other_warnings(&self) -> impl Iterator<Item = &String> {
-        let of_time = self.facts.get(TIME_WARNINGS).and_then(Value::as_array);
-        let is_other = move |at: &usize| of_time.is_none_or(|all| !all.contains(&json!(at)));
+        let of_time = self.get(TIME_WARNINGS).unwrap_or_default();
+        let is_other = move |at: &usize| !of_time.contains(at);
         (0..self.warnings.len()).filter(is_other).map(|at| &self.warnings[at])
     }
 
     /// Adds the warnings and facts of a part of this check.
     pub(super) fn absorb(&mut self, mut part: Self) {
-        let of_time = part.facts.remove(TIME_WARNINGS).unwrap_or_default();
-        for position in of_time.as_array().into_iter().flatten().filter_map(Value::as_u64) {
-            self.push_fact(TIME_WARNINGS, self.warnings.len() as u64 + position);
+        for position in part.get(TIME_WARNINGS).unwrap_or_default() {
+            self.push(TIME_WARNINGS, self.warnings.len() + position);
         }
+        part.remove(TIME_WARNINGS);
         self.warnings.append(&mut part.warnings);
         self.facts.append(&mut part.facts);
     }
@@ -271,15 +266,7 @@ impl Check {
     /// Removes the warnings that come from [`Self::warn_of_time`].
     pub(crate) fn drop_time_warnings(&mut self) {
         self.warnings = self.other_warnings().cloned().collect();
-        self.facts.remove(TIME_WARNINGS);
-    }
-
-    /// Adds an item to a fact that is a list.
-    pub(super) fn push_fact(&mut self, name: &str, item: impl Into<Value>) {
-        let list = self.facts.entry(name).or_insert(json!([])).as_array_mut();
-        if let Some(list) = list {
-            list.push(item.into());
-        }
+        self.remove(TIME_WARNINGS);
     }
 
     /// Adds a violation that has no operations, but happened at `time`. A check has only such violations, or none.
@@ -290,13 +277,13 @@ impl Check {
 
     /// Records the time of the next failure without operations.
     pub(crate) fn set_moment(&mut self, time: Nanos) {
-        self.push_fact(MOMENTS, time.0);
+        self.push(MOMENTS, time);
     }
 
     /// Returns when a violation without operations happened.
     #[doc(hidden)]
     pub fn moment(&self, violation: usize) -> Option<Nanos> {
-        self.facts.get(MOMENTS)?.get(violation)?.as_u64().map(Nanos)
+        self.get(MOMENTS)?.get(violation).copied()
     }
 }
 

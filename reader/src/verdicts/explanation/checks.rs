@@ -1,7 +1,7 @@
 //! Prepares the checks of a verdict for a reader. `verdict.json` keeps them as they are.
 
-use crate::verdicts::{Check, CheckName, Reason, Verdict};
-use serde_json::Value;
+use super::ORIGIN;
+use crate::verdicts::{Check, CheckName, Reason, Verdict, fact};
 
 /// The checks as the terminal and the report list them.
 pub(crate) struct ShownChecks {
@@ -44,11 +44,11 @@ impl ShownChecks {
 impl Check {
     /// Returns the message, or a shorter text if exhibits show the details.
     pub(crate) fn headline(&self) -> &str {
-        self.facts.get("headline").and_then(Value::as_str).unwrap_or(&self.message)
+        self.get_str(fact::HEADLINE).unwrap_or(&self.message)
     }
 
     pub(crate) fn set_headline(&mut self, headline: String) {
-        self.facts.insert("headline".to_owned(), headline.into());
+        self.set(fact::HEADLINE, headline);
     }
 
     /// Returns a name that can be understood in a list, without the check's message.
@@ -70,9 +70,7 @@ fn needs_the_end(check: &Check) -> bool {
         Some(Recovery | Coverage | Restores | Shards) => true,
         Some(Power) => check.reason() != Some(Reason::UnmatchedAnswers),
         // Unless some were not read, the assertions are unknown because one was never seen.
-        Some(Assertions) => {
-            check.facts.get("unread").and_then(Value::as_array).is_some_and(Vec::is_empty)
-        }
+        Some(Assertions) => check.get(fact::UNREAD).is_some_and(|gaps| gaps.is_empty()),
         _ => false,
     }
 }
@@ -82,8 +80,8 @@ fn row(check: &Check) -> Check {
     let staleness =
         super::levels::staleness(check).map_or(String::new(), |text| format!("; {text}"));
     // The first warning of such a check names the last strike. A reader gets the faults from the origin.
-    let has_strike = check.violations.is_empty()
-        && ["last_strike", "origin"].iter().all(|fact| check.facts.contains_key(*fact));
+    let has_strike =
+        check.violations.is_empty() && check.has(fact::LAST_STRIKE) && check.has(ORIGIN);
     Check {
         warnings: check.warnings.iter().skip(usize::from(has_strike)).cloned().collect(),
         hints: check.hints.clone(),

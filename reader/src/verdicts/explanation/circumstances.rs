@@ -231,4 +231,3 @@ fn captions(violation: &Violation, injections: &[Injection]) -> Vec<String> {
     let earlier = violation.faults.len().saturating_sub(FAULTS_LIMIT);
     violation.faults[earlier..].iter().map(caption).collect()
 }
-

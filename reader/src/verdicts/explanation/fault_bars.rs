@@ -4,11 +4,11 @@ use super::circumstances::FAULTS_LIMIT;
 use super::{EXPLAINED, Origin, effects, needed_rows};
 use crate::verdicts::Check;
 use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::fact::FactKey;
 use history::Nanos;
-use serde::Deserialize;
 
 /// The fact of a check that has the [`FaultBar`]s of each explained violation.
-const FAULT_BARS: &str = "fault_bars";
+const FAULT_BARS: FactKey<Vec<Vec<FaultBar>>> = FactKey::new("fault_bars");
 
 /// The words, the start and the end of a fault in a drawing.
 type FaultBar = (String, Nanos, Option<Nanos>);
@@ -28,7 +28,7 @@ pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_
             let last = bars[bars.len().saturating_sub(FAULTS_LIMIT)..].iter();
             let bars: Vec<FaultBar> = last.map(|bar| (bar.summary(), bar.start, bar.end)).collect();
             if !facts.injections.is_empty() {
-                check.push_fact(FAULT_BARS, serde_json::json!(bars));
+                check.push(FAULT_BARS, bars);
             }
         }
     }
@@ -36,8 +36,8 @@ pub(in crate::verdicts) fn add_fault_bars(checks: &mut [Check], facts: &Facts<'_
 
 /// Returns the faults to draw with a violation. The verdict of an earlier release has only its overlaps.
 pub(crate) fn fault_bars(check: &Check, number: usize) -> Vec<FaultBar> {
-    if let Some(stored) = check.facts.get(FAULT_BARS) {
-        return Vec::deserialize(&stored[number]).unwrap_or_default();
+    if let Some(stored) = check.get(FAULT_BARS) {
+        return stored.into_iter().nth(number).unwrap_or_default();
     }
     let is_named = Origin::fault_filter(check);
     let faults = check.violations[number].faults.iter();

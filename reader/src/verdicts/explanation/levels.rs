@@ -1,17 +1,12 @@
 //! The table of isolation levels or consistency models, as the terminal and the report show it.
 
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Verdict, fact};
 use records::values::text::duration;
-use serde::Deserialize;
-use workloads::{ModelViolation, Staleness};
 
 /// The levels with the same result.
-#[derive(Deserialize)]
 pub(crate) struct LevelRow {
-    #[serde(rename = "level")]
     pub(crate) names: String,
     pub(crate) verdict: Verdict,
-    #[serde(default)]
     pub(crate) reason: String,
 }
 
@@ -46,22 +41,20 @@ impl LevelTable {
         if check.verdict == Verdict::Valid {
             return None;
         }
-        let levels = check.facts.get("levels")?;
         let mut rows: Vec<LevelRow> = Vec::new();
-        for row in Vec::<LevelRow>::deserialize(levels).ok()? {
-            let reason = workloads::anomaly_in_words(&row.reason);
+        for result in check.get(fact::LEVELS)? {
+            let reason = workloads::anomaly_in_words(&result.reason.unwrap_or_default());
             match rows
                 .iter_mut()
-                .find(|known| known.verdict == row.verdict && known.reason == reason)
+                .find(|known| known.verdict == result.verdict && known.reason == reason)
             {
-                Some(same) => same.names += &format!(", {}", row.names),
-                None => rows.push(LevelRow { reason, ..row }),
+                Some(same) => same.names += &format!(", {}", result.level),
+                None => {
+                    rows.push(LevelRow { names: result.level, verdict: result.verdict, reason });
+                }
             }
         }
-        let weakest = check
-            .facts
-            .get("weakest_violated")
-            .and_then(|fact| ModelViolation::deserialize(fact).ok());
+        let weakest = check.get(fact::WEAKEST_VIOLATED).flatten();
         let proof = weakest
             .filter(|violation| check.weaker_promise() != Some(&violation.level))
             .map(|violation| {
@@ -89,7 +82,7 @@ fn may_rest_on_real_time(check: &Check) -> bool {
 
 /// Says how stale the reads were, if that was measured.
 pub(super) fn staleness(check: &Check) -> Option<String> {
-    let found = Staleness::deserialize(check.facts.get("staleness")?).ok()?;
+    let found = check.get(fact::STALENESS)?;
     if found.stale == 0 {
         return (check.verdict == Verdict::Valid).then(|| "no read was stale".to_owned());
     }

@@ -35,7 +35,7 @@ pub(crate) use effects::effects;
 pub(super) use fault_bars::add_fault_bars;
 pub(crate) use fault_bars::fault_bars;
 pub(crate) use levels::LevelTable;
-pub(crate) use origin::Origin;
+pub(crate) use origin::{ORIGIN, Origin};
 pub(super) use promise::SANITIZER;
 pub use promise::promise;
 pub use scene::{Scene, scene};
@@ -46,11 +46,11 @@ use super::document::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, VerdictDocument, Violation,
 };
 use super::evidence::facts::Injection;
+use crate::verdicts::fact::{self, FactKey};
 use history::Operation;
 use proof::{Diagnosis, Proof};
 use records::Observation;
 use records::values::text::{capitalized, label, printable};
-use serde::Deserialize;
 use workloads::{AnomalySummary, Culprit, Object, Properties, Workload};
 
 /// How many violations of a check are explained and drawn.
@@ -61,9 +61,9 @@ const SCOPE: &str =
 /// The maximum length of a headline, in characters.
 const HEADLINE_LIMIT: usize = 200;
 /// The fact of a check that lists the violations whose explanation has a shorter proof than their sentences.
-const SHORTER_PROOFS: &str = "shorter_proofs";
+const SHORTER_PROOFS: FactKey<Vec<usize>> = FactKey::new("shorter_proofs");
 /// The fact of a check that lists the operations which an explanation does without, each after its violation's number.
-const UNNEEDED: &str = "unneeded_operations";
+const UNNEEDED: FactKey<Vec<(usize, u64)>> = FactKey::new("unneeded_operations");
 
 /// The recorded data that explanations use. Any part may be empty.
 #[derive(Clone, Copy, Default)]
@@ -87,10 +87,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
     for number in 0..check.violations.len().min(EXPLAINED) {
         let (explanation, diagnosis) = explanation(check, number, recording);
         check.violations[number].explanation = Some(explanation);
-        diagnosis
-            .unneeded
-            .iter()
-            .for_each(|index| check.push_fact(UNNEEDED, [number as u64, *index]));
+        diagnosis.unneeded.iter().for_each(|index| check.push(UNNEEDED, (number, *index)));
         losses.push(diagnosis.is_loss);
     }
     let summaries = recording.summaries.iter().take(EXPLAINED).enumerate();
@@ -98,10 +95,10 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
         summaries.filter(|(_, summary)| summary.is_some_and(|summary| !summary.reasons.is_empty()));
     let shorter: Vec<usize> = shorter.map(|(number, _)| number).collect();
     if is_new && !shorter.is_empty() {
-        check.facts.insert(SHORTER_PROOFS.to_owned(), serde_json::json!(shorter));
+        check.set(SHORTER_PROOFS, shorter);
     }
     // A stall is explained only for the report, when it has its origin already.
-    if is_new && !recording.observations.is_empty() && !check.facts.contains_key("origin") {
+    if is_new && !recording.observations.is_empty() && !check.has(ORIGIN) {
         let first = &check.violations[0];
         let is_register = recording
             .workload
@@ -112,7 +109,7 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
             _ => Vec::new(),
         };
         let mut origin = Origin::new(first, keys, recording.observations);
-        origin.is_loss = losses[0] || check.facts.contains_key("lost_writes");
+        origin.is_loss = losses[0] || check.has(fact::LOST_WRITES);
         origin.store(check);
     }
     losses.contains(&true)
@@ -120,15 +117,12 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) -> bool {
 
 /// Returns whether the explanation of a violation tells a missed write in place of the checker's proof.
 pub(crate) fn has_shorter_proof(check: &Check, number: usize) -> bool {
-    let numbers = check.facts.get(SHORTER_PROOFS).and_then(|fact| fact.as_array());
-    numbers.is_some_and(|numbers| numbers.iter().any(|listed| *listed == number))
+    check.get(SHORTER_PROOFS).is_some_and(|numbers| numbers.contains(&number))
 }
 
 /// Returns the operations that the explanation of a violation needs. The checker also needs those that made their inputs.
 pub(crate) fn needed_rows(check: &Check, number: usize) -> Vec<&OperationRow> {
-    let unneeded =
-        check.facts.get(UNNEEDED).and_then(|all| Vec::<(usize, u64)>::deserialize(all).ok());
-    let unneeded = unneeded.unwrap_or_default();
+    let unneeded = check.get(UNNEEDED).unwrap_or_default();
     let rows = check.violations[number].operations.iter();
     rows.filter(|row| !unneeded.contains(&(number, row.operation))).collect()
 }

@@ -8,6 +8,7 @@ use super::divergence;
 use super::effects::{effects, listed};
 use super::proof::answer;
 use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::{
     Check, CheckName, Explanation, OperationRow, OutcomeKind, Reason, Verdict, Violation,
 };
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The fact of a failed check that holds its [`Origin`].
-const FACT: &str = "origin";
+pub(crate) const ORIGIN: FactKey<Origin> = FactKey::new("origin");
 /// How long after its heal a fault still counts, because nodes restart, elect and catch up.
 const AFTERMATH_NANOS: u64 = 5_000_000_000;
 /// How long a write may be on its way to the other nodes.
@@ -93,11 +94,11 @@ impl Origin {
     }
 
     pub(in crate::verdicts) fn of(check: &Check) -> Self {
-        check.facts.get(FACT).and_then(|fact| Self::deserialize(fact).ok()).unwrap_or_default()
+        check.get(ORIGIN).unwrap_or_default()
     }
 
     pub(in crate::verdicts) fn store(self, check: &mut Check) {
-        check.facts.insert(FACT.to_owned(), serde_json::json!(self));
+        check.set(ORIGIN, self);
     }
 
     /// Names the nodes of the wrong answer and of the answer that it contradicts.

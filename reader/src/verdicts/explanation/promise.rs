@@ -1,6 +1,7 @@
 //! What each check requires of a system, in one sentence.
 
 use crate::verdicts::document::{Check, CheckName, Reason};
+use crate::verdicts::fact;
 use records::values::text::capitalized;
 use workloads::Workload;
 
@@ -10,7 +11,7 @@ pub(crate) const SANITIZER: &str = "a sanitizer found a defect";
 /// Returns the promise that an invalid verdict of this check shows to be broken.
 pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
     use CheckName::*;
-    let model = check.facts.get("promise").and_then(|model| model.as_str());
+    let model = check.get_str(fact::PROMISE);
     let workload = workload.map(|workload| workloads::under_model(workload, model));
     let own = workload.filter(|workload| workload.check() == check.name);
     if let Some(sentence) = own.and_then(|workload| workload.properties().promise) {
@@ -23,7 +24,7 @@ pub fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
         return registers(model);
     }
     let sentence = match check.known_name() {
-        Some(Isolation) if check.facts.contains_key("lost_writes") => {
+        Some(Isolation) if check.has(fact::LOST_WRITES) => {
             "A commit that was acknowledged is never lost, whatever the isolation level."
         }
         Some(Isolation) => return isolation(model.unwrap_or("strict-serializable")),
@@ -108,8 +109,6 @@ fn isolation(level: &str) -> String {
 
 /// Returns whether the first failure of the check `crashes` is the report of a sanitizer.
 fn is_from_sanitizer(check: &Check) -> bool {
-    let first = check.facts.get("unexplained").and_then(|all| all[0].as_str());
-    first.is_some_and(|text| text.starts_with(SANITIZER))
+    let exits = check.get(fact::UNEXPLAINED).unwrap_or_default();
+    exits.first().is_some_and(|text| text.starts_with(SANITIZER))
 }
-
-

@@ -154,4 +154,3 @@ pub(super) fn written(operation: &Operation) -> Option<&Value> {
         _ => None,
     }
 }
-

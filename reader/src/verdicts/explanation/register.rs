@@ -146,4 +146,3 @@ pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<Strin
         format!("The proof does not need the last acknowledged change, {change}.")
     })
 }
-

@@ -3,7 +3,7 @@
 use super::circumstances::leaders_between;
 use super::divergence::last_agreement;
 use crate::verdicts::evidence::facts::Injection;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, Reason, Verdict, VerdictDocument, fact};
 use history::{Nanos, NodeId};
 use records::{ExitCause, Observation, Observed};
 use std::collections::BTreeSet;
@@ -67,7 +67,7 @@ pub fn scene(
     );
     let mut seen = BTreeSet::new();
     nodes.retain(|node| seen.insert(*node));
-    let limit = check.facts.get("limit_seconds").and_then(|limit| limit.as_f64());
+    let limit = check.get(fact::LIMIT_SECONDS);
     let limit_nanos = (limit.unwrap_or(0.0) * 1e9) as u64;
     let until = Nanos(to.0.saturating_add(limit_nanos));
     Some(Scene { from, to, until, agreement, nodes, key })

@@ -50,4 +50,3 @@ pub fn judge_answers(
     details.extend(written.err().map(|error| format!("The history was not written: {error}.")));
     TrialResult::Invalid(StateFailure { kind: StateFailureKind::WrongAnswer, what, details })
 }
-

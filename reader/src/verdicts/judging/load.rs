@@ -3,6 +3,7 @@
 use super::CheckOptions;
 use super::input::{self, malformed};
 use super::limited::{LimitedReader, ReadLimits};
+use super::open::STDIN;
 use super::stocktaking::{LoadedRecords, history_entries};
 use crate::verdicts::evidence::Evidence;
 use crate::verdicts::evidence::damage::{Damage, Dependents};
@@ -278,7 +279,7 @@ pub fn locate(path: &Path) -> Result<PathBuf, Failure> {
 /// Returns the path itself if it exists, or else the run of that name in `results`.
 fn find_run(path: &Path) -> PathBuf {
     let among = Path::new("results").join(path);
-    let is_file = path.exists() || path == Path::new(input::STDIN);
+    let is_file = path.exists() || path == Path::new(STDIN);
     if !is_file && among.is_dir() { among } else { path.to_owned() }
 }
 

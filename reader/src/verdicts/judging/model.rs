@@ -2,6 +2,7 @@
 //! may come from anywhere.
 
 use super::{CheckInput, CheckOptions, judge_options, stop};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use history::History;
 use records::RunFolder;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 use workloads::{ExternalModel, ModelEffects, Workload};
 
 /// The fact of a check that names its model.
-const MODEL: &str = "model";
+const MODEL: FactKey<String> = FactKey::new("model");
 /// The time for the effects of a history that is unfinished or not valid. They cannot make its verdict valid.
 const BRIEF_SEARCH: Duration = Duration::from_secs(3);
 
@@ -44,7 +45,7 @@ pub(super) fn missing(recorded: &CheckInput) -> Failure {
 /// Names the model in its check, and warns if a valid history would also be valid with wrong answers.
 pub(super) fn review(check: &mut Check, recorded: &CheckInput, options: &CheckOptions) {
     let Some(model) = recorded.model else { return };
-    check.facts.insert(MODEL.to_owned(), model.source().into());
+    check.set(MODEL, model.source().to_owned());
     if check.verdict == Verdict::Valid {
         let stop = stop(options, Instant::now());
         match model.warnings(&recorded.history, &judge_options(options, &stop)) {
@@ -81,7 +82,7 @@ pub(super) fn brief_effects(
 
 /// Returns the flag that names the model of a verdict, after a space. Empty if there is no model.
 pub fn model_flag(document: &VerdictDocument) -> String {
-    let path = document.checks.first().and_then(|check| check.facts.get(MODEL)?.as_str());
+    let path = document.checks.first().and_then(|check| check.get_str(MODEL));
     path.map(|path| format!(" --model {}", shell_path(path))).unwrap_or_default()
 }
 

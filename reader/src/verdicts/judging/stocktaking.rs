@@ -5,7 +5,7 @@
 
 use super::CheckInput;
 use crate::verdicts::evidence::damage::{Damage, Dependents};
-use crate::verdicts::{CheckName, Verdict, VerdictDocument};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument, fact};
 use history::{History, Outcome};
 use records::event::Phase;
 use records::inventory::Inventory;
@@ -123,13 +123,13 @@ fn counted_by(verdict: &VerdictDocument, folder: &RunFolder) -> Vec<(PathBuf, u6
         counted.push((folder.history(), invocations + definite_answers));
     }
     for check in &verdict.checks {
-        let count = |fact| check.facts.get(fact).and_then(|count| count.as_u64()).unwrap_or(0);
+        let count = |key| check.get::<u64>(key).unwrap_or(0);
         let failed = u64::from(check.verdict == Verdict::Invalid);
         counted.push(match check.known_name() {
             Some(CheckName::States) => {
-                (folder.states(), count("started") + count("undecided") + failed)
+                (folder.states(), count(fact::STARTED) + count(fact::UNDECIDED) + failed)
             }
-            Some(CheckName::Revisions) => (folder.revisions(), count("answers")),
+            Some(CheckName::Revisions) => (folder.revisions(), count(fact::ANSWERS)),
             Some(CheckName::Shards) => (folder.shards(), MAY_BE_EMPTY),
             Some(CheckName::Assertions | CheckName::Programs) => (folder.assertions(), 1),
             _ => continue,

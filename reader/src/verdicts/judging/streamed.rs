@@ -7,7 +7,7 @@ use super::input;
 use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument};
+use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument, fact};
 use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -65,7 +65,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     check.warnings.extend(judged.warnings);
     // A weaker level would hide the loss.
     if judged.lost_writes > 0 || judged.is_durability_in_doubt {
-        check.facts.remove(Check::ADVISED_LEVEL);
+        check.remove(fact::ADVISED_LEVEL);
     }
     let document = document(path, check, &transactions, started);
     // Freeing the arrays is slow, and the process is about to exit.

@@ -19,7 +19,7 @@ mod trace;
 pub(super) use cluster::{Call, Cluster, Reply};
 pub(super) use trace::{Bug, Condition, Trace};
 
-use crate::engine::start::{Launch, RunSetup};
+use crate::engine::phases::start::{Launch, RunSetup};
 use crate::engine::{self, Host, Options, RunResult, Signals};
 use clap::{Args, FromArgMatches};
 use cluster::Behaviour;

@@ -1,7 +1,7 @@
 // The messages between nodes: a table in the order of time, whose second column draws them between the nodes' lanes.
 
 /**
- * A line of `messages.jsonl`, which `records/messages.rs` explains. Its times are converted to microseconds.
+ * A line of `messages.jsonl`, which `records/src/files/messages/mod.rs` explains. Its times are converted to microseconds.
  * @typedef {{ sent: number, ended: number, from: number, to: number, kind: string, text: string, weight: string,
  *   values?: string[], fate: string, is_unsure?: boolean, held?: string, skipped: number }} NodeMessage
  *

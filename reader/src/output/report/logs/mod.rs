@@ -26,4 +26,3 @@ pub(crate) fn window(scene: &Scene) -> RangeInclusive<Nanos> {
     Nanos(scene.from.0.saturating_sub(MARGIN_NANOS))
         ..=Nanos(scene.until.0.saturating_add(MARGIN_NANOS))
 }
-

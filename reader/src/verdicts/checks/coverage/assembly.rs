@@ -50,4 +50,3 @@ pub(in crate::verdicts) fn stall(evidence: &Evidence<'_>, plan: &PlanRecord) -> 
     }
     stalled_rounds(&evidence.facts, &plan.rounds, plan.time)
 }
-

@@ -4,20 +4,27 @@ use super::Conditions;
 use super::parts::summary;
 use crate::verdicts::causes::advice::cannot_matter;
 use crate::verdicts::checks::shortfall::{Remedy, Shortfall};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Round;
 use records::LEFT_TO_OTHER_SEEDS;
 use records::plan::{Pacing, PlanRecord};
-use serde_json::json;
+use serde::{Deserialize, Serialize};
 
 /// The fact of the check `coverage` with the counts.
-const FACT: &str = "classes";
+const CLASSES: FactKey<ClassCounts> = FactKey::new("classes");
+
+#[derive(Serialize, Deserialize)]
+struct ClassCounts {
+    tested: usize,
+    available: usize,
+}
 
 impl VerdictDocument {
     /// Says how many classes a pass with `--faults all` has tested.
     pub(crate) fn tested_classes(&self) -> Option<String> {
-        let counts = self.checks.iter().find_map(|check| check.facts.get(FACT))?;
-        let text = format!("{} of {} fault classes tested", counts["tested"], counts["available"]);
+        let counts = self.checks.iter().find_map(|check| check.get(CLASSES))?;
+        let text = format!("{} of {} fault classes tested", counts.tested, counts.available);
         (self.verdict == Verdict::Valid).then_some(text)
     }
 }
@@ -47,7 +54,7 @@ pub(super) fn part(plan: &PlanRecord, conditions: &Conditions<'_>) -> Option<Che
     let tested = plan.faults.iter().filter(|class| is_tested(class, plan, conditions)).count();
     let undrawn = plan.omitted.iter().filter(|class| class.reason.ends_with(LEFT_TO_OTHER_SEEDS));
     let available = plan.faults.len() + undrawn.count();
-    Some(summary("").fact(FACT, json!({ "tested": tested, "available": available })))
+    Some(summary("").with(CLASSES, ClassCounts { tested, available }))
 }
 
 /// Returns a shortfall for each untested class for which the run goes on.

@@ -215,5 +215,3 @@ fn has_no_syncs(receipt: &Receipt) -> bool {
     let reports = faults::PowerLoss::disk_replies(receipt);
     !reports.is_empty() && reports.iter().all(|report| report.syncs() == 0)
 }
-
-

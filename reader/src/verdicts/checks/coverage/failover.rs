@@ -4,6 +4,7 @@
 use super::parts::summary;
 use super::warn_of_one_leader;
 use crate::verdicts::evidence::facts::{Facts, Injection};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Receipt;
 use records::event::Phase;
@@ -14,14 +15,13 @@ use records::{Observation, Observed};
 use std::time::Duration;
 
 /// The fact of the check `coverage` that is false if no node ever claimed to lead.
-const LEADERS_OBSERVED: &str = "leaders_observed";
+const LEADERS_OBSERVED: FactKey<bool> = FactKey::new("leaders_observed");
 
 impl VerdictDocument {
     /// Returns the number of leader changes, or `None` if it cannot be known.
     #[doc(hidden)]
     pub fn leader_changes(&self) -> Option<u64> {
-        let is_blind =
-            |check: &Check| check.facts.get(LEADERS_OBSERVED).is_some_and(|fact| *fact == false);
+        let is_blind = |check: &Check| check.get(LEADERS_OBSERVED) == Some(false);
         (!self.checks.iter().any(is_blind)).then_some(self.coverage.leader_changes)
     }
 }
@@ -75,7 +75,7 @@ pub(in crate::verdicts) fn part(
     let mut check = summary("");
     warn_of_omitted(&mut check, facts, plan);
     if !facts.has_leaders() {
-        check.facts.insert(LEADERS_OBSERVED.to_owned(), false.into());
+        check.set(LEADERS_OBSERVED, false);
     }
     let mut times: Vec<Duration> = receipts.iter().filter_map(Receipt::failover).collect();
     times.sort_unstable();

@@ -1,13 +1,14 @@
 //! The parts of the check `coverage` about moments: those that a schedule names, and how many were struck.
 
 use super::parts::{lack, summary};
+use crate::verdicts::fact::FactKey;
 use crate::verdicts::{Check, CheckName, VerdictDocument};
 use faults::{Aim, Entry, Growth, Moment, MomentLog, Receipt};
 use records::plan::PlanRecord;
 use serde::{Deserialize, Serialize};
 
 /// The fact of the check `coverage` that holds a [`MomentCoverage`].
-const FACT: &str = "moments";
+const MOMENTS: FactKey<MomentCoverage> = FactKey::new("moments");
 /// How many of the moments that were never struck the verdict names. The run's own file has all.
 const NAMED_LIMIT: usize = 50;
 
@@ -24,7 +25,7 @@ impl VerdictDocument {
     #[doc(hidden)]
     pub fn moments(&self) -> Option<MomentCoverage> {
         let coverage = self.checks.iter().find(|check| check.is(CheckName::Coverage))?;
-        MomentCoverage::deserialize(coverage.facts.get(FACT)?).ok()
+        coverage.get(MOMENTS)
     }
 }
 
@@ -62,5 +63,5 @@ pub(super) fn struck(log: &MomentLog) -> Check {
         String::new()
     };
     let coverage = MomentCoverage { seen, struck, never_struck, growth: log.growth.clone() };
-    summary(text).fact(FACT, serde_json::json!(coverage))
+    summary(text).with(MOMENTS, coverage)
 }

@@ -4,6 +4,7 @@
 //! durable. Nothing here changes a verdict, because a run need not test everything.
 
 use super::Conditions;
+use crate::verdicts::fact::{self, Durability};
 use crate::verdicts::{Check, Verdict};
 use faults::{Budget, Capability, PowerLoss, Receipt, registry};
 use records::plan::PlanRecord;
@@ -23,38 +24,38 @@ pub(in crate::verdicts) fn note_durability(
     let is_claimed = budget.crash >= usize::from(facts.nodes);
     let has_missed_data = conditions.outages().any(|outage| conditions.has_missed_data(outage));
     let (tested, warning) = match (lost_power, is_untested) {
-        (true, _) => ("power-loss", None),
+        (true, _) => (Durability::PowerLoss, None),
         (false, _) if has_missed_data => (
-            if is_untested { "untested" } else { "crash" },
+            if is_untested { Durability::Untested } else { Durability::Crash },
             Some(
                 "no power loss tested durability: no node synced a file in {data}, and files elsewhere lose nothing",
             ),
         ),
         (false, false) => (
-            "crash",
+            Durability::Crash,
             Some(
                 "durability was tested only by kills, which keep what was not synced; `--faults power-loss` loses it",
             ),
         ),
         (false, true) if !properties.shows_lost_writes => (
-            "untested",
+            Durability::Untested,
             Some("durability was not tested: this workload or model cannot show a lost write"),
         ),
         (false, true) if conditions.outages().next().is_some() => (
-            "untested",
+            Durability::Untested,
             Some(
                 "durability was not tested: no write from before a crash of all nodes was read after it",
             ),
         ),
-        (false, true) if is_claimed => ("untested", Some(never_crashed(conditions.plan))),
+        (false, true) if is_claimed => (Durability::Untested, Some(never_crashed(conditions.plan))),
         (false, true) => (
-            "untested",
+            Durability::Untested,
             Some(
                 "durability was not tested: all nodes crash at once only if the system's file says `durable = true`",
             ),
         ),
     };
-    check.facts.insert("durability".to_owned(), tested.into());
+    check.set(fact::DURABILITY, tested);
     // The advice is for the authors of system files.
     if !facts.own_clients {
         check.warnings.extend(warning.map(str::to_owned));
@@ -100,6 +101,7 @@ pub(in crate::verdicts) fn never_synced(receipts: &[Receipt]) -> Option<String> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use faults::disk::DiskReply;
     use serde_json::{Value, json};
 
     fn loss(disks: Value) -> Receipt {

@@ -39,4 +39,3 @@ pub(crate) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, C
     check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
     (check, coverage)
 }
-

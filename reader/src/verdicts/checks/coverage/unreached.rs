@@ -2,13 +2,13 @@
 //!
 //! Most bugs of mature systems hide in such states, so a pass without them says less than it seems to.
 
+use crate::verdicts::fact::{FactKey, Remark};
 use crate::verdicts::{Check, CheckName, Coverage, Mark, Verdict, VerdictDocument};
 use faults::{Fault, Membership, Moment, MomentLog, OwnClass, Round, Snapshot, registry};
 use records::plan::PlanRecord;
-use serde_json::json;
 
 /// The fact of the check `coverage` that lists the states.
-const FACT: &str = "not_reached";
+const NOT_REACHED: FactKey<Vec<Remark>> = FactKey::new("not_reached");
 /// How many states people are shown.
 const SHOWN_LIMIT: usize = 3;
 
@@ -17,9 +17,8 @@ type Gap = Option<(&'static str, &'static str)>;
 
 impl Check {
     /// Returns a line for each of the most valuable states that a pass has not reached.
-    pub(crate) fn unreached(&self) -> impl Iterator<Item = &str> {
-        let all = self.facts.get(FACT).and_then(|all| all.as_array()).into_iter().flatten();
-        all.filter_map(|gap| gap["text"].as_str()).take(SHOWN_LIMIT)
+    pub(crate) fn unreached(&self) -> impl Iterator<Item = String> {
+        self.get(NOT_REACHED).into_iter().flatten().map(|gap| gap.text).take(SHOWN_LIMIT)
     }
 }
 
@@ -42,7 +41,7 @@ pub(in crate::verdicts) fn note(
             continue;
         }
         for (code, text) in find(plan, &document.coverage, &log) {
-            check.push_fact(FACT, json!({ "code": code, "text": text }));
+            check.push(NOT_REACHED, Remark { code: code.to_owned(), text });
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use super::parts::summary;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, Verdict, fact};
 use faults::{Fault, Receipt, Upgrade};
 use history::{Nanos, NodeId};
 use records::event::Phase;
@@ -130,7 +130,7 @@ pub(in crate::verdicts) fn name_in_crashes(
         let symptom = format!("after its {step}, {}", check.symptom());
         check = check.with_symptom(Some(symptom));
         check.message = format!("after its {step}, {}", check.message);
-        check = check.fact("upgrade_step", step);
+        check = check.with(fact::UPGRADE_STEP, step);
     }
     check
 }

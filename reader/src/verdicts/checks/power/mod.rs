@@ -5,6 +5,7 @@ mod unanswered;
 use super::shortfall::{Remedy, Shortfall};
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::fact::{self, FactKey};
 use crate::verdicts::{Check, CheckName, OutcomeCounts, Reason, Verdict};
 use history::{History, Operation, Outcome};
 use records::event::Phase;
@@ -20,8 +21,8 @@ const ENOUGH_OPERATIONS: usize = 100;
 /// What messages call the operations that were invoked while clients worked.
 const WORK: &str = "operations of the work";
 
-/// The fact of a check whose only hint is to run for longer.
-pub(crate) const TOO_SHORT: &str = "too_short";
+/// The fact of a check that lists the codes of the needed answers that never came.
+const UNSEEN_ANSWERS: FactKey<Vec<&str>> = FactKey::new("unseen_answers");
 const TIME_HINT: &str = "a longer `--time` gives every function more chances";
 const ERRORS_HINT: &str = "the clients' errors and the nodes' logs may say why; `--faults none` shows whether the \
     system and its client work without faults";
@@ -78,10 +79,10 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
     let mut check = Check::of(CheckName::Power, verdict, message)
         .fact("concurrency_max", power.concurrency.max)
         .fact("concurrency_mean", power.concurrency.mean)
-        .fact("reads_across_leader_change", reads_across_leader_change);
+        .with(fact::READS_ACROSS_LEADER_CHANGE, reads_across_leader_change);
     check.set_reason((unmatched > 0).then_some(Reason::UnmatchedAnswers));
     if !power.unsupported.is_empty() {
-        check = check.fact("unsupported", power.unsupported.clone());
+        check = check.with(fact::UNSUPPORTED, power.unsupported.clone());
     }
     if let Some(cas) = &power.cas {
         check = check.fact("cas_success_rate", cas.success_rate);
@@ -104,7 +105,7 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
         let usual = if is_short { TIME_HINT } else { ERRORS_HINT };
         check.hints.push(weakness.hint.unwrap_or(usual).to_owned());
         if is_short {
-            check.facts.insert(TOO_SHORT.to_owned(), true.into());
+            check.set(fact::TOO_SHORT, true);
         }
     }
     // Some functions are only invoked in the final reads, which a run that ends early does not reach.
@@ -259,7 +260,7 @@ pub(crate) fn note_unseen_answers(
     for NeededAnswer { code, functions, lack, defect, is_in, .. } in needed {
         if functions.iter().all(has_succeeded) && !is_in(history) {
             check.warnings.push(format!("{lack}, so a system that {defect} might pass too"));
-            check.push_fact("unseen_answers", *code);
+            check.push(UNSEEN_ANSWERS, *code);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{Breach, invalid, source};
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Verdict, fact};
 use records::values::text::{first_of, label};
 use records::{Assertion, AssertionKind, Stated, Statement};
 use std::collections::BTreeMap;
@@ -59,7 +59,12 @@ pub(in crate::verdicts) fn check(statements: &[Statement], facts: &Facts<'_>) ->
             summary(by_id.keys().map(|(_, kind)| *kind)),
         )
     };
-    Some(check.fact("assertions", by_id.len()).fact("never_held", unseen).fact("unread", gaps))
+    Some(
+        check
+            .fact("assertions", by_id.len())
+            .with(fact::NEVER_HELD, unseen)
+            .with(fact::UNREAD, gaps),
+    )
 }
 
 fn quoted(assertion: &Assertion) -> String {

@@ -10,7 +10,7 @@ mod tests;
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::explanation::{EXPLAINED, fault_sentence, promise, role_sentence};
-use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation};
+use crate::verdicts::{Check, CheckName, Explanation, Overlap, Verdict, Violation, fact};
 use history::Nanos;
 use records::values::text::{label, printable};
 use records::{Stated, Statement};
@@ -29,7 +29,7 @@ pub(super) fn checks(statements: &[Statement], facts: &Facts<'_>) -> Vec<Check> 
 
 /// Returns whether the check awaits an assertion that must hold sometimes.
 pub(super) fn has_unseen_case(check: &Check) -> bool {
-    check.facts.get("never_held").is_some_and(|unseen| !unseen[0].is_null())
+    check.get(fact::NEVER_HELD).is_some_and(|unseen| !unseen.is_empty())
 }
 
 /// Says that quiet periods may be why `coverage` is unknown.

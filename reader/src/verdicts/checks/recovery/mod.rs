@@ -12,7 +12,7 @@ mod tests;
 pub(super) use replay::asked;
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Verdict};
+use crate::verdicts::{Check, CheckName, Verdict, fact};
 use history::NodeId;
 use records::event::Phase;
 use records::plan::KindProfile;
@@ -61,7 +61,7 @@ pub(super) fn recovery_of(
     for (period, delays) in periods {
         proof::add_reasons(&mut check, facts, *period, delays);
     }
-    check.fact("limit_seconds", facts.recovery_limit.as_secs_f64())
+    check.with(fact::LIMIT_SECONDS, facts.recovery_limit.as_secs_f64())
 }
 
 /// Returns what the system must do to count as recovered.

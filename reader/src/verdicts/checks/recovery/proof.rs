@@ -3,7 +3,7 @@
 use super::rejoin;
 use crate::verdicts::causes::errors::ErrorCounts;
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation, fact};
 use history::NodeId;
 use records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
 use records::values::duration::short;
@@ -44,9 +44,9 @@ pub(super) fn judge(
     };
     let (reason, message, evidence) =
         describe(facts, delay, delays, required, &format!("within {limit} of {heal}"));
-    let span = vec![from, period.to.unwrap_or_else(|| facts.end()).as_seconds()];
+    let span = (from, period.to.unwrap_or_else(|| facts.end()).as_seconds());
     let mut check =
-        Check::of(CheckName::Recovery, verdict, message + excuse).fact("period_seconds", span);
+        Check::of(CheckName::Recovery, verdict, message + excuse).with(fact::PERIOD_SECONDS, span);
     check.set_reason(Some(reason));
     if verdict != Verdict::Invalid {
         check.warnings = evidence;

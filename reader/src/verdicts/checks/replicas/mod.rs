@@ -8,7 +8,7 @@
 //! reports any Raft safety violation that the observer saw.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, CheckName, Reason, Verdict};
+use crate::verdicts::{Check, CheckName, Reason, Verdict, fact};
 use history::NodeId;
 use records::Observed;
 use records::values::text::first_of;
@@ -82,7 +82,7 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     };
     let mut check = Check::of(CheckName::Replicas, verdict, message)
         .at_nodes(&nodes.into_iter().next().unwrap_or_default())
-        .fact("position", position)
+        .with(fact::POSITION, position.to_owned())
         .fact("differences", differences);
     check.set_reason((verdict == Verdict::Invalid).then_some(Reason::DifferentStates));
     if verdict != Verdict::Unknown && !apart.is_empty() {

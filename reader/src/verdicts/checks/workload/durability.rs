@@ -1,7 +1,7 @@
 //! Adds what is known about lost commits to the check of a transactional history.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, Verdict, fact};
 use workloads::TransactionVerdict;
 
 /// Adds the warnings and the number of lost writes. A run does not pass if a commit seems lost and the final reads
@@ -19,6 +19,6 @@ pub(super) fn add(mut check: Check, verdict: &TransactionVerdict, facts: &Facts<
     }
     match verdict.lost_writes {
         0 => check,
-        count => check.fact("lost_writes", count as u64),
+        count => check.with(fact::LOST_WRITES, count as u64),
     }
 }

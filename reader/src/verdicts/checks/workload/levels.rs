@@ -1,9 +1,9 @@
 //! Adds the results for each isolation level to the check of a transactional history.
 
 use crate::verdicts::evidence::facts::Facts;
+use crate::verdicts::fact::{self, LevelResult};
 use crate::verdicts::{Check, Dependency, Verdict};
 use records::values::text::printable;
-use serde_json::{Value, json};
 use workloads::{IsolationResult, LevelVerdict};
 
 /// Adds the promised level, the findings on all levels, and the strongest level that holds. Also adds the cycle of each
@@ -20,24 +20,24 @@ pub(super) fn add(mut check: Check, judged: &IsolationResult) -> Check {
             row.text.clone_from(text);
         }
     }
-    add_table(check.fact("promise", judged.promise.as_str()), &judged.levels)
+    add_table(check.with(fact::PROMISE, judged.promise.clone()), &judged.levels)
 }
 
 /// Adds the findings on `levels`, which are sorted from strong to weak.
 pub(super) fn add_table(check: Check, levels: &[LevelVerdict]) -> Check {
     let strongest = levels.iter().find(|found| found.ruling == checker::Verdict::Valid);
-    let levels = levels.iter().map(|found| {
-        let verdict = super::convert_verdict(found.ruling);
-        match &found.reason {
-            Some(reason) => json!({"level": found.level, "verdict": verdict, "reason": reason}),
-            None => json!({"level": found.level, "verdict": verdict}),
-        }
-    });
-    let levels: Vec<Value> = levels.collect();
+    let result = |found: &LevelVerdict| LevelResult {
+        level: found.level.to_owned(),
+        verdict: super::convert_verdict(found.ruling),
+        reason: found.reason.clone(),
+    };
+    let levels = Vec::from_iter(levels.iter().map(result));
     if levels.is_empty() {
         return check;
     }
-    check.fact("strongest_level", strongest.map(|found| found.level)).fact("levels", levels)
+    check
+        .with(fact::STRONGEST_LEVEL, strongest.map(|found| found.level.to_owned()))
+        .with(fact::LEVELS, levels)
 }
 
 /// Advises the strongest level that holds, unless a promise was stated. Built-in systems state theirs. After a loss, the
@@ -48,20 +48,16 @@ pub(super) fn advise(check: &mut Check, facts: &Facts<'_>) {
         return;
     }
     let Some(level) = check.strongest_level() else { return };
-    let level = json!(level);
-    check.facts.insert(Check::ADVISED_LEVEL.to_owned(), level);
+    check.set(fact::ADVISED_LEVEL, level);
 }
 
 impl Check {
-    /// The fact that has the weaker level which the terminal advises.
-    pub(in crate::verdicts) const ADVISED_LEVEL: &str = "advised_level";
-
     pub(crate) fn advice(&self) -> Option<String> {
-        let level = printable(self.facts.get(Self::ADVISED_LEVEL)?.as_str()?);
+        let level = printable(self.get_str(fact::ADVISED_LEVEL)?);
         Some(format!("no promise was stated; the strongest that holds is `--consistency {level}`"))
     }
 
     pub(crate) fn strongest_level(&self) -> Option<String> {
-        Some(self.facts.get("strongest_level")?.as_str()?.to_owned())
+        self.get(fact::STRONGEST_LEVEL).flatten()
     }
 }

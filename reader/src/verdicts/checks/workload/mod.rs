@@ -10,7 +10,7 @@ use crate::verdicts::evidence::facts::{Facts, completed};
 use crate::verdicts::explanation::{Recording, explain};
 use crate::verdicts::{
     Blocked, Check, CheckName, Earlier, EventPositions, OperationRow, OutcomeKind, Reason, Step,
-    UnknownKey, Verdict, Violation,
+    UnknownKey, Verdict, Violation, fact,
 };
 use checker::{CheckResult, Halt};
 use history::{History, Operation, Order, Outcome};
@@ -221,13 +221,13 @@ fn render(
     let verdict = convert_verdict(judgement.ruling);
     let hints = hints(&judgement, workload);
     let mut check = Check::new(workload.check(), verdict, judgement.message)
-        .fact("algorithms", algorithms(&judgement.algorithms))
+        .with(fact::ALGORITHMS, algorithms(&judgement.algorithms))
         .fact("keys", judgement.partitions as u64)
         .fact("keys_valid", judgement.valid as u64);
     if let [(name, 1)] = Vec::from_iter(judgement.algorithms)[..]
         && judgement.partitions == 1
     {
-        check = check.fact("algorithm", name);
+        check = check.with(fact::ALGORITHM, name.to_owned());
     }
     check.hints = hints;
     let general = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);

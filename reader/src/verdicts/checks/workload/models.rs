@@ -1,8 +1,7 @@
 //! Adds to the check of registers which models hold, and how stale reads were.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Verdict};
-use serde_json::json;
+use crate::verdicts::{Check, Verdict, fact};
 use workloads::{JudgeOptions, LevelVerdict, RegisterHistory, Workload};
 
 /// Adds the staleness of the reads and, if the check is invalid, the verdict under each weaker model.
@@ -20,7 +19,7 @@ pub(super) fn add(
     // A verdict that depends on an assumption does not name its promise yet.
     let check =
         match workloads::weaker_register_promise(workload, history.header.consistency.as_deref()) {
-            Some(promise) => check.fact("promise", promise),
+            Some(promise) => check.with(fact::PROMISE, promise.to_owned()),
             None => check,
         };
     let is_invalid = check.verdict == Verdict::Invalid;
@@ -29,7 +28,7 @@ pub(super) fn add(
         return check;
     }
     let Some(registers) = RegisterHistory::new(workload, history) else { return check };
-    let check = check.fact("staleness", json!(registers.staleness()));
+    let check = check.with(fact::STALENESS, registers.staleness());
     if !is_invalid {
         return check;
     }
@@ -39,8 +38,7 @@ pub(super) fn add(
         0,
         LevelVerdict { level: "linearizable", ruling: checker::Verdict::Invalid, reason: None },
     );
-    let mut check =
-        super::levels::add_table(check, &levels).fact("weakest_violated", json!(weakest));
+    let mut check = super::levels::add_table(check, &levels).with(fact::WEAKEST_VIOLATED, weakest);
     if !is_loss {
         super::levels::advise(&mut check, facts);
     }

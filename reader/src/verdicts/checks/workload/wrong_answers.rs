@@ -4,7 +4,7 @@
 //! any error text, so the check `clients` reports their mistakes instead.
 
 use crate::verdicts::evidence::facts::Facts;
-use crate::verdicts::{Check, Reason, Verdict};
+use crate::verdicts::{Check, Reason, Verdict, fact};
 use history::{Operation, Outcome};
 use records::values::text::and_more;
 use workloads::Workload;
@@ -36,7 +36,7 @@ pub(super) fn invalidate_on_wrong_answer(
     }
     check.add_reason(Reason::WrongAnswer);
     check.verdict = Verdict::Invalid;
-    check.fact("wrong_answers", listed)
+    check.with(fact::WRONG_ANSWERS, listed)
 }
 
 /// Describes the wrong answer to an operation, if it got one.
