@@ -4,36 +4,14 @@
 //! there.
 
 use super::yaml::{self, Document};
+use crate::systems::described::keys::{self, Key, Rule};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use toml::de::DeTable;
+use toml::de::{DeTable, Deserializer};
 
 /// The key of a compose file that holds these keys.
 pub(super) const EXTENSION: &str = "x-harness";
-
-/// The keys of a system file that make no sense for containers, with the reason.
-const REFUSED: [(&[&str], &str); 3] = [
-    (
-        &["start", "restart", "stop", "node", "restart_on", "start_after"],
-        "the compose file says how its containers run",
-    ),
-    (&["prepare", "files", "user"], "the image and the compose file say this"),
-    (&["shared_network"], "each container has a network of its own"),
-];
-/// The keys that a built-in system decides for its own client.
-const BUILT_IN: [&str; 11] = [
-    "kind",
-    "probe",
-    "workloads",
-    "operations",
-    "consistency",
-    "survives",
-    "survives_damage",
-    "durable",
-    "recovery_limit",
-    "file_system",
-    "powers",
-];
 
 /// The line of a key that the harness has added. It sorts after the user's keys.
 const NO_LINE: usize = usize::MAX;
@@ -46,7 +24,7 @@ impl Keys {
     /// Returns the keys of a system file, or `None` if it is not TOML or names no compose file.
     pub(super) fn from_toml(text: &str) -> Option<Self> {
         let table = DeTable::parse(text).ok()?;
-        let values = toml::from_str::<Value>(text).ok()?;
+        let values = Value::deserialize(Deserializer::from(table.clone())).ok()?;
         values.get("compose")?;
         let keys = table.get_ref().keys().map(|key| {
             let line = records::values::settings_file::line_of(text, key.span().start);
@@ -116,16 +94,14 @@ impl Keys {
                 }
             }
             for key in keys {
-                if let Some((_, why)) =
-                    REFUSED.iter().find(|(keys, _)| keys.contains(&key.as_str()))
-                {
+                if let Some(why) = keys::find(key).and_then(Key::why_not_for_containers) {
                     return Err(format!(
                         "line {line}: `{key}` does not apply to containers: {why}"
                     ));
                 }
             }
             if let Some(name) = built_in
-                && BUILT_IN.contains(&key.as_str())
+                && keys::find(key).is_some_and(|known| known.has(Rule::NeedsOwnClient))
             {
                 return Err(format!(
                     "line {line}: `{key}` needs a `client` of your own; without one, system `{name}` decides it"

@@ -1,36 +1,34 @@
 //! The keys that say what a system claims to survive, beyond `survives`.
 
+use super::Description;
 use super::clocks::ClockClaim;
-use super::keys::{self, FileError};
+use super::entry::{Entry, Parsed};
 use crate::systems::Profile;
+use faults::disk::Promises;
 use faults::{Budget, Capability};
-use serde::Deserialize;
 
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] = &[
-    ("durable", "durable = true"),
-    ("survives_damage", "survives_damage = true"),
-    ("survives_downgrade", "survives_downgrade = true"),
+/// The possible values of the key `powers`: the ways in which faults can act on the nodes.
+const CAPABILITIES: [(&str, Capability); 4] = [
+    ("cut", Capability::Cut),
+    ("kill", Capability::Kill),
+    ("pause", Capability::Pause),
+    ("disk", Capability::Disk),
 ];
 /// The disk faults that `durable` does not cover. Many correct servers abort under them.
 const BEYOND_DURABLE: [&str; 2] = ["disk-error", "disk-full"];
 
 /// What the file claims.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in super::super) struct Claims {
     /// Whether acknowledged data outlives a crash or a power loss of all nodes at once.
-    #[serde(default)]
-    durable: bool,
+    pub(super) durable: bool,
     /// Whether acknowledged data outlives damage to the files of as many nodes as may be down.
-    #[serde(default)]
-    survives_damage: bool,
+    pub(super) survives_damage: bool,
     /// Whether an upgraded node may return to the version that it ran before.
-    #[serde(default)]
-    survives_downgrade: bool,
-    /// The key `powers`, which the main module checks. Only its presence matters here.
-    powers: Option<Vec<String>>,
-    #[serde(skip)]
-    clocks: ClockClaim,
+    pub(super) survives_downgrade: bool,
+    /// Whether the file has the key `powers`.
+    lists_capabilities: bool,
+    pub(super) clocks: ClockClaim,
 }
 
 impl Claims {
@@ -43,21 +41,26 @@ impl Claims {
         let (own, passed) = words.split_at(words.iter().take_while(|word| *word != "--").count());
         let mut others = Vec::new();
         for word in own {
-            let (claim, value) = match word.split_once('=') {
-                Some(("durable", value)) => (&mut self.durable, value),
-                Some(("survives_damage", value)) => (&mut self.survives_damage, value),
-                Some(("survives_downgrade", value)) => (&mut self.survives_downgrade, value),
-                _ if self.clocks.take_override(word)? => continue,
-                _ => {
-                    others.push(word.clone());
-                    continue;
-                }
-            };
-            *claim = value
-                .parse()
-                .map_err(|_| format!("`{word}` after `--`: a claim is `true` or `false`"))?;
+            if let Some((name, value)) = word.split_once('=')
+                && let Some(claim) = self.flag(name)
+            {
+                let wrong = |_| format!("`{word}` after `--`: a claim is `true` or `false`");
+                *claim = value.parse().map_err(wrong)?;
+            } else if !self.clocks.take_override(word)? {
+                others.push(word.clone());
+            }
         }
         Ok([&others, passed].concat())
+    }
+
+    /// Returns the claim that the command line sets with `NAME=true` or `NAME=false`.
+    pub(super) fn flag(&mut self, name: &str) -> Option<&mut bool> {
+        match name {
+            "durable" => Some(&mut self.durable),
+            "survives_damage" => Some(&mut self.survives_damage),
+            "survives_downgrade" => Some(&mut self.survives_downgrade),
+            _ => None,
+        }
     }
 
     /// Adds the claims to the budget of a cluster of `nodes` nodes.
@@ -81,7 +84,7 @@ impl Claims {
         faults.opens_with_outage = self.durable;
         faults.survives_damage_anywhere = self.survives_damage;
         faults.survives_downgrade = self.survives_downgrade;
-        if self.durable && self.powers.is_none() {
+        if self.durable && !self.lists_capabilities {
             faults.capabilities.push(Capability::Disk);
             let why =
                 "`durable` does not claim it; list `disk` under `powers` in the system's file";
@@ -90,29 +93,66 @@ impl Claims {
     }
 }
 
-pub(super) fn parse(text: &str) -> Result<Claims, FileError> {
-    Ok(Claims { clocks: ClockClaim::parse(text)?, ..keys::read(text)? })
+pub(super) fn powers(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    file.claims.lists_capabilities = true;
+    file.capabilities.clear();
+    for word in entry.words()? {
+        let Some((_, capability)) = CAPABILITIES.iter().find(|(name, _)| name == word.get_ref())
+        else {
+            let known = CAPABILITIES.map(|(name, _)| name).join(", ");
+            return Err(entry.wrong_at(&word, &format!("unknown `{word}`; write some of {known}")));
+        };
+        file.capabilities.push(*capability);
+    }
+    Ok(())
+}
+
+pub(super) fn does_not_survive(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    for name in entry.words()? {
+        if faults::registry::by_name(name.get_ref()).is_none() {
+            let why = format!("unknown fault `{name}`; see `harness list faults`");
+            return Err(entry.wrong_at(&name, &why));
+        }
+        file.does_not_survive.push(name.into_inner());
+    }
+    Ok(())
+}
+
+pub(super) fn file_system(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    file.file_system = match entry.parse::<String>()?.as_str() {
+        "ext4" => Promises::Ext4,
+        "posix" => Promises::Posix,
+        word => return Err(entry.wrong(&format!("`{word}` is neither \"ext4\" nor \"posix\""))),
+    };
+    Ok(())
+}
+
+pub(super) fn recovery_limit(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    file.recovery_limit = entry.limit()?;
+    file.claims_recovery = true;
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::tests::read_with;
     use super::*;
 
     #[test]
     fn the_command_line_overrides_a_claim() {
         let words = |line: &str| Vec::from_iter(line.split(' ').map(str::to_owned));
-        let mut claims = parse("durable = true").unwrap();
+        let mut claims = read_with("durable = true").unwrap().claims;
         let others =
             claims.take_overrides(&words("durable=false a=1 survives_damage=true -- durable=true"));
         assert_eq!(others, Ok(words("a=1 -- durable=true")));
-        assert_eq!(claims, parse("survives_damage = true").unwrap());
+        assert_eq!(claims, read_with("survives_damage = true").unwrap().claims);
         assert!(claims.take_overrides(&words("durable=yes")).is_err());
     }
 
     #[test]
     fn each_key_extends_its_own_part_of_the_claim() {
         let claimed = |text: &str| {
-            let claims = parse(text).unwrap();
+            let claims = read_with(text).unwrap().claims;
             let mut profile = Profile::new("a", "b");
             claims.add_to(&mut profile);
             let budget = claims.extend(Budget { down: 2, crash: 2, ..Budget::default() }, 5);

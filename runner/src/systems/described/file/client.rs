@@ -3,29 +3,29 @@
 //! Each protocol reads its own keys, and only once the command line has set the variables. So the table is kept as it
 //! was written, with the line of each key.
 
-use super::CommandText;
-use super::keys::{self, FileError};
+use super::super::template::Scope;
+use super::entry::{CommandText, Entry, Parsed};
+use super::{ClientKind, Description, keys};
 use records::values::exit::nearest;
 use records::values::settings_file::line_of;
-use serde::Deserialize;
 use serde_json::Value;
 use std::fmt;
-use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::DeValue;
 
-#[derive(Deserialize)]
-struct File {
-    client: Option<Spanned<CommandText>>,
-}
-
-/// Returns the command or the table, if the file has either.
-pub(super) fn parse(
-    text: &str,
-) -> Result<(Option<Spanned<CommandText>>, Option<ClientKey>), FileError> {
-    match ClientKey::read(text) {
-        Some(table) => Ok((None, Some(table))),
-        None => Ok((keys::read::<File>(text)?.client, None)),
+pub(super) fn read(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    let value: Value = entry.parse()?;
+    if value.is_object() && value["in"].is_null() && value["run"].is_null() {
+        let name = entry.key.name;
+        let place = (name.to_owned(), entry.key_offset);
+        let written = entry.value.get_ref();
+        file.protocol = Some(ClientKey::new(entry.context.text, place, name, written, &value));
+    } else if entry.context.client == ClientKind::Program {
+        file.client = Some(entry.command(Scope::Run)?);
+    } else {
+        // The command never runs, so only its form is checked.
+        entry.parse::<CommandText>()?;
     }
+    Ok(())
 }
 
 /// The table `client`, or a key within it. It may hold a password, so neither `Debug` nor an error shows its value.
@@ -47,17 +47,6 @@ impl fmt::Debug for ClientKey {
 }
 
 impl ClientKey {
-    /// Returns the key `client` of a file, unless it is missing or a command.
-    fn read(text: &str) -> Option<Self> {
-        let table = DeTable::parse(text).ok()?;
-        let values = toml::from_str::<Value>(text).ok()?;
-        let (key, written) = table.get_ref().get_key_value("client")?;
-        let value = &values["client"];
-        let is_protocol = value.is_object() && value["in"].is_null() && value["run"].is_null();
-        let place = ("client".to_owned(), key.span().start);
-        is_protocol.then(|| Self::new(text, place, "client", written.get_ref(), value))
-    }
-
     /// Builds a key with all keys within it. `written` and `value` are the same value, with and without its offsets in
     /// `text`.
     fn new(
@@ -112,7 +101,7 @@ impl ClientKey {
 
     /// Returns the error for a key that is none of `known`.
     pub(crate) fn unknown(&self, known: &[&str]) -> String {
-        self.wrong(&match (nearest(&self.name, known), keys::example(&self.name)) {
+        self.wrong(&match (nearest(&self.name, known), keys::find(&self.name)) {
             (Some(near), _) => format!("unknown word; did you mean `{near}`?"),
             (None, Some(_)) if self.name != "user" => {
                 "this is a key of the file; move it above the first table".to_owned()

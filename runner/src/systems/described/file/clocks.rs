@@ -1,23 +1,17 @@
 //! The keys that say how wrong the clocks of the nodes may be. Without them, a system gets no clock faults.
 
-use super::keys::{self, FileError};
 use crate::systems::FaultProfile;
 use faults::{Budget, Capability};
 use records::values::duration;
 use serde::Deserialize;
 use std::time::Duration;
 
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] = &[
-    ("clock_skew", r#"clock_skew = "any", or a bound such as "500ms", or "none""#),
-    ("clock_drift_ppm", "clock_drift_ppm = 50000, which is 5 %"),
-];
 const MAX_DRIFT_PPM: u32 = 500_000;
 
 /// How far the wall clock of a node may be from the true time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-enum Tolerance {
+pub(super) enum Tolerance {
     #[default]
     None,
     Bound(Duration),
@@ -40,7 +34,7 @@ impl TryFrom<String> for Tolerance {
 /// How much too fast or too slow the clocks of a node may run, in parts per million.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "i64")]
-struct Drift(u32);
+pub(super) struct Drift(u32);
 
 impl TryFrom<i64> for Drift {
     type Error = String;
@@ -52,29 +46,23 @@ impl TryFrom<i64> for Drift {
 }
 
 /// What the file claims about clocks.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ClockClaim {
-    clock_skew: Tolerance,
-    clock_drift_ppm: Drift,
+    pub(super) skew: Tolerance,
+    pub(super) drift: Drift,
 }
 
 impl ClockClaim {
-    pub(super) fn parse(text: &str) -> Result<Self, FileError> {
-        keys::read(text)
-    }
-
     /// Applies a word such as `clock_skew=any` from the command line. Returns whether it names one of the keys.
     pub(super) fn take_override(&mut self, word: &str) -> Result<bool, String> {
         let wrong = |why| format!("`{word}` after `--`: {why}");
         match word.split_once('=') {
             Some(("clock_skew", value)) => {
-                self.clock_skew = value.to_owned().try_into().map_err(wrong)?
+                self.skew = value.to_owned().try_into().map_err(wrong)?
             }
             Some(("clock_drift_ppm", value)) => {
                 // A text that is no number gets the error of a number out of range.
-                self.clock_drift_ppm =
-                    value.parse::<i64>().unwrap_or(-1).try_into().map_err(wrong)?;
+                self.drift = value.parse::<i64>().unwrap_or(-1).try_into().map_err(wrong)?;
             }
             _ => return Ok(false),
         }
@@ -83,19 +71,19 @@ impl ClockClaim {
 
     /// Adds the claim to a budget. A drifting clock becomes skewed, so a drift counts only together with a skew.
     pub(super) fn extend(self, budget: Budget) -> Budget {
-        match self.clock_skew {
+        match self.skew {
             Tolerance::None => budget,
-            _ => Budget { wall_steps: true, drift_ppm: self.clock_drift_ppm.0, ..budget },
+            _ => Budget { wall_steps: true, drift_ppm: self.drift.0, ..budget },
         }
     }
 
     pub(super) fn add_to(self, faults: &mut FaultProfile) {
-        if self.clock_skew == Tolerance::None {
+        if self.skew == Tolerance::None {
             let why = "the system claims to tolerate no `clock_skew`; `-- clock_skew=any` claims it for one run";
             return faults.rule_out(Capability::Clock, why);
         }
         faults.capabilities.push(Capability::Clock);
-        if let Tolerance::Bound(bound) = self.clock_skew {
+        if let Tolerance::Bound(bound) = self.skew {
             faults.max_clock_skew = Some(bound);
         }
     }
@@ -103,11 +91,12 @@ impl ClockClaim {
 
 #[cfg(test)]
 mod tests {
+    use super::super::tests::read_with;
     use super::*;
 
     /// Returns whether the class is available, the bound in milliseconds, and the budget's steps and drift.
     fn claimed(text: &str, words: &[&str]) -> (bool, Option<u128>, bool, u32) {
-        let mut claim = ClockClaim::parse(text).unwrap();
+        let mut claim = read_with(text).unwrap().claims.clocks;
         let mut faults = FaultProfile::default();
         assert!(words.iter().all(|word| claim.take_override(word).unwrap()));
         claim.add_to(&mut faults);
@@ -132,7 +121,7 @@ mod tests {
         for (key, value) in
             [("clock_skew", "'0ms'"), ("clock_skew", "'all'"), ("clock_drift_ppm", "500001")]
         {
-            let (_, why) = ClockClaim::parse(&format!("{key} = {value}")).unwrap_err();
+            let why = read_with(&format!("{key} = {value}")).unwrap_err();
             assert!(why.contains(&format!("write it like {key} = ")), "{why}");
             let word = format!("{key}={}", value.trim_matches('\''));
             assert!(ClockClaim::default().take_override(&word).is_err(), "{word}");

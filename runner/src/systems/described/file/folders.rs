@@ -4,53 +4,44 @@
 //! therefore stays that of the real machine if the file, or a script that runs beside the clients, names a path in it. A
 //! path within an existing subfolder does not count, because that subfolder can stay visible alone.
 
-use super::keys::{self, FileError};
+use super::entry::{Entry, Parsed};
+use super::keys::{self, Rule};
 use faults::netns::VOLATILE_FOLDERS;
-use serde::Deserialize;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use toml::{Spanned, Table, Value};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] =
-    &[("own_folders", r#"own_folders = ["/run", "/tmp", "/dev/shm"], or fewer"#)];
-/// The keys whose commands run beside the clients.
-const CLIENT_KEYS: [&str; 3] = ["client", "setup", "programs"];
 /// How much of a script is searched for paths.
 const SCRIPT_LIMIT_BYTES: u64 = 1 << 20;
 
 /// What the file says about the folders.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in super::super) struct Folders {
     own: Option<Vec<&'static str>>,
-    /// All values of the file, and those of the [`CLIENT_KEYS`].
+    /// All values of the file, and those of the keys whose commands run beside the clients.
     texts: Vec<String>,
     client_texts: Vec<String>,
 }
 
-#[derive(Deserialize)]
-struct FolderKeys {
-    own_folders: Option<Vec<Spanned<String>>>,
-}
-
-pub(super) fn parse(text: &str) -> Result<Folders, FileError> {
-    let FolderKeys { own_folders } = keys::read(text)?;
-    let file: Table = keys::read(text)?;
-    let folder = |name: &Spanned<String>| {
-        VOLATILE_FOLDERS.into_iter().find(|known| known == name.get_ref()).ok_or_else(|| {
-            let known = VOLATILE_FOLDERS.join(", ");
-            (name.span().start, format!("`own_folders`: `{name}` is not one of {known}"))
-        })
-    };
-    let of_clients = CLIENT_KEYS.into_iter().filter_map(|key| file.get(key));
-    Ok(Folders {
-        own: own_folders.map(|names| names.iter().map(folder).collect()).transpose()?,
-        texts: file.values().flat_map(texts).collect(),
-        client_texts: of_clients.flat_map(texts).collect(),
-    })
-}
-
 impl Folders {
+    pub(super) fn new(file: &DeTable<'_>) -> Self {
+        let client_keys = keys::known().filter(|key| key.has(Rule::BesideClients));
+        let client_values = client_keys.filter_map(|key| file.get(key.name));
+        let client_texts = client_values.flat_map(texts).collect();
+        Self { own: None, texts: file.values().flat_map(texts).collect(), client_texts }
+    }
+
+    pub(super) fn read_own(&mut self, entry: &Entry<'_>) -> Parsed {
+        let own = self.own.insert(Vec::new());
+        for name in entry.words()? {
+            let folder = VOLATILE_FOLDERS.into_iter().find(|known| known == name.get_ref());
+            let why = format!("`{name}` is not one of {}", VOLATILE_FOLDERS.join(", "));
+            own.push(folder.ok_or_else(|| entry.wrong_at(&name, &why))?);
+        }
+        Ok(())
+    }
+
     /// Returns the folders that each node has for itself, and the subfolders that must stay visible in them. `more` is
     /// what the command line adds to the file in the folder `here`.
     pub(in super::super) fn choose(
@@ -114,18 +105,18 @@ fn script(word: &str, here: &Path) -> Option<String> {
     std::io::read_to_string(file.take(SCRIPT_LIMIT_BYTES)).ok()
 }
 
-fn texts(value: &Value) -> Vec<String> {
-    match value {
-        Value::String(text) => vec![text.clone()],
-        Value::Array(values) => values.iter().flat_map(texts).collect(),
-        Value::Table(table) => table.values().flat_map(texts).collect(),
+fn texts(value: &Spanned<DeValue<'_>>) -> Vec<String> {
+    match value.get_ref() {
+        DeValue::String(text) => vec![text.to_string()],
+        DeValue::Array(values) => values.iter().flat_map(texts).collect(),
+        DeValue::Table(table) => table.values().flat_map(texts).collect(),
         _ => Vec::new(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::super::tests::read_with;
 
     #[test]
     fn a_folder_stays_shared_if_a_path_in_it_may_be_passed_on() {
@@ -143,16 +134,16 @@ mod tests {
             ("start = 'a /tmp/a.lock'\nown_folders = ['/tmp']", "/tmp"),
         ];
         for (text, wanted) in cases {
-            let (own, needed) = parse(text).unwrap().choose(here, std::iter::empty());
+            let (own, needed) = read_with(text).unwrap().folders.choose(here, std::iter::empty());
             assert_eq!((own.join(" "), needed), (wanted.to_owned(), vec![here.into()]), "{text}");
         }
         let other = tempfile::tempdir_in("/tmp").unwrap();
         for (key, is_shared) in [("", true), ("own_folders = ['/tmp']", false)] {
             let text = format!("start = 'a {}/a.lock'\n{key}", other.path().display());
-            let (_, needed) = parse(&text).unwrap().choose(here, std::iter::empty());
+            let (_, needed) = read_with(&text).unwrap().folders.choose(here, std::iter::empty());
             assert_eq!(needed.contains(&other.path().into()), is_shared, "{text}");
         }
-        let (_, why) = parse("own_folders = ['/var']").unwrap_err();
-        assert_eq!(why, "`own_folders`: `/var` is not one of /run, /tmp, /dev/shm");
+        let why = read_with("own_folders = ['/var']").unwrap_err();
+        assert_eq!(why, "line 1: `own_folders`: `/var` is not one of /run, /tmp, /dev/shm");
     }
 }

@@ -1,206 +1,287 @@
-//! The keys of a system's file, and error messages with an example for each.
+//! Declares each key of a system file: its parser, its example for errors, its rules and its row in the manual.
 //!
-//! [`check`] runs before the file is parsed. [`read`] improves the messages of the parser, which
-//! do not say how to correct the file.
+//! A parser runs only if the file has its key. The defaults are in `Description::new` and `KindKeys::default`.
 
+use super::super::template::Scope::{Cluster, Node, Probe, Process};
+use super::entry::{Entry, Parsed};
+use super::kinds::{self, KindKeys};
 use super::{
-    ClientKind, claims, clocks, failover, folders, kinds, lifecycle, network, own_faults, programs,
-    service,
+    Description, claims, client, general, lifecycle, own_faults, programs, service, workloads,
 };
-use records::values::exit::nearest;
-use records::values::settings_file::{line_of, toml_error};
-use serde::de::DeserializeOwned;
-use toml::de::{DeTable, DeValue, Error};
+use Rule::{BesideClients, MayNameVariable, NeedsOwnClient, NotForContainers, ReadFirst, Required};
 
-/// The byte offset of an error in the file, and its description.
-pub(super) type FileError = (usize, String);
+const SET_BY_COMPOSE: Rule = NotForContainers("the compose file says how its containers run");
+const SET_BY_IMAGE: Rule = NotForContainers("the image and the compose file say this");
 
-/// The general keys, each with an example. The required keys come first.
-const KEYS: [(&str, &str); 22] = [
-    ("name", r#"name = "my-store""#),
-    ("about", r#"about = "what it is, in one sentence""#),
-    ("start", r#"start = ["my-store", "--listen", "{address}:7001", "--data", "{data}"]"#),
-    (
-        "client",
-        r#"client = ["python3", "{here}/my_client.py"], or client = { protocol = "redis" }"#,
-    ),
-    ("ports", "ports = { peers = [7000], client = 7001 }, each from 1 to 65535"),
-    ("version", r#"version = "1.2", or a command: version = ["my-store", "--version"]"#),
-    ("running_version", r#"running_version = ["my-cli", "--host={address}", "version"]"#),
-    ("needs", r#"needs = { python3 = "python3" }, a program and its package"#),
-    ("stop", r#"stop = ["kill", "-INT", "{pid}"]"#),
-    ("probe", r#"probe = ["python3", "{here}/my_probe.py", "{probe}"]"#),
-    ("environment", r#"environment = { LEVEL = "debug" }"#),
-    ("powers", r#"powers = ["cut", "kill", "pause"], or fewer, or with "disk""#),
-    ("file_system", r#"file_system = "ext4", or file_system = "posix""#),
-    ("survives", r#"survives = 1, or survives = "minority""#),
-    ("does_not_survive", r#"does_not_survive = ["disk-full"], classes of faults"#),
-    ("recovery_limit", r#"recovery_limit = "60s""#),
-    ("shared_network", "shared_network = true"),
-    ("workloads", r#"workloads = ["kv", "append"]"#),
-    ("operations", r#"operations = ["read", "write"], and "cas" and "delete" if it has them"#),
-    ("consistency", r#"consistency = "serializable""#),
-    ("nodes", "nodes = 1"),
-    ("crashes", r#"crashes = ["PANIC"], pieces of lines in a node's log"#),
+/// All keys. They are read in this order, so a parser may use what the keys above it have set.
+pub(super) static KEYS: &[Key] = &[
+    Key::of_system("name", general::name)
+        .example(r#"name = "my-store""#)
+        .rules(&[Required, ReadFirst])
+        .meaning("a name of lower-case letters, digits and `-`"),
+    Key::of_system("about", |entry, file| set(&mut file.about, entry.line()))
+        .example(r#"about = "what it is, in one sentence""#)
+        .rules(&[Required])
+        .meaning("a description in one sentence"),
+    Key::of_kind("start", |entry, kind| set(&mut kind.start, entry.command(Node)))
+        .example(r#"start = ["my-store", "--listen", "{address}:7001", "--data", "{data}"]"#)
+        .rules(&[Required, SET_BY_COMPOSE])
+        .meaning("the command that [runs a node](../test/system-file.md#the-life-of-a-node)"),
+    Key::of_system("client", client::read)
+        .example(r#"client = ["python3", "{here}/my_client.py"], or client = { protocol = "redis" }"#)
+        .rules(&[Required, BesideClients])
+        .meaning("the command of the [client](../test/clients.md), or a table that [names a protocol](#a-built-in-client). A test with a client in Rust, or with a program as its workload, needs none"),
+    Key::of_kind("ports", |entry, kind| set(&mut kind.ports, kinds::ports(entry)))
+        .example("ports = { peers = [7000], client = 7001 }, each from 1 to 65535")
+        .rules(&[Required])
+        .meaning("`client`: the port for clients. `peers`: the ports on which nodes call each other"),
+    Key::of_system("version", |entry, file| set(&mut file.version, general::version(entry)))
+        .example(r#"version = "1.2", or a command: version = ["my-store", "--version"]"#)
+        .meaning("the system's version, or a command that prints it"),
+    Key::of_kind("running_version", |entry, kind| set(&mut kind.running_version, entry.command(Node).map(Some)))
+        .example(r#"running_version = ["my-cli", "--host={address}", "version"]"#)
+        .meaning("a command that gives [evidence of an upgrade](../test/upgrades.md#evidence-and-verdict)"),
+    Key::of_system("needs", |entry, file| set(&mut file.needs, entry.parse()))
+        .example(r#"needs = { python3 = "python3" }, a program and its package"#)
+        .meaning("programs that must be on the PATH, each with its package"),
+    Key::of_kind("stop", |entry, kind| set(&mut kind.stop, entry.command(Process).map(Some)))
+        .example(r#"stop = ["kill", "-INT", "{pid}"]"#)
+        .rules(&[SET_BY_COMPOSE])
+        .meaning("a command that runs before SIGTERM, at the end of a run, in an upgrade and in an [orderly stop](faults.md#small-forms)"),
+    Key::of_kind("probe", |entry, kind| set(&mut kind.probe, entry.command(Probe).map(Some)))
+        .example(r#"probe = ["python3", "{here}/my_probe.py", "{probe}"]"#)
+        .rules(&[NeedsOwnClient])
+        .meaning("the command of the [probe](../test/clients.md)"),
+    Key::of_kind("environment", kinds::environment)
+        .example(r#"environment = { LEVEL = "debug" }"#)
+        .meaning("environment variables. Each is set for all commands that have the placeholders in its value. It is an error if `setup` or a client reads `$NAME` and lacks one"),
+    Key::of_system("powers", claims::powers)
+        .example(r#"powers = ["cut", "kill", "pause"], or fewer, or with "disk""#)
+        .rules(&[NeedsOwnClient])
+        .meaning("[claim](../test/claims.md): how faults may act on nodes; by default `cut`, `kill` and `pause`"),
+    Key::of_system("file_system", claims::file_system)
+        .example(r#"file_system = "ext4", or file_system = "posix""#)
+        .rules(&[NeedsOwnClient])
+        .meaning(r#"[claim](../test/claims.md): the guarantees that the nodes need in a power loss, `"ext4"` by default or `"posix"`"#),
+    Key::of_kind("survives", kinds::survives)
+        .example(r#"survives = 1, or survives = "minority""#)
+        .rules(&[NeedsOwnClient])
+        .meaning("[claim](../test/claims.md): how many nodes may be down at once; by default a minority"),
+    Key::of_system("does_not_survive", claims::does_not_survive)
+        .example(r#"does_not_survive = ["disk-full"], classes of faults"#)
+        .meaning("the classes of faults that the system does not [claim](../test/claims.md) to survive"),
+    Key::of_system("recovery_limit", claims::recovery_limit)
+        .example(r#"recovery_limit = "60s""#)
+        .rules(&[NeedsOwnClient])
+        .meaning("[claim](../test/claims.md): how soon after a fault every node serves again"),
+    Key::of_system("shared_network", |entry, file| set(&mut file.shareable, entry.parse()))
+        .example("shared_network = true")
+        .rules(&[NotForContainers("each container has a network of its own")])
+        .meaning("`true` if nodes can [share a network](../internals/networks.md#proxies)"),
+    Key::of_system("workloads", workloads::names)
+        .example(r#"workloads = ["kv", "append"]"#)
+        .rules(&[NeedsOwnClient])
+        .meaning("the [workloads](histories.md#workloads) that the client implements; by default `kv` and `register`. A run takes `kv`, or else the first. With `[]`, it needs `--model`"),
+    Key::of_system("operations", workloads::operations)
+        .example(r#"operations = ["read", "write"], and "cas" and "delete" if it has them"#)
+        .rules(&[NeedsOwnClient])
+        .meaning("the functions that the client implements; by default all but `abandon`. It may also lack `cas`, `delete`, `remove`, `contains`, `renew` and `revoke`"),
+    Key::of_system("consistency", workloads::consistency)
+        .example(r#"consistency = "serializable""#)
+        .rules(&[NeedsOwnClient])
+        .meaning("the promised [model](consistency.md), [delivery](delivery.md) or isolation level; by default the workload's"),
+    Key::of_kind("nodes", kinds::count)
+        .example("nodes = 1")
+        .meaning("the default of `--nodes`, otherwise 5. With 1, the default faults kill and pause that node, and it must keep its data"),
+    Key::of_system("crashes", general::crashes)
+        .example(r#"crashes = ["PANIC"], pieces of lines in a node's log"#)
+        .meaning("texts that mean a crash if a node logs them, although its process lives on"),
+    Key::of_kind("prepare", |entry, kind| set(&mut kind.prepare, entry.command(Node).map(Some)))
+        .example(r#"prepare = ["my-store", "--create", "{data}"]"#)
+        .rules(&[SET_BY_IMAGE])
+        .meaning("a command that runs [before a node's first start](../test/system-file.md#the-life-of-a-node)"),
+    Key::of_kind("restart", |entry, kind| set(&mut kind.restart, entry.command(Node).map(Some)))
+        .example(r#"restart = ["my-store", "--recover", "{data}"]"#)
+        .rules(&[SET_BY_COMPOSE])
+        .meaning("the command that starts a node [after a kill](../test/system-file.md#the-life-of-a-node); by default `start`"),
+    Key::of_kind("ready", |entry, kind| set(&mut kind.ready, lifecycle::ready(entry).map(Some)))
+        .example(r#"ready = 7001, or a command: ready = ["my-cli", "--host", "{address}", "ping"]"#)
+        .meaning("a port or a command that shows that a node [is ready](../test/system-file.md#the-life-of-a-node)"),
+    Key::of_system("setup", |entry, file| set(&mut file.lifecycle.setup, entry.command(Cluster).map(Some)))
+        .example(r#"setup = ["my-cli", "create-cluster", "{each:{address}:7001}"]"#)
+        .rules(&[BesideClients])
+        .meaning("a command that [sets up the cluster](../test/system-file.md#the-life-of-a-node) when its nodes are ready"),
+    Key::of_system("start_limit", |entry, file| set(&mut file.lifecycle.start_limit, entry.limit()))
+        .example(r#"start_limit = "5m""#)
+        .meaning(r#"the time for each [step of a start](../test/system-file.md#the-life-of-a-node): `"2m"` by default, at most `"10m"`"#),
+    Key::of_kind("user", |entry, kind| set(&mut kind.user, entry.line().map(Some)))
+        .example(r#"user = "nobody""#)
+        .rules(&[SET_BY_IMAGE])
+        .meaning("the nodes' [user](#folder-and-user)"),
+    Key::of_kind("files", |entry, kind| set(&mut kind.files, lifecycle::files(entry)))
+        .example(r#"files = { "my.conf" = "id = {number}" }, a name and a text"#)
+        .rules(&[SET_BY_IMAGE])
+        .meaning("the [configuration files](#files) of a node"),
+    Key::of_system("variables", |entry, file| file.lifecycle.read_variables(entry))
+        .example(r#"variables = { sync = "always" }, a name and its default, or a list to choose from"#)
+        .rules(&[ReadFirst])
+        .meaning("the variables of [variants](#variants), each with its default"),
+    Key::of_system("node", |entry, file| file.lifecycle.read_nodes(entry))
+        .example(r#"node.n1.first_args = ["--bootstrap"], or its own start, restart, prepare or variables"#)
+        .rules(&[SET_BY_COMPOSE])
+        .meaning("[a node that differs](#a-node-that-differs)"),
+    Key::of_system("durable", |entry, file| set(&mut file.claims.durable, entry.parse()))
+        .example("durable = true")
+        .rules(&[NeedsOwnClient])
+        .meaning("[claim](../test/claims.md): acknowledged data outlives a crash or a power loss of all nodes"),
+    Key::of_system("survives_damage", |entry, file| set(&mut file.claims.survives_damage, entry.parse()))
+        .example("survives_damage = true")
+        .rules(&[NeedsOwnClient])
+        .meaning("[claim](../test/claims.md): acknowledged data outlives damaged files"),
+    Key::of_system("survives_downgrade", |entry, file| set(&mut file.claims.survives_downgrade, entry.parse()))
+        .example("survives_downgrade = true")
+        .meaning("[claim](../test/claims.md): an upgraded node may return to its earlier version"),
+    Key::of_system("clock_skew", |entry, file| set(&mut file.claims.clocks.skew, entry.parse()))
+        .example(r#"clock_skew = "any", or a bound such as "500ms", or "none""#)
+        .meaning("[claim](../test/claims.md): how wrong a node's clock may be"),
+    Key::of_system("clock_drift_ppm", |entry, file| set(&mut file.claims.clocks.drift, entry.parse()))
+        .example("clock_drift_ppm = 50000, which is 5 %")
+        .meaning("[claim](../test/claims.md): how much a node's clock may drift, in parts per million"),
+    Key::of_system("failover", general::failover)
+        .example(r#"failover = "5s""#)
+        .meaning(r#"[how long the others need](schedules.md#faults-that-fit-the-system) to replace a node that is cut off, or `"none"`. By default it is measured"#),
+    Key::of_system("udp", |entry, file| set(&mut file.uses_udp, entry.parse()))
+        .example("udp = true")
+        .meaning("`true` if the nodes talk by UDP. Packet faults are then drawn first"),
+    Key::of_system("reach", |entry, file| set(&mut file.reach, general::reach(entry)))
+        .example(r#"reach = ["127.0.0.1:9000"], TCP ports outside the test's network"#)
+        .meaning("TCP ports [outside the test](../internals/networks.md#packets) that nodes and clients may call"),
+    Key::of_system("own_folders", |entry, file| file.folders.read_own(entry))
+        .example(r#"own_folders = ["/run", "/tmp", "/dev/shm"], or fewer"#)
+        .meaning("which of `/run`, `/tmp` and `/dev/shm` each node [has for itself](power-loss.md#own-folders)"),
+    Key::of_system("programs", |entry, file| set(&mut file.programs, programs::parse(entry)))
+        .example(r#"programs = { workload = ["{here}/load.py"], check = ["{here}/check.py"] }, or with template = "FOLDER""#)
+        .rules(&[BesideClients])
+        .meaning("your own [`workload`, `template` and `check`](../test/assertions.md#programs)"),
+    Key::of_system("kind", kinds::read)
+        .example(r#"kind.store = { nodes = 3, start = ["my-store"], ports = { peers = [7000] } }"#)
+        .rules(&[MayNameVariable, NeedsOwnClient])
+        .meaning("further [kinds of node](../test/node-kinds.md)"),
+    Key::of_system("main_kind", |entry, file| set(&mut file.kinds[0].name, entry.name()))
+        .example(r#"main_kind = "server", the name of the nodes that are not under `kind`"#)
+        .rules(&[ReadFirst])
+        .meaning("the name of the [main kind](../test/node-kinds.md#keys); by default `name`"),
+    Key::of_system("faults", |entry, file| set(&mut file.own_faults, own_faults::parse(entry, &file.kinds)))
+        .example(r#"faults.compact = { inject = ["ctl", "compact"], evidence = ["ctl", "compacted"], loses_node = false }"#)
+        .meaning("[faults of your own](../test/own-faults.md)"),
+    Key::of_kind("restart_on", |entry, kind| set(&mut kind.restart_on, service::exit_codes(entry)))
+        .example(r#"restart_on = [3], a list of exit codes, or "failure" for all but 0"#)
+        .rules(&[MayNameVariable, SET_BY_COMPOSE])
+        .meaning("the exit codes after which a node is started again, as by a [service manager](../test/system-file.md#a-service-manager)"),
+    Key::of_kind("start_after", |entry, kind| set(&mut kind.start_after, entry.parse()))
+        .example(r#"start_after = ["coordinator"], names of kinds"#)
+        .rules(&[MayNameVariable, SET_BY_COMPOSE])
+        .meaning("the kinds that must be ready before a node starts, as under a [service manager](../test/system-file.md#a-service-manager)"),
+    Key::new("compose", Parser::Compose)
+        .meaning("a [compose file](../test/compose.md#your-own-client) in place of `start`"),
+    Key::new("keep_data", Parser::Compose)
+        .meaning("`true` lets [containers](../test/compose.md) write to data that outlives the run"),
 ];
-/// The number of required keys.
-const REQUIRED_KEYS: usize = 5;
-/// How many lines above a syntax error the start of its value is looked for.
-const MAX_VALUE_LINES: usize = 100;
-/// Phrases in the TOML parser's error messages, and their user-facing replacements.
-const PARSER_PHRASES: [(&str, &str); 7] = [
-    ("expected a string", "expected a text in quotes"),
-    ("expected a sequence", "expected a list in brackets"),
-    ("expected a map", "expected a table in braces"),
-    ("expected u16", "expected a port"),
-    ("expected u64", "expected a number"),
-    ("unknown field", "unknown word"),
-    ("missing field", "there is no"),
-];
 
-/// Checks that all keys are known and the required ones are present.
-///
-/// # Errors
-/// The byte offset of the error, and its description.
-pub(super) fn check(text: &str, client: ClientKind) -> Result<(), FileError> {
-    // If the text is not TOML, the parser reports it later.
-    let Ok(table) = DeTable::parse(text) else { return Ok(()) };
-    for word in table.get_ref().keys() {
-        let name = word.get_ref().as_ref();
-        if example(name).is_none() {
-            let known: Vec<&str> = all_keys().map(|(word, _)| *word).collect();
-            let near = nearest(name, &known).map(|near| format!("; did you mean `{near}`?"));
-            let near = near.unwrap_or_else(|| format!("; there are {}", known.join(", ")));
-            return Err((word.span().start, format!("unknown word `{name}`{near}")));
-        }
+/// The declaration of a key.
+pub(in crate::systems) struct Key {
+    pub(super) name: &'static str,
+    pub(super) parser: Parser,
+    /// Follows "write it like" in an error.
+    pub(super) example: &'static str,
+    rules: &'static [Rule],
+    /// The text of the key's row in `docs/reference/system-keys.md`.
+    #[cfg_attr(not(test), allow(dead_code))]
+    pub(super) meaning: &'static str,
+}
+
+/// Checks the value of a key, and stores it.
+#[derive(Clone, Copy)]
+pub(super) enum Parser {
+    /// The key holds for the whole system, and stands at the top of the file.
+    System(fn(&Entry<'_>, &mut Description) -> Parsed),
+    /// The key may also stand in a table `[kind.NAME]`.
+    Kind(fn(&Entry<'_>, &mut KindKeys) -> Parsed),
+    /// The module `compose` removes the key before the others are read. Without a compose file, the key is unknown.
+    Compose,
+}
+
+/// What is special about a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::systems) enum Rule {
+    /// The top of the file must have the key.
+    Required,
+    /// The key defines names that commands use, so it is read before any command.
+    ReadFirst,
+    /// The key's commands run beside the clients, so the paths in their scripts must stay shared.
+    BesideClients,
+    /// A variable or a file may have the key's name. Every new key needs this rule, or it would break released files.
+    MayNameVariable,
+    /// With a compose file and no `client`, the built-in system decides the value.
+    NeedsOwnClient,
+    /// With a compose file, the key is refused for this reason.
+    NotForContainers(&'static str),
+}
+
+impl Key {
+    const fn new(name: &'static str, parser: Parser) -> Self {
+        Self { name, parser, example: "", rules: &[], meaning: "" }
     }
-    check_misplaced(table.get_ref())?;
-    let programs = table.get_ref().get("programs").and_then(|value| value.get_ref().as_table());
-    let has_workload =
-        programs.is_some_and(|own| own.contains_key("workload") || own.contains_key("template"));
-    let is_required =
-        |word: &str| word != "client" || client == ClientKind::Program && !has_workload;
-    let is_missing = |word: &str| is_required(word) && !table.get_ref().contains_key(word);
-    match KEYS[..REQUIRED_KEYS].iter().find(|(word, _)| is_missing(word)) {
-        Some((word, example)) => {
-            Err((text.len(), format!("there is no `{word}`; write it like {example}")))
-        }
-        None => Ok(()),
+
+    const fn of_system(
+        name: &'static str,
+        read: fn(&Entry<'_>, &mut Description) -> Parsed,
+    ) -> Self {
+        Self::new(name, Parser::System(read))
+    }
+
+    const fn of_kind(name: &'static str, read: fn(&Entry<'_>, &mut KindKeys) -> Parsed) -> Self {
+        Self::new(name, Parser::Kind(read))
+    }
+
+    const fn example(self, example: &'static str) -> Self {
+        Self { example, ..self }
+    }
+
+    const fn rules(self, rules: &'static [Rule]) -> Self {
+        Self { rules, ..self }
+    }
+
+    const fn meaning(self, meaning: &'static str) -> Self {
+        Self { meaning, ..self }
+    }
+
+    pub(in crate::systems) fn has(&self, rule: Rule) -> bool {
+        self.rules.contains(&rule)
+    }
+
+    pub(super) fn is_of_kind(&self) -> bool {
+        matches!(self.parser, Parser::Kind(_))
+    }
+
+    pub(in crate::systems) fn why_not_for_containers(&self) -> Option<&'static str> {
+        self.rules.iter().find_map(|rule| match rule {
+            NotForContainers(why) => Some(*why),
+            _ => None,
+        })
     }
 }
 
-/// Finds a key of the file that stands below a heading such as `[ports]`, where TOML makes it a part of that table.
-fn check_misplaced(file: &DeTable<'_>) -> Result<(), FileError> {
-    let is_missing = |word: &str| {
-        KEYS[..REQUIRED_KEYS].iter().any(|(key, _)| *key == word) && !file.contains_key(word)
-    };
-    let mut tables =
-        Vec::from_iter(file.iter().map(|(name, value)| (name.get_ref().to_string(), value)));
-    if let Some(nodes) = file.get("node").and_then(|value| value.get_ref().as_table()) {
-        for (name, value) in nodes {
-            tables.push((format!("node.{}", name.get_ref()), value));
-        }
-    }
-    for (name, table) in tables {
-        for (key, value) in table.get_ref().as_table().into_iter().flatten() {
-            let word = key.get_ref().as_ref();
-            let value = value.get_ref();
-            let is_misplaced = match name.split('.').next().unwrap_or_default() {
-                // Released files may have a variable of these names.
-                "variables" | "files" | "programs" => {
-                    !["kind", "restart_on", "start_after"].contains(&word) || value.is_table()
-                }
-                // The user chooses the names in these tables.
-                "environment" | "needs" => !value.is_str() || is_missing(word) && word != "client",
-                // `client` is also the name of a port, but a port is never a list.
-                "ports" => word != "client" || value.is_array() && is_missing(word),
-                "node" => !["start", "restart", "prepare", "variables"].contains(&word),
-                _ => false,
-            };
-            if is_misplaced && example(word).is_some() {
-                let is_free = ["variables", "files"].contains(&name.as_str());
-                let other = if is_free { ", or choose another name" } else { "" };
-                let why = format!(
-                    "`{word}` is a key of the file, but stands in `[{name}]`; move it above the first table{other}"
-                );
-                return Err((key.span().start, why));
-            }
-        }
-    }
+/// Returns the keys that a file without `compose` may have.
+pub(super) fn known() -> impl Iterator<Item = &'static Key> {
+    KEYS.iter().filter(|key| !matches!(key.parser, Parser::Compose))
+}
+
+pub(in crate::systems) fn find(name: &str) -> Option<&'static Key> {
+    known().find(|key| key.name == name)
+}
+
+fn set<T>(field: &mut T, value: Parsed<T>) -> Parsed {
+    *field = value?;
     Ok(())
-}
-
-/// Parses the keys that `T` has, and ignores the others.
-pub(super) fn read<T: DeserializeOwned>(text: &str) -> Result<T, FileError> {
-    toml::from_str(text).map_err(|error| explain(text, &error))
-}
-
-/// Converts a parser error, adding the affected key and an example.
-fn explain(text: &str, error: &Error) -> FileError {
-    let (at, mut why) = toml_error(text, error);
-    for (theirs, ours) in PARSER_PHRASES {
-        why = why.replace(theirs, ours);
-    }
-    let Ok(table) = DeTable::parse(text) else {
-        // The usual second `client` is the command, below the heading `[ports]`.
-        let is_client = error.span().and_then(|span| text.get(span)) == Some("client");
-        let remedy = "; the command `client` must stand above the first table";
-        let note = if is_client { Some(remedy.to_owned()) } else { unfinished_value(text, at) };
-        return (at, why + &note.unwrap_or_default());
-    };
-    // The error belongs to the last key that begins before it. The parts of a table may be spread over the file.
-    let starts = table.get_ref().iter().filter_map(|(word, value)| {
-        let own = Some(word.span().start).filter(|start| *start <= at);
-        let within_value = last_start(value.get_ref(), value.span().start, at);
-        own.max(within_value).map(|start| (start, word.get_ref()))
-    });
-    match starts.max().and_then(|(_, word)| Some((word, example(word)?))) {
-        Some((word, example)) => (at, format!("`{word}`: {why}; write it like {example}")),
-        None => (at, why),
-    }
-}
-
-/// Names the key whose value began in an earlier line than the syntax error at `at`. The parser notices a missing bracket
-/// only at the next key.
-fn unfinished_value(text: &str, at: usize) -> Option<String> {
-    let starts = text.get(..at)?.rmatch_indices('\n').map(|(end, _)| end + 1).chain([0]);
-    let mut starts = starts.take(MAX_VALUE_LINES).enumerate();
-    // The value begins in the nearest line before which the file is valid.
-    let (lines_above, start) = starts.find(|(_, start)| DeTable::parse(&text[..*start]).is_ok())?;
-    if lines_above == 0 {
-        return None;
-    }
-    let (key, _) = text[start..].lines().next()?.split_once('=')?;
-    let key = key.trim();
-    let line = line_of(text, start);
-    Some(format!(
-        "; this is still the value of `{key}` from line {line}, which may lack a closing bracket or quote"
-    ))
-}
-
-/// Returns the last offset up to `limit` at which a value, or a key or value within it, begins. A table begins at the
-/// bracket of its heading.
-fn last_start(value: &DeValue<'_>, start: usize, limit: usize) -> Option<usize> {
-    let inner = value.as_table().into_iter().flatten().flat_map(|(key, value)| {
-        [Some(key.span().start), last_start(value.get_ref(), value.span().start, limit)]
-    });
-    inner.flatten().chain([start]).filter(|start| *start <= limit).max()
-}
-
-pub(super) fn example(word: &str) -> Option<&'static str> {
-    all_keys().find(|(key, _)| *key == word).map(|(_, example)| *example)
-}
-
-fn all_keys() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
-    KEYS.iter()
-        .chain(lifecycle::KEYS)
-        .chain(claims::KEYS)
-        .chain(clocks::KEYS)
-        .chain(failover::KEYS)
-        .chain(network::KEYS)
-        .chain(folders::KEYS)
-        .chain(programs::KEYS)
-        .chain(kinds::KEYS)
-        .chain(own_faults::KEYS)
-        .chain(service::KEYS)
 }

@@ -1,45 +1,26 @@
 //! The keys that differ between kinds of node. At the top of the file they describe the main kind, and each table
 //! `[kind.NAME]` adds a kind. The nodes are numbered in that order.
 
-use super::keys::{self, FileError};
-use super::lifecycle::{self, FileTemplate, Ready, ReadyValue};
-use super::service::{self, ExitCodes};
-use super::{Command, CommandReader, CommandText, Scope, SurvivesValue, ToleratedFailures};
+use super::super::command::Command;
+use super::description::{Description, ToleratedFailures};
+use super::entry::{self, Context, Entry, Parsed};
+use super::keys::{self, Parser};
+use super::lifecycle::{FileTemplate, Ready};
 use crate::systems::Ports;
+use records::values::settings_file::line_of;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 use toml::Spanned;
+use toml::de::DeTable;
 
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] = &[
-    ("kind", r#"kind.store = { nodes = 3, start = ["my-store"], ports = { peers = [7000] } }"#),
-    ("main_kind", r#"main_kind = "server", the name of the nodes that are not under `kind`"#),
-];
-/// The keys of a table `[kind.NAME]`.
-const OWN_KEYS: [&str; 15] = [
-    "nodes",
-    "start",
-    "restart",
-    "prepare",
-    "stop",
-    "ready",
-    "probe",
-    "running_version",
-    "ports",
-    "survives",
-    "user",
-    "files",
-    "environment",
-    "restart_on",
-    "start_after",
-];
 /// The number of nodes of a kind, if there are several kinds.
 const USUAL_COUNT: u16 = 3;
 /// The maximum number of nodes of all kinds together.
 const MAX_TOTAL: u16 = 9;
 
 /// What the file says about one kind of node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in super::super) struct KindKeys {
     pub(in super::super) name: String,
     /// The number of nodes. For the only kind, it is just the default of `--nodes`.
@@ -64,6 +45,13 @@ pub(in super::super) struct KindKeys {
     pub(in super::super) restart_on: Vec<i32>,
     /// The kinds that must be ready before a node starts.
     pub(in super::super) start_after: Vec<Spanned<String>>,
+}
+
+/// Only for `KindKeys::default`. The key `start` is required, so this command is always replaced.
+impl Default for Command {
+    fn default() -> Self {
+        Self::Words(Vec::new())
+    }
 }
 
 impl KindKeys {
@@ -96,160 +84,141 @@ impl KindKeys {
 }
 
 #[derive(Deserialize)]
-struct File {
-    name: Spanned<String>,
-    main_kind: Option<Spanned<String>>,
-    #[serde(default)]
-    kind: BTreeMap<Spanned<String>, KindTable>,
-}
-
-#[derive(Deserialize)]
-#[serde(expecting = "a table")]
-struct KindTable {
-    nodes: Option<Spanned<u64>>,
-    start: Option<Spanned<CommandText>>,
-    restart: Option<Spanned<CommandText>>,
-    prepare: Option<Spanned<CommandText>>,
-    stop: Option<Spanned<CommandText>>,
-    ready: Option<Spanned<ReadyValue>>,
-    probe: Option<Spanned<CommandText>>,
-    running_version: Option<Spanned<CommandText>>,
-    ports: Option<Spanned<PortsTable>>,
-    survives: Option<Spanned<SurvivesValue>>,
-    user: Option<Spanned<String>>,
-    #[serde(default)]
-    files: BTreeMap<String, Spanned<String>>,
-    #[serde(default)]
-    environment: BTreeMap<String, Spanned<String>>,
-    restart_on: Option<ExitCodes>,
-    #[serde(default)]
-    start_after: Vec<Spanned<String>>,
-}
-
-#[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table")]
 struct PortsTable {
     peers: Option<Vec<u16>>,
     client: Option<u16>,
 }
 
-/// The kinds of a file, before their commands are checked.
-pub(super) struct Tables(Vec<(Spanned<String>, KindTable)>);
-
-impl Tables {
-    /// Reads the main kind, and then the other kinds in the order of the file.
-    pub(super) fn read(text: &str) -> Result<Self, FileError> {
-        let File { name, main_kind, kind } = keys::read(text)?;
-        check_keys(text)?;
-        main_kind.iter().try_for_each(|name| super::check_name("main_kind", name))?;
-        let main = main_kind.unwrap_or(name);
-        let mut tables = Vec::from_iter(kind);
-        for (name, _) in &tables {
-            super::check_name("kind", name)?;
-            if *name == main {
-                let why = format!(
-                    "`kind.{main}`: the keys at the top describe the kind `{main}`; rename that one with `main_kind`"
-                );
-                return Err((name.span().start, why));
-            }
-        }
-        tables.sort_by_key(|(name, _)| name.span().start);
-        tables.insert(0, (main, keys::read(text)?));
-        Ok(Self(tables))
-    }
-
-    pub(super) fn names(&self) -> Vec<String> {
-        self.0.iter().map(|(name, _)| name.get_ref().clone()).collect()
-    }
-
-    /// Checks each kind, and then what concerns them all: the number of nodes, a port for clients, and the start order.
-    pub(super) fn parse(self, reader: &mut CommandReader<'_>) -> Result<Vec<KindKeys>, FileError> {
-        let is_alone = self.0.len() == 1;
-        let (_, main_table) = &self.0[0];
-        let ports_start = main_table.ports.as_ref().map_or(0, |ports| ports.span().start);
-        let mut kinds = Vec::<KindKeys>::new();
-        let mut total = 0;
-        for (name, table) in self.0 {
-            let place = if kinds.is_empty() { String::new() } else { format!("`kind.{name}`: ") };
-            let kind = kind(&name, table, reader);
-            let mut kind = kind.map_err(|(at, why)| (at, format!("{place}{why}")))?;
-            if !is_alone {
-                total += *kind.count.get_or_insert(USUAL_COUNT);
-            }
-            if total > MAX_TOTAL {
-                let why =
-                    format!("{place}that makes {total} nodes in all, and the limit is {MAX_TOTAL}");
-                return Err((name.span().start, why));
-            }
-            kinds.push(kind);
-        }
-        if kinds.iter().all(|kind| kind.ports.client.is_none()) {
-            let example = keys::example("ports").unwrap_or_default();
-            let why = format!("`ports`: there is no `client`; write it like {example}");
-            return Err((ports_start, why));
-        }
-        service::check_order(&kinds)?;
-        Ok(kinds)
-    }
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected \"minority\" or a number of nodes")]
+enum SurvivesValue {
+    Word(String),
+    Nodes(usize),
 }
 
-/// Refuses unknown keys in the tables. A key of the whole file ends up there if it stands below a heading.
-fn check_keys(text: &str) -> Result<(), FileError> {
-    #[derive(Deserialize)]
-    struct Words {
-        #[serde(default)]
-        kind: BTreeMap<String, BTreeMap<Spanned<String>, serde::de::IgnoredAny>>,
+/// Returns the tables below `kind` with their names, in the order of the file.
+fn tables<'a>(entry: &Entry<'a>) -> Parsed<Vec<(Spanned<String>, &'a DeTable<'a>)>> {
+    let names: BTreeMap<Spanned<String>, BTreeMap<String, IgnoredAny>> = entry.parse()?;
+    let mut tables = Vec::new();
+    for name in names.into_keys() {
+        let value = entry.value.get_ref().get(name.get_ref().as_str());
+        let table = value.and_then(|value| value.get_ref().as_table());
+        let table = table.ok_or_else(|| entry.wrong_at(&name, "expected a table"))?;
+        tables.push((name, table));
     }
-    for (name, table) in keys::read::<Words>(text)?.kind {
-        if let Some(key) = table.keys().find(|key| !OWN_KEYS.contains(&key.get_ref().as_str())) {
-            let why = match keys::example(key.get_ref()) {
-                Some(_) => format!("`{key}` holds for all kinds; move it above the first table"),
-                None => format!("unknown word `{key}`; there are {}", OWN_KEYS.join(", ")),
-            };
-            return Err((key.span().start, format!("`kind.{name}`: {why}")));
+    tables.sort_by_key(|(name, _)| name.span().start);
+    Ok(tables)
+}
+
+/// Checks the names and keys of the tables below `kind`. Returns the names of all kinds, which commands may use.
+pub(super) fn names(main: &str, entry: Option<Entry<'_>>) -> Parsed<Vec<String>> {
+    let mut names = vec![main.to_owned()];
+    let Some(entry) = entry else { return Ok(names) };
+    for (name, table) in tables(&entry)? {
+        check_keys(name.get_ref(), table)?;
+        names.push(entry::name(entry.key.name, &name)?);
+        if name.get_ref() == main {
+            let why = format!(
+                "`kind.{main}`: the keys at the top describe the kind `{main}`; rename that one with `main_kind`"
+            );
+            return Err((name.span().start, why));
+        }
+    }
+    Ok(names)
+}
+
+/// Refuses unknown keys in the table of a kind. A key of the whole file ends up there if it stands below a heading.
+fn check_keys(name: &str, table: &DeTable<'_>) -> Parsed {
+    let known = Vec::from_iter(keys::known().filter(|key| key.is_of_kind()).map(|key| key.name));
+    for word in table.keys() {
+        let why = match keys::find(word.get_ref()) {
+            Some(key) if key.is_of_kind() => continue,
+            Some(_) => format!("`{word}` holds for all kinds; move it above the first table"),
+            None => format!("unknown word `{word}`; there are {}", known.join(", ")),
+        };
+        return Err((word.span().start, format!("`kind.{name}`: {why}")));
+    }
+    Ok(())
+}
+
+/// Adds the kinds below `kind` to the main kind.
+pub(super) fn read(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    for (name, table) in tables(entry)? {
+        let in_kind = |(offset, why)| (offset, format!("`kind.{name}`: {why}"));
+        file.kinds.push(further_kind(&name, table, entry.context).map_err(in_kind)?);
+        let mut total = 0;
+        for kind in &mut file.kinds {
+            total += *kind.count.get_or_insert(USUAL_COUNT);
+        }
+        if total > MAX_TOTAL {
+            let why = format!("that makes {total} nodes in all, and the limit is {MAX_TOTAL}");
+            return Err(in_kind((name.span().start, why)));
         }
     }
     Ok(())
 }
 
-/// Checks the table of one kind, and fills in its defaults.
-fn kind(
+fn further_kind(
     name: &Spanned<String>,
-    table: KindTable,
-    reader: &mut CommandReader<'_>,
-) -> Result<KindKeys, FileError> {
-    let start = table.start.ok_or_else(|| (name.span().start, "there is no `start`".to_owned()))?;
-    table.user.iter().try_for_each(|user| super::check_text("user", user))?;
-    let line = |value: &Spanned<_>| super::line_of(reader.text, value.span().start);
-    let survives_line = table.survives.as_ref().map_or(0, line);
-    let files = table.files.into_iter();
-    let files = files.map(|(name, text)| lifecycle::file_template(&name, text, reader));
-    Ok(KindKeys {
-        files: files.collect::<Result<_, _>>()?,
-        name: name.get_ref().clone(),
-        count: table.nodes.map(super::nodes).transpose()?,
-        start: reader.command("start", start, Scope::Node)?,
-        restart: reader.optional("restart", table.restart, Scope::Node)?,
-        prepare: reader.optional("prepare", table.prepare, Scope::Node)?,
-        stop: reader.optional("stop", table.stop, Scope::Process)?,
-        ready: table.ready.map(|value| lifecycle::ready(value, reader)).transpose()?,
-        probe: reader.optional("probe", table.probe, Scope::Probe)?,
-        running_version: reader.optional("running_version", table.running_version, Scope::Node)?,
-        ports: table.ports.map(ports).transpose()?.unwrap_or_default(),
-        survives: table.survives.map_or(Ok(ToleratedFailures::Minority), super::survives)?,
-        survives_line,
-        user: table.user.map(Spanned::into_inner),
-        environment: super::environment(table.environment)?,
-        restart_on: table.restart_on.map(ExitCodes::into_list).unwrap_or_default(),
-        start_after: table.start_after,
-    })
+    table: &DeTable<'_>,
+    context: Context<'_>,
+) -> Parsed<KindKeys> {
+    if !table.contains_key("start") {
+        return Err((name.span().start, "there is no `start`".to_owned()));
+    }
+    let mut kind = KindKeys { name: name.to_string(), ..KindKeys::default() };
+    for entry in keys::known().filter_map(|key| context.entry(table, key.name)) {
+        if let Parser::Kind(parse) = entry.key.parser {
+            parse(&entry, &mut kind)?;
+        }
+    }
+    Ok(kind)
+}
+
+pub(super) fn count(entry: &Entry<'_>, kind: &mut KindKeys) -> Parsed {
+    let count: u64 = entry.parse()?;
+    match u16::try_from(count) {
+        Ok(count @ 1..=MAX_TOTAL) => kind.count = Some(count),
+        _ => return Err(entry.wrong(&format!("{count} is out of range: 1 to {MAX_TOTAL}"))),
+    }
+    Ok(())
+}
+
+pub(super) fn survives(entry: &Entry<'_>, kind: &mut KindKeys) -> Parsed {
+    kind.survives_line = line_of(entry.context.text, entry.value.span().start);
+    kind.survives = match entry.parse()? {
+        SurvivesValue::Nodes(count) => ToleratedFailures::Nodes(count),
+        SurvivesValue::Word(word) if word == "minority" => ToleratedFailures::Minority,
+        SurvivesValue::Word(word) => {
+            let why = format!("`{word}` is neither \"minority\" nor a number of nodes");
+            return Err(entry.wrong(&why));
+        }
+    };
+    Ok(())
+}
+
+pub(super) fn environment(entry: &Entry<'_>, kind: &mut KindKeys) -> Parsed {
+    for (name, value) in entry.parse::<BTreeMap<String, Spanned<String>>>()? {
+        let refused = if name.is_empty() || name.contains(['=', '\0']) {
+            format!("`{name}` is not a valid variable name")
+        } else if name.starts_with("HARNESS_") {
+            format!("`{name}`: variables that begin with HARNESS_ are set for every node")
+        } else if value.get_ref().contains('\0') {
+            format!("`{name}`: a value cannot hold a zero byte")
+        } else {
+            kind.environment.insert(name, value.into_inner());
+            continue;
+        };
+        return Err(entry.wrong_at(&value, &refused));
+    }
+    Ok(())
 }
 
 /// Checks the key `ports`. Without `peers`, the peers use the port for clients.
-fn ports(value: Spanned<PortsTable>) -> Result<Ports, FileError> {
-    let start = value.span().start;
-    let PortsTable { peers, client } = value.into_inner();
-    let wrong = |why: &str| Err((start, format!("`ports`: {why}")));
+pub(super) fn ports(entry: &Entry<'_>) -> Parsed<Ports> {
+    let PortsTable { peers, client } = entry.parse()?;
+    let wrong = |why: &str| Err(entry.wrong(why));
     if peers.as_ref().is_some_and(Vec::is_empty) {
         return wrong("expected at least one port in `peers`");
     }

@@ -1,7 +1,7 @@
 //! The keys that say how nodes are configured, prepared, started again and set up.
 
-use super::keys::{self, FileError};
-use super::{CommandReader, CommandText, limit};
+use super::claims::Claims;
+use super::entry::{CommandText, Context, Entry, Parsed};
 use crate::systems::Choice;
 use crate::systems::described::command::{Command, check_word};
 use crate::systems::described::template::{self, SHARED, Scope};
@@ -12,31 +12,11 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 use toml::Spanned;
 
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] = &[
-    ("prepare", r#"prepare = ["my-store", "--create", "{data}"]"#),
-    ("restart", r#"restart = ["my-store", "--recover", "{data}"]"#),
-    ("ready", r#"ready = 7001, or a command: ready = ["my-cli", "--host", "{address}", "ping"]"#),
-    ("setup", r#"setup = ["my-cli", "create-cluster", "{each:{address}:7001}"]"#),
-    ("start_limit", r#"start_limit = "5m""#),
-    ("user", r#"user = "nobody""#),
-    ("files", r#"files = { "my.conf" = "id = {number}" }, a name and a text"#),
-    (
-        "variables",
-        r#"variables = { sync = "always" }, a name and its default, or a list to choose from"#,
-    ),
-    (
-        "node",
-        r#"node.n1.first_args = ["--bootstrap"], or its own start, restart, prepare or variables"#,
-    ),
-];
-/// The default of the key `start_limit`.
-const START_LIMIT: Duration = Duration::from_secs(120);
 /// How the name of a file in the data folder begins.
 const IN_DATA: &str = "{data}/";
 
 /// What the file says about the life of its nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in super::super) struct LifecycleKeys {
     pub(in super::super) setup: Option<Command>,
     pub(in super::super) start_limit: Duration,
@@ -78,6 +58,38 @@ pub(in super::super) struct NodeKeys {
 }
 
 impl LifecycleKeys {
+    pub(super) fn read_variables(&mut self, entry: &Entry<'_>) -> Parsed {
+        for (name, value) in entry.parse::<Variables>()? {
+            let listed = value.get_ref().as_array().filter(|values| !values.is_empty());
+            let mut texts = Vec::new();
+            for alternative in listed.map_or(std::slice::from_ref(value.get_ref()), Vec::as_slice) {
+                texts.push(variable(&name, alternative).map_err(|why| (value.span().start, why))?);
+            }
+            if listed.is_some() {
+                self.choices.push(Choice::new(&name, &texts));
+            }
+            self.variables.insert(name, texts.swap_remove(0));
+        }
+        Ok(())
+    }
+
+    pub(super) fn read_nodes(&mut self, entry: &Entry<'_>) -> Parsed {
+        let tables: BTreeMap<Spanned<String>, NodeTable> = entry.parse()?;
+        for (name, value) in tables.values().flat_map(|table| &table.variables) {
+            if self.choices.iter().any(|choice| choice.name == *name) {
+                let why = format!(
+                    "the seed chooses `{name}` for all nodes; give this node another variable"
+                );
+                return Err((value.span().start, why));
+            }
+        }
+        for (name, table) in tables {
+            let (node, keys) = node(&name, table, &self.variables, entry.context)?;
+            self.nodes.insert(node, keys);
+        }
+        Ok(())
+    }
+
     /// Returns the commands that run as single nodes, in place of those of their kinds.
     pub(in super::super) fn node_commands(&self) -> impl Iterator<Item = &Command> {
         self.nodes.values().flat_map(|node| [&node.start, &node.restart, &node.prepare]).flatten()
@@ -87,18 +99,8 @@ impl LifecycleKeys {
 type Variables = BTreeMap<String, Spanned<toml::Value>>;
 
 #[derive(Deserialize)]
-struct File {
-    setup: Option<Spanned<CommandText>>,
-    start_limit: Option<Spanned<String>>,
-    #[serde(default)]
-    variables: Variables,
-    #[serde(default)]
-    node: BTreeMap<Spanned<String>, NodeTable>,
-}
-
-#[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a port or a command")]
-pub(super) enum ReadyValue {
+enum ReadyValue {
     Port(std::num::NonZeroU16),
     Command(CommandText),
 }
@@ -110,58 +112,9 @@ struct NodeTable {
     restart: Option<Spanned<CommandText>>,
     prepare: Option<Spanned<CommandText>>,
     #[serde(default)]
-    first_args: Vec<Spanned<String>>,
+    first_args: Vec<String>,
     #[serde(default)]
     variables: Variables,
-}
-
-/// Parses the variables, which all commands may use.
-pub(super) fn variables(text: &str) -> Result<BTreeMap<String, String>, FileError> {
-    #[derive(Deserialize)]
-    struct VariablesKey {
-        #[serde(default)]
-        variables: Variables,
-    }
-    let first = |entry| choice(entry).map(|mut choice| (choice.name, choice.values.swap_remove(0)));
-    keys::read::<VariablesKey>(text)?.variables.into_iter().map(first).collect()
-}
-
-/// Parses a variable with one value or a list of them. The result has at least one value.
-fn choice((name, value): (String, Spanned<toml::Value>)) -> Result<Choice, FileError> {
-    let listed = value.get_ref().as_array().filter(|values| !values.is_empty());
-    let values = listed.map_or(std::slice::from_ref(value.get_ref()), Vec::as_slice).iter();
-    let texts = values.map(|alternative| {
-        let alternative = Spanned::new(value.span(), alternative.clone());
-        variable((name.clone(), alternative)).map(|(_, text)| text)
-    });
-    Ok(Choice::new(&name, &texts.collect::<Result<Vec<String>, FileError>>()?))
-}
-
-pub(super) fn parse(
-    text: &str,
-    variables: &BTreeMap<String, String>,
-    reader: &mut CommandReader<'_>,
-) -> Result<LifecycleKeys, FileError> {
-    let file: File = keys::read(text)?;
-    let start_limit = file.start_limit.map(|value| limit("start_limit", value));
-    let lists = file.variables.into_iter().filter(|(_, value)| value.get_ref().is_array());
-    let choices: Vec<Choice> = lists.map(choice).collect::<Result<_, _>>()?;
-    for (name, value) in file.node.values().flat_map(|table| &table.variables) {
-        if choices.iter().any(|choice| choice.name == *name) {
-            let why =
-                format!("the seed chooses `{name}` for all nodes; give this node another variable");
-            return Err((value.span().start, why));
-        }
-    }
-    let nodes = file.node.into_iter().map(|(name, table)| node(&name, table, variables, reader));
-    let nodes = nodes.collect::<Result<_, _>>()?;
-    Ok(LifecycleKeys {
-        setup: reader.optional("setup", file.setup, Scope::Cluster)?,
-        start_limit: start_limit.unwrap_or(Ok(START_LIMIT))?,
-        variables: variables.clone(),
-        choices,
-        nodes,
-    })
 }
 
 /// Returns whether a text has the form of a variable's name.
@@ -170,49 +123,45 @@ pub(crate) fn is_variable_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
 }
 
-/// Checks the name of a variable, and returns it with its value as text.
-fn variable((name, value): (String, Spanned<toml::Value>)) -> Result<(String, String), FileError> {
-    let start = value.span().start;
-    let wrong = |why: &str| Err((start, format!("`variables`: `{name}` {why}")));
-    if !is_variable_name(&name) {
+/// Checks the name of a variable, and returns its value as text.
+fn variable(name: &str, value: &toml::Value) -> Result<String, String> {
+    let wrong = |why: &str| Err(format!("`variables`: `{name}` {why}"));
+    if !is_variable_name(name) {
         return wrong("is not a valid name; use lowercase letters, digits and `_`");
     }
     // Released files may have a variable such as `shared` or `certificate`, which then hides the placeholder.
-    if template::is_built_in(&name) && name != SHARED && !template::is_certificate(&name) {
+    if template::is_built_in(name) && name != SHARED && !template::is_certificate(name) {
         return wrong("gets its value from the harness; choose another name");
     }
-    if super::claims::KEYS.iter().any(|(key, _)| *key == name) {
+    if Claims::default().flag(name).is_some() {
         return wrong("is a claim, which the command line can change too; choose another name");
     }
-    let value = match value.into_inner() {
-        toml::Value::String(text) if !text.contains('\0') => text,
-        toml::Value::Integer(number) => number.to_string(),
-        toml::Value::Float(number) => number.to_string(),
-        toml::Value::Boolean(flag) => flag.to_string(),
-        _ => return wrong("must be a text, a number, true or false"),
-    };
-    Ok((name, value))
+    match value {
+        toml::Value::String(text) if !text.contains('\0') => Ok(text.clone()),
+        toml::Value::Integer(number) => Ok(number.to_string()),
+        toml::Value::Float(number) => Ok(number.to_string()),
+        toml::Value::Boolean(flag) => Ok(flag.to_string()),
+        _ => wrong("must be a text, a number, true or false"),
+    }
 }
 
-pub(super) fn ready(
-    value: Spanned<ReadyValue>,
-    reader: &mut CommandReader<'_>,
-) -> Result<Ready, FileError> {
-    let span = value.span();
-    match value.into_inner() {
+pub(super) fn ready(entry: &Entry<'_>) -> Parsed<Ready> {
+    match entry.parse()? {
         ReadyValue::Port(port) => Ok(Ready::Port(port.get())),
         ReadyValue::Command(text) => {
-            reader.command("ready", Spanned::new(span, text), Scope::Node).map(Ready::Command)
+            let text = Spanned::new(entry.value.span(), text);
+            entry.context.command(entry.key.name, text, Scope::Node).map(Ready::Command)
         }
     }
 }
 
+pub(super) fn files(entry: &Entry<'_>) -> Parsed<Vec<FileTemplate>> {
+    let files: BTreeMap<String, Spanned<String>> = entry.parse()?;
+    files.into_iter().map(|(name, text)| file_template(&name, text, entry.context)).collect()
+}
+
 /// Checks an entry of `files`: its path, and the placeholders in its text.
-pub(super) fn file_template(
-    name: &str,
-    text: Spanned<String>,
-    reader: &mut CommandReader<'_>,
-) -> Result<FileTemplate, FileError> {
+fn file_template(name: &str, text: Spanned<String>, context: Context<'_>) -> Parsed<FileTemplate> {
     let start = text.span().start;
     let wrong = |why: String| (start, format!("`files`: `{name}`: {why}"));
     let in_data = name.strip_prefix(IN_DATA);
@@ -223,8 +172,8 @@ pub(super) fn file_template(
         return Err(wrong(why.to_owned()));
     }
     let text = text.into_inner();
-    reader.names(Scope::Node).check(&text).map_err(wrong)?;
-    reader.note_nodes(
+    context.names(Scope::Node).check(&text).map_err(wrong)?;
+    context.note_nodes(
         "files",
         start,
         template::names(&text).into_iter().filter_map(template::addressed_node),
@@ -237,29 +186,29 @@ fn node(
     name: &Spanned<String>,
     table: NodeTable,
     declared: &BTreeMap<String, String>,
-    reader: &mut CommandReader<'_>,
-) -> Result<(NodeId, NodeKeys), FileError> {
+    context: Context<'_>,
+) -> Parsed<(NodeId, NodeKeys)> {
     let wrong = |why: String| (name.span().start, format!("`node.{}`: {why}", name.get_ref()));
     let node = name.get_ref().parse::<NodeId>().ok().filter(|node| node.0 > 0);
     let node = node.ok_or_else(|| wrong("expected the name of a node, such as `n1`".to_owned()))?;
-    let first_args: Vec<String> = table.first_args.into_iter().map(Spanned::into_inner).collect();
-    first_args
-        .iter()
-        .try_for_each(|word| check_word(word, reader.names(Scope::Node)))
-        .map_err(wrong)?;
-    let variables = table.variables.into_iter().map(variable).collect::<Result<_, _>>();
-    let variables: BTreeMap<_, _> =
-        variables.map_err(|(at, why)| (at, format!("`node.{node}`: {why}")))?;
+    for word in &table.first_args {
+        check_word(word, context.names(Scope::Node)).map_err(wrong)?;
+    }
+    let mut variables = BTreeMap::new();
+    for (name, value) in &table.variables {
+        let in_node = |why| (value.span().start, format!("`node.{node}`: {why}"));
+        variables.insert(name.clone(), variable(name, value.get_ref()).map_err(in_node)?);
+    }
     if let Some(unknown) = variables.keys().find(|name| !declared.contains_key(*name)) {
         return Err(wrong(format!(
             "`{unknown}` needs a default for the other nodes, in `[variables]`"
         )));
     }
     let keys = NodeKeys {
-        start: reader.optional(&format!("node.{node}.start"), table.start, Scope::Node)?,
-        restart: reader.optional(&format!("node.{node}.restart"), table.restart, Scope::Node)?,
-        prepare: reader.optional(&format!("node.{node}.prepare"), table.prepare, Scope::Node)?,
-        first_args,
+        start: context.optional(&format!("node.{node}.start"), table.start, Scope::Node)?,
+        restart: context.optional(&format!("node.{node}.restart"), table.restart, Scope::Node)?,
+        prepare: context.optional(&format!("node.{node}.prepare"), table.prepare, Scope::Node)?,
+        first_args: table.first_args,
         variables,
     };
     Ok((node, keys))

@@ -1,8 +1,9 @@
 //! The key `faults`: the classes that the file defines by commands.
 
-use super::keys::{self, FileError};
+use super::super::command::Command;
+use super::super::template::Scope;
+use super::entry::{CommandText, Context, Entry, Parsed, limit};
 use super::kinds::KindKeys;
-use super::{Command, CommandReader, CommandText, Scope, limit};
 use faults::CommandStep::{self, Add, CaughtUp, Evidence, Heal, Inject, Join, Remove};
 use faults::{OwnClass, Target};
 use records::values::duration;
@@ -11,11 +12,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use toml::Spanned;
 
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] = &[(
-    "faults",
-    r#"faults.compact = { inject = ["ctl", "compact"], evidence = ["ctl", "compacted"], loses_node = false }"#,
-)];
 /// The placeholder for the address of another running node.
 pub(in super::super) const PEER: &str = "peer";
 /// The placeholder for the last line that `inject` printed.
@@ -32,12 +28,6 @@ pub(in super::super) struct OwnFault {
     pub(in super::super) commands: Vec<(CommandStep, Command)>,
     /// How long each command may take, with all its attempts.
     pub(in super::super) limit: Duration,
-}
-
-#[derive(Deserialize)]
-struct File {
-    #[serde(default)]
-    faults: BTreeMap<Spanned<String>, Table>,
 }
 
 #[derive(Deserialize)]
@@ -58,18 +48,11 @@ struct Table {
 }
 
 /// Parses the tables below `faults`. Their commands may also use `{peer}` and `{injected}`.
-pub(super) fn parse(
-    text: &str,
-    kinds: &[KindKeys],
-    reader: &mut CommandReader<'_>,
-) -> Result<Vec<OwnFault>, FileError> {
-    let variables = [reader.variables, &[PEER, INJECTED]].concat();
-    let mut own =
-        CommandReader { text, variables: &variables, kinds: reader.kinds, named: Vec::new() };
-    let tables = keys::read::<File>(text)?.faults.into_iter();
-    let faults = tables.map(|(name, table)| fault(&name, table, kinds, &mut own)).collect();
-    reader.named.append(&mut own.named);
-    faults
+pub(super) fn parse(entry: &Entry<'_>, kinds: &[KindKeys]) -> Parsed<Vec<OwnFault>> {
+    let variables = [entry.context.variables, &[PEER, INJECTED]].concat();
+    let context = Context { variables: &variables, ..entry.context };
+    let tables: BTreeMap<Spanned<String>, Table> = entry.parse()?;
+    tables.into_iter().map(|(name, table)| fault(&name, table, kinds, context)).collect()
 }
 
 /// Checks the table `[faults.NAME]`, and collects its commands.
@@ -77,16 +60,10 @@ fn fault(
     name: &Spanned<String>,
     table: Table,
     kinds: &[KindKeys],
-    reader: &mut CommandReader<'_>,
-) -> Result<OwnFault, FileError> {
+    context: Context<'_>,
+) -> Parsed<OwnFault> {
     let key = format!("faults.{}", name.get_ref());
     let wrong = |why: String| (name.span().start, format!("`{key}`: {why}"));
-    let Table { loses_node, target, lasts, .. } = &table;
-    let settings = [
-        ("loses_node", loses_node.is_some()),
-        ("target", target.is_some()),
-        ("lasts", lasts.is_some()),
-    ];
     let class = class(name.get_ref(), &table, kinds).map_err(wrong)?;
     let texts = [
         (Inject, table.inject),
@@ -97,12 +74,16 @@ fn fault(
         (Join, table.join),
         (CaughtUp, table.caught_up),
     ];
-    let given = texts.iter().map(|(step, text)| (step.name(), text.is_some())).chain(settings);
-    let given: Vec<&str> = given.filter_map(|(word, is_given)| is_given.then_some(word)).collect();
+    let mut given = Vec::from_iter(
+        texts.iter().filter(|(_, text)| text.is_some()).map(|(step, _)| step.name()),
+    );
+    given.extend(table.loses_node.and(Some("loses_node")));
+    given.extend(table.target.and(Some("target")));
+    given.extend(table.lasts.and(Some("lasts")));
     check_keys(name.get_ref(), &given).map_err(wrong)?;
     let mut commands = Vec::new();
     for (step, text) in texts {
-        let command = reader.optional(&format!("{key}.{}", step.name()), text, Scope::Node)?;
+        let command = context.optional(&format!("{key}.{}", step.name()), text, Scope::Node)?;
         commands.extend(command.map(|command| (step, command)));
     }
     let limit = table.limit.map(|value| limit(&format!("{key}.limit"), value)).transpose()?;

@@ -1,16 +1,11 @@
 //! The key `programs`: the user's own workload, and a check after the last heal.
 
-use super::keys::{self, FileError};
-use super::{Command, CommandReader, CommandText, Scope};
+use super::super::command::Command;
+use super::super::template::Scope;
+use super::entry::{CommandText, Entry, Parsed};
 use serde::Deserialize;
 use std::path::PathBuf;
 use toml::Spanned;
-
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] = &[(
-    "programs",
-    r#"programs = { workload = ["{here}/load.py"], check = ["{here}/check.py"] }, or with template = "FOLDER""#,
-)];
 
 /// The programs of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,12 +17,6 @@ pub(in super::super) struct ProgramKeys {
 }
 
 #[derive(Deserialize)]
-struct File {
-    #[serde(default)]
-    programs: Table,
-}
-
-#[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table")]
 struct Table {
     workload: Option<Spanned<CommandText>>,
@@ -35,8 +24,8 @@ struct Table {
     template: Option<Spanned<PathBuf>>,
 }
 
-pub(super) fn parse(text: &str, reader: &mut CommandReader<'_>) -> Result<ProgramKeys, FileError> {
-    let Table { workload, check, template } = keys::read::<File>(text)?.programs;
+pub(super) fn parse(entry: &Entry<'_>) -> Parsed<ProgramKeys> {
+    let Table { workload, check, template } = entry.parse()?;
     if let Some(template) = template.as_ref()
         && workload.is_some()
     {
@@ -44,8 +33,8 @@ pub(super) fn parse(text: &str, reader: &mut CommandReader<'_>) -> Result<Progra
         return Err((template.span().start, why.to_owned()));
     }
     Ok(ProgramKeys {
-        workload: reader.optional("programs.workload", workload, Scope::Run)?,
-        check: reader.optional("programs.check", check, Scope::Run)?,
+        workload: entry.context.optional("programs.workload", workload, Scope::Run)?,
+        check: entry.context.optional("programs.check", check, Scope::Run)?,
         template: template.map(Spanned::into_inner),
     })
 }

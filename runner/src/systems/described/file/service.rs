@@ -1,42 +1,34 @@
 //! The keys that say what a service manager does for the nodes of a kind.
 
-use super::keys::FileError;
+use super::entry::{Entry, Parsed};
 use super::kinds::KindKeys;
 use serde::Deserialize;
 use toml::Spanned;
 
-/// The keys of this module, each with an example.
-pub(super) const KEYS: &[(&str, &str)] = &[
-    ("restart_on", r#"restart_on = [3], a list of exit codes, or "failure" for all but 0"#),
-    ("start_after", r#"start_after = ["coordinator"], names of kinds"#),
-];
-
 /// The value of `restart_on`.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected exit codes from 0 to 255, or \"failure\"")]
-pub(super) enum ExitCodes {
+enum ExitCodes {
     Listed(Vec<u8>),
     Named(ExitGroup),
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum ExitGroup {
+enum ExitGroup {
     Failure,
 }
 
-impl ExitCodes {
-    pub(super) fn into_list(self) -> Vec<i32> {
-        match self {
-            Self::Listed(codes) => codes.into_iter().map(i32::from).collect(),
-            // A shell reports the signal that ended its server by one of the codes in between.
-            Self::Named(ExitGroup::Failure) => (1..=128).chain(160..=255).collect(),
-        }
-    }
+pub(super) fn exit_codes(entry: &Entry<'_>) -> Parsed<Vec<i32>> {
+    Ok(match entry.parse()? {
+        ExitCodes::Listed(codes) => codes.into_iter().map(i32::from).collect(),
+        // A shell reports the signal that ended its server by one of the codes in between.
+        ExitCodes::Named(ExitGroup::Failure) => (1..=128).chain(160..=255).collect(),
+    })
 }
 
 /// Checks that the kinds can be started in some order.
-pub(super) fn check_order(kinds: &[KindKeys]) -> Result<(), FileError> {
+pub(super) fn check_order(kinds: &[KindKeys]) -> Parsed {
     let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
     let is_among =
         |name: &Spanned<String>, names: &[&str]| names.contains(&name.get_ref().as_str());

@@ -1,5 +1,6 @@
 //! Tests of valid files, and of the error message for each mistake.
 
+use super::keys::{self, KEYS, Key, Rule};
 use super::{Description, ToleratedFailures, Version, parse};
 use crate::systems::described::ClientKind;
 use crate::systems::described::command::Command;
@@ -17,6 +18,70 @@ ports = { peers = [7000], client = 7001 }
 
 fn read(text: &str) -> Result<Description, String> {
     parse(text, Path::new("/here"), ClientKind::Program)
+}
+
+/// Reads `text`, followed by the required keys except the one that it begins with.
+pub(super) fn read_with(text: &str) -> Result<Description, String> {
+    let others = LEAST.lines().filter(|line| line.split(' ').next() != text.split(' ').next());
+    read(&format!("{text}\n{}", Vec::from_iter(others).join("\n")))
+}
+
+fn row_in_manual(key: &Key) -> String {
+    assert!(!key.meaning.is_empty(), "`{}` needs a meaning", key.name);
+    let required = if key.has(Rule::Required) { " (required)" } else { "" };
+    let with_compose = match key.why_not_for_containers() {
+        Some(_) => "refused",
+        None if key.has(Rule::NeedsOwnClient) => "needs `client`",
+        None => "yes",
+    };
+    format!("\n| `{}`{required} | {} | {with_compose} |", key.name, key.meaning)
+}
+
+#[test]
+fn the_manual_has_the_row_of_each_key() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/system-keys.md");
+    let mut page = std::fs::read_to_string(path).unwrap();
+    for (owner, is_of_kind) in [("the system", false), ("a kind", true)] {
+        let mut keys = Vec::from_iter(KEYS.iter().filter(|key| key.is_of_kind() == is_of_kind));
+        keys.sort_by_key(|key| (!key.has(Rule::Required), key.name));
+        let head = format!("| key of {owner} | meaning | with Compose |\n|---|---|---|");
+        let start = page.find(&head).expect("the head of the table") + head.len();
+        let end = start + page[start..].find("\n\n").unwrap();
+        page.replace_range(start..end, &String::from_iter(keys.into_iter().map(row_in_manual)));
+    }
+    if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
+        std::fs::write(path, &page).unwrap();
+    }
+    let is_current = std::fs::read_to_string(path).unwrap() == page;
+    assert!(is_current, "{path} is stale; edit keys.rs and run this test with INSTA_UPDATE=always");
+}
+
+#[test]
+fn each_key_answers_a_wrong_type_with_its_line_and_example() {
+    for Key { name, example, .. } in keys::known() {
+        assert!(example.starts_with(name), "`{name}` needs an example");
+        let error = read_with(&format!("{name} = 1.5")).unwrap_err();
+        assert!(error.starts_with(&format!("line 1: `{name}`: ")), "{error}");
+        assert!(error.ends_with(example), "{error}");
+    }
+}
+
+#[test]
+fn a_new_key_takes_no_name_from_the_variables_of_released_files() {
+    let reserved = keys::known().filter(|key| !key.has(Rule::MayNameVariable));
+    assert_eq!(reserved.count(), 43, "a new key needs the rule `MayNameVariable`");
+}
+
+#[test]
+fn a_failover_is_a_duration_within_limits() {
+    assert_eq!(read_with("failover = '2.5s'").unwrap().failover, Some(Duration::from_millis(2500)));
+    assert_eq!(read_with("").unwrap().failover, None);
+    let none = read_with("failover = 'none'\nudp = true").unwrap();
+    assert!(none.failover.is_none() && none.is_leaderless && none.uses_udp);
+    for (value, why) in [("'0s'", "out of range"), ("'soon'", "not a duration"), ("5", "\"5s\"")] {
+        let error = read_with(&format!("failover = {value}")).unwrap_err();
+        assert!(error.starts_with("line 1: `failover`: ") && error.contains(why), "{error}");
+    }
 }
 
 #[test]
@@ -205,6 +270,7 @@ fn a_mistake_in_a_kind_names_that_kind() {
         ("[kind.a]\nstart = 'x'\nprob = 'y'", "line 8: `kind.a`: unknown word `prob`"),
         ("[kind.a]\nstart = ['{all.b:{node}}']", "line 7: `kind.a`: `start`: there is no kind `b`"),
         ("[kind.a]\nstart = 'x'\nnodes = 7", "line 6: `kind.a`: that makes 10 nodes"),
+        ("[kind.a]\nstart = 1", "line 7: `kind.a`: `start`: expected a list"),
         ("[kind.tiny]\nstart = 'x'", "line 6: `kind.tiny`: the keys at the top"),
     ] {
         let error = read(&format!("{LEAST}{lines}")).unwrap_err();
@@ -235,12 +301,12 @@ fn what_so_few_nodes_cannot_be_is_told_with_its_line() {
 
 #[test]
 fn kinds_must_be_able_to_start_in_some_order() {
-    let read_with = |awaited: &str| {
+    let awaiting = |awaited: &str| {
         read(&format!(
             "start_after = ['a']\nkind.a = {{ start = 'x', start_after = [{awaited}] }}\n{LEAST}"
         ))
     };
-    assert!(read_with("").is_ok());
-    assert!(read_with("'b'").unwrap_err().contains("there is no kind `b`; there are tiny, a"));
-    assert!(read_with("'tiny'").unwrap_err().contains("kinds wait for each other"));
+    assert!(awaiting("").is_ok());
+    assert!(awaiting("'b'").unwrap_err().contains("there is no kind `b`; there are tiny, a"));
+    assert!(awaiting("'tiny'").unwrap_err().contains("kinds wait for each other"));
 }

@@ -1,7 +1,7 @@
 //! The keys of a system's file that say what its client does: `workloads`, `operations` and `consistency`.
 
-use super::keys::FileError;
-use toml::Spanned;
+use super::Description;
+use super::entry::{Entry, Parsed};
 
 /// The default of the key `workloads`.
 pub(in super::super) const DEFAULT_WORKLOADS: [&str; 2] = ["kv", "register"];
@@ -10,47 +10,35 @@ const OPTIONAL_OPERATIONS: [&str; 7] =
     ["cas", "delete", "remove", "contains", "renew", "revoke", "abandon"];
 
 /// Parses the names of workloads.
-pub(super) fn names(words: Option<Vec<Spanned<String>>>) -> Result<Vec<&'static str>, FileError> {
-    let Some(words) = words else { return Ok(DEFAULT_WORKLOADS.to_vec()) };
-    let parse_word = |word: &Spanned<String>| {
+pub(super) fn names(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    file.lists_workloads = true;
+    file.workloads.clear();
+    for word in entry.words()? {
         let found = workloads::by_name(word.get_ref()).filter(|workload| workload.runs());
-        found.map(|workload| workload.name()).ok_or_else(|| {
-            let why = format!(
-                "`workloads`: `{}` cannot be run; see `harness list workloads`",
-                word.get_ref()
-            );
-            (word.span().start, why)
-        })
-    };
-    words.iter().map(parse_word).collect()
+        let why = format!("`{word}` cannot be run; see `harness list workloads`");
+        let workload = found.ok_or_else(|| entry.wrong_at(&word, &why))?;
+        file.workloads.push(workload.name());
+    }
+    Ok(())
 }
 
-/// Parses the operations that a client supports, and returns them in their usual order without duplicates.
-pub(super) fn operations(
-    words: &Spanned<Vec<Spanned<String>>>,
-    workloads: &[&str],
-) -> Result<Vec<&'static str>, FileError> {
-    let wrong = |at: usize, why: String| Err((at, format!("`operations`: {why}")));
-    let start = words.span().start;
-    let words = words.get_ref();
+/// Parses the operations that a client supports, and stores them in their usual order without duplicates.
+pub(super) fn operations(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    let words = entry.words()?;
+    let workloads = file.workloads.as_slice();
     // A file may list all key-value operations, regardless of its workloads.
     let mut known = functions(&[&["kv"], workloads].concat());
     if let Some(word) = words.iter().find(|word| !known.contains(&word.get_ref().as_str())) {
-        let why = format!(
-            "unknown `{}`; write some of {}",
-            word.get_ref(),
-            functions(workloads).join(", ")
-        );
-        return wrong(word.span().start, why);
+        let why = format!("unknown `{word}`; write some of {}", functions(workloads).join(", "));
+        return Err(entry.wrong_at(word, &why));
     }
     known.retain(|f| words.iter().any(|word| word.get_ref() == f));
-    match missing_operation(workloads, &known) {
-        Some("write") => {
-            wrong(start, "there is no `write`, and without it nothing ever changes".to_owned())
-        }
-        Some(f) => wrong(start, format!("there is no `{f}`, and without it nothing can be judged")),
-        None => Ok(known),
+    if let Some(f) = missing_operation(workloads, &known) {
+        let effect = if f == "write" { "nothing ever changes" } else { "nothing can be judged" };
+        return Err(entry.wrong(&format!("there is no `{f}`, and without it {effect}")));
     }
+    file.operations = Some(known);
+    Ok(())
 }
 
 /// Returns an operation that these workloads need, and that is not among `known`.
@@ -74,14 +62,12 @@ fn functions(names: &[&str]) -> Vec<&'static str> {
 }
 
 /// Parses the name of a consistency model.
-pub(super) fn consistency(word: Spanned<String>) -> Result<&'static str, FileError> {
-    history::Header::consistency_model(word.get_ref()).ok_or_else(|| {
-        let known: Vec<&str> = history::Header::consistency_models().collect();
-        let why = format!(
-            "`consistency`: unknown `{}`; write one of {}",
-            word.get_ref(),
-            known.join(", ")
-        );
-        (word.span().start, why)
-    })
+pub(super) fn consistency(entry: &Entry<'_>, file: &mut Description) -> Parsed {
+    let word: String = entry.parse()?;
+    let Some(model) = history::Header::consistency_model(&word) else {
+        let known = Vec::from_iter(history::Header::consistency_models()).join(", ");
+        return Err(entry.wrong(&format!("unknown `{word}`; write one of {known}")));
+    };
+    file.consistency = Some(model);
+    Ok(())
 }
