@@ -2,10 +2,9 @@
 
 use super::Compose;
 use crate::systems::call::{self, CallOutput};
-use nix::sys::signal::Signal;
+use crate::systems::process::end_with_thread;
 use records::values::exit::Failure;
 use std::io;
-use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
@@ -100,11 +99,11 @@ pub(super) const WITHOUT_CONTAINERS: &str =
 
 /// Runs a command whose progress the user sees on standard error.
 pub(super) fn run_visibly(command: &mut Command) -> Result<(), CallError> {
-    success(call::run(tied(command).stdout(io::stderr()), FETCH_LIMIT)?).map(drop)
+    success(call::run(end_with_thread(command).stdout(io::stderr()), FETCH_LIMIT)?).map(drop)
 }
 
 fn output(command: &mut Command) -> Result<String, CallError> {
-    success(call::capture(tied(command), READ_LIMIT)?)
+    success(call::capture(end_with_thread(command), READ_LIMIT)?)
 }
 
 /// Returns the standard output of a call that has succeeded.
@@ -118,8 +117,3 @@ fn success(CallOutput { status, stdout, stderr }: CallOutput) -> Result<String, 
     if status.success() { Ok(stdout) } else { Err(CallError::Failed(lines)) }
 }
 
-/// Lets a command end with the calling thread.
-fn tied(command: &mut Command) -> &mut Command {
-    // SAFETY: the closure runs between fork and exec, and makes one system call.
-    unsafe { command.pre_exec(|| Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)) }
-}
