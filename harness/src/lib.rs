@@ -62,7 +62,7 @@
 //! | `exact` | how does a run take place in an emulated machine |
 //! | `store` | how is the bundled Raft store started, operated and simulated |
 //! | `scaffold` | which files does `harness init` write |
-//! | `cli` | which commands and flags are there |
+//! | `args` | which commands and flags are there |
 //! | `batch` | how are many runs started, and their failures compared |
 //! | `nights` | how is a plan of many runs executed and summarized |
 //! | `runs` | how is one run, a series or a retest executed and shown |
@@ -78,7 +78,7 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
 mod batch;
-mod cli;
+mod args;
 pub mod commands;
 pub mod engine;
 mod exact;

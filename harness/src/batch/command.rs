@@ -1,6 +1,6 @@
 //! The command line of one `harness run`. Runs are described in this form, so that a user can repeat each by hand.
 
-use crate::cli::{self, Cli, Command, RunArgs};
+use crate::args::{self, Cli, Command, RunArgs};
 use crate::exact;
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory};
@@ -99,7 +99,7 @@ impl RunCommand {
     /// Parses the flags. The result does not depend on the machine.
     pub(crate) fn parse(&self) -> Result<RunArgs, Failure> {
         let words = std::iter::once("harness".to_owned()).chain(self.words());
-        match cli::parse(words.map(Into::into))? {
+        match args::parse(words.map(Into::into))? {
             Ok(Cli { command: Command::Run(args), .. }) => Ok(*args),
             _ => Err(Failure::usage(format!("`{self}` starts no run"))),
         }

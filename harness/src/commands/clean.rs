@@ -2,7 +2,7 @@
 //!
 //! The supervisor of every run with containers ends with this command, and names its own run by hidden flags.
 
-use crate::cli::CleanArgs;
+use crate::args::CleanArgs;
 use crate::exact;
 use reader::output::terminal;
 use records::values::exit::{Exit, Failure};

@@ -1,6 +1,6 @@
 //! `harness generate`: shell completions and the man page, generated from the clap definitions.
 
-use crate::cli::{GenerateArgs, GeneratedFile};
+use crate::args::{GenerateArgs, GeneratedFile};
 use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
@@ -13,7 +13,7 @@ use std::io::{self, Write};
 /// # Errors
 /// When standard output cannot be written.
 pub fn execute(args: &GenerateArgs) -> Result<Exit, Failure> {
-    let all = crate::cli::command();
+    let all = crate::args::command();
     // Completions would otherwise offer the hidden commands too.
     let verbs = all.get_subcommands().filter(|verb| !verb.is_hide_set()).cloned();
     let shown = Command::new("harness").args(all.get_arguments());

@@ -8,5 +8,5 @@ use records::values::exit::Failure;
 /// # Errors
 /// When there is neither a page nor a command of that name.
 pub fn help(topic: Option<&str>) -> Result<String, Failure> {
-    reader::commands::help::help(crate::cli::command(), topic)
+    reader::commands::help::help(crate::args::command(), topic)
 }

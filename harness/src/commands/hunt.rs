@@ -1,6 +1,6 @@
 //! `harness hunt`: measures how reliably and how fast runs find the seeded bugs.
 
-use crate::cli::{HuntArgs, Shard};
+use crate::args::{HuntArgs, Shard};
 use crate::engine::Signals;
 use crate::nights::{execution, hunt};
 use records::values::exit::{Exit, Failure};

@@ -1,6 +1,6 @@
 //! `harness list`: the available workloads, faults, systems and bugs, and the runs so far.
 
-use crate::cli::{ListArgs, ListTopic};
+use crate::args::{ListArgs, ListTopic};
 use faults::Fault;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, listing, status};

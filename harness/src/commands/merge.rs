@@ -1,6 +1,6 @@
 //! `harness merge`: merges the shards of a night, and writes its page.
 
-use crate::cli::MergeArgs;
+use crate::args::MergeArgs;
 use crate::nights::merge::merge;
 use crate::nights::publish;
 use records::values::exit::{Exit, Failure};

@@ -1,6 +1,6 @@
 //! The commands of the `harness` program. Each has a function `execute`, which turns its arguments into calls.
 //!
-//! [`main`] parses the command line, which `cli` declares, and calls the command that was typed. The work is done in the
+//! [`main`] parses the command line, which `args` declares, and calls the command that was typed. The work is done in the
 //! other parts of this crate. Commands that only read are in the crate `reader`. The hidden commands are helper
 //! processes of a run, so their code is beside the code that starts them.
 
@@ -18,7 +18,7 @@ pub mod shrink;
 #[cfg(feature = "reference")]
 pub mod simulate;
 
-use crate::cli::{self, Cli, Command};
+use crate::args::{self, Cli, Command};
 use crate::exact;
 use crate::scaffold;
 #[cfg(feature = "reference")]
@@ -44,11 +44,11 @@ pub fn main() -> Exit {
 #[must_use]
 pub fn main_with_code() -> (Exit, u8) {
     if std::env::args_os().len() == 1 {
-        terminal::to_stderr(&cli::command().render_help().to_string());
+        terminal::to_stderr(&args::command().render_help().to_string());
         return (Exit::Usage, Exit::Usage.code());
     }
     let mut is_retest = false;
-    let outcome = guarded(AssertUnwindSafe(|| match cli::parse(std::env::args_os())? {
+    let outcome = guarded(AssertUnwindSafe(|| match args::parse(std::env::args_os())? {
         Ok(cli) => {
             is_retest = matches!(cli.command, Command::Retest(_));
             execute(cli)
@@ -87,7 +87,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Logs(args) => logs::execute(&args),
         Command::Serve(args) => serve::execute(&args),
         Command::Clean(args) => clean::execute(&args),
-        Command::Help(args) => reader::commands::help::execute(cli::command(), &args),
+        Command::Help(args) => reader::commands::help::execute(args::command(), &args),
         Command::Generate(args) => generate::execute(&args),
         #[cfg(feature = "reference")]
         Command::Node(args) => node::execute(args),

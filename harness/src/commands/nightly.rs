@@ -1,6 +1,6 @@
 //! `harness nightly`: executes a batch of runs (a night), and summarizes it on one page.
 
-use crate::cli::NightlyArgs;
+use crate::args::NightlyArgs;
 use crate::engine::Signals;
 use crate::nights::{execution, plan_file, publish};
 use records::values::exit::{Exit, Failure};

@@ -1,6 +1,6 @@
 //! `harness run`: executes one run, or a series.
 
-use crate::cli::RunArgs;
+use crate::args::RunArgs;
 use crate::engine::Signals;
 use crate::exact;
 use crate::runs::{first_plan, moments_file, run_series, run_single};

@@ -1,6 +1,6 @@
 //! `harness serve`: lists the runs and nights of a folder in a browser.
 
-use crate::cli::ServeArgs;
+use crate::args::ServeArgs;
 use crate::server;
 use records::values::exit::{Exit, Failure};
 

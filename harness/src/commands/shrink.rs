@@ -1,6 +1,6 @@
 //! `harness shrink`: reduces an invalid run to a small schedule that fails reliably.
 
-use crate::cli::ShrinkArgs;
+use crate::args::ShrinkArgs;
 use crate::shrinking;
 use reader::verdicts::judging;
 use records::RunFolder;

@@ -192,13 +192,13 @@ pub(crate) fn check_system(system: &str, has_hosts: bool) -> Result<(), Failure>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::{self, Command, RunArgs};
+    use crate::args::{self, Command, RunArgs};
     use crate::exact::record::{Replay, Stop};
     use std::path::Path;
 
     fn completed(line: &str) -> Result<RunArgs, Failure> {
         let words = format!("harness run {line}");
-        match cli::parse(words.split(' ').map(Into::into))?.unwrap().command {
+        match args::parse(words.split(' ').map(Into::into))?.unwrap().command {
             Command::Run(args) => args.completed(),
             _ => unreachable!(),
         }

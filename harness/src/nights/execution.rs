@@ -5,7 +5,7 @@ use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJourn
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
 use crate::batch::RunPool;
-use crate::cli::{NightArgs, Shard};
+use crate::args::{NightArgs, Shard};
 use crate::engine::Signals;
 use reader::output::terminal::{announce, status::count};
 use reader::verdicts::Verdict;

@@ -6,7 +6,7 @@
 use super::plan::NightPlan;
 use super::record::RunRecord;
 use crate::batch::RunCommand;
-use crate::cli::Shard;
+use crate::args::Shard;
 use records::point_latest;
 use records::values::exit::Failure;
 use records::values::seed::Seed;

@@ -3,7 +3,7 @@
 use super::journal::{
     JournalLine, JournalWriter, NightHeader, NightJournal, RUNS, subfolders, unwritable,
 };
-use crate::cli::Shard;
+use crate::args::Shard;
 use faults::disk::Confined;
 use reader::output::terminal::announce;
 use records::values::exit::Failure;

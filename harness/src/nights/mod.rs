@@ -24,7 +24,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
-use crate::cli::OutputArgs;
+use crate::args::OutputArgs;
 use journal::NightJournal;
 use reader::output::terminal::{self, style::Style};
 use reader::verdicts::Verdict;

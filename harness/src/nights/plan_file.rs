@@ -5,7 +5,7 @@
 
 use super::plan::{Combination, NightPlan};
 use crate::batch::RunCommand;
-use crate::cli::RunArgs;
+use crate::args::RunArgs;
 use clap::{Args, Command};
 use records::values::duration;
 use records::values::exit::Failure;

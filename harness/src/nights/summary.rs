@@ -4,7 +4,7 @@ use super::commit;
 use super::journal::{FORMAT, NightJournal, RUNS};
 use super::record::RunRecord;
 use super::rows::{CauseRow, CauseStatus, rows};
-use crate::cli::Shard;
+use crate::args::Shard;
 use reader::output::terminal::status::count;
 use reader::verdicts::Verdict;
 use records::values::text::shell_path;

@@ -7,7 +7,7 @@ use super::rows::compared_nights;
 use super::summary::NightSummary;
 use super::{formats, html, plan_file::parse};
 use crate::batch::RunCommand;
-use crate::cli::Shard;
+use crate::args::Shard;
 use crate::nights::merge::merge;
 use reader::verdicts::{Check, Verdict, VerdictDocument};
 use records::values::seed::Seed;

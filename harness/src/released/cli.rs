@@ -1,7 +1,7 @@
 //! The released command line. Its types parse with their successors.
 
-use crate::cli;
-pub use crate::cli::{
+use crate::args;
+pub use crate::args::{
     CheckArgs, FormatArg, GenerateArgs, GeneratedFile, HelpArgs, HuntArgs, ListArgs, ListTopic,
     MergeArgs, NightArgs, NightlyArgs, OutputArgs, ReportArgs, ReportKind, ServeArgs, Shard,
     ShrinkArgs, SimulateArgs,
@@ -26,7 +26,7 @@ macro_rules! run_args {
             $(pub $own: $own_type,)*
         }
 
-        impl From<RunArgs> for cli::RunArgs {
+        impl From<RunArgs> for args::RunArgs {
             fn from(old: RunArgs) -> Self {
                 let mut request = Request::default();
                 $(request.$asked = old.$asked;)*
@@ -35,8 +35,8 @@ macro_rules! run_args {
             }
         }
 
-        impl From<cli::RunArgs> for RunArgs {
-            fn from(new: cli::RunArgs) -> Self {
+        impl From<args::RunArgs> for RunArgs {
+            fn from(new: args::RunArgs) -> Self {
                 let time = new.request.least_time();
                 Self { time, ..Self { $($asked: new.request.$asked,)* $($own: new.$own,)* } }
             }
@@ -90,36 +90,36 @@ macro_rules! verb {
             $($last($last_args),)*
         }
 
-        impl From<cli::Command> for Verb {
-            fn from(command: cli::Command) -> Self {
+        impl From<args::Command> for Verb {
+            fn from(command: args::Command) -> Self {
                 match command {
-                    cli::Command::Run(args) => Self::Run(Box::new((*args).into())),
+                    args::Command::Run(args) => Self::Run(Box::new((*args).into())),
                     // The released enum cannot grow, so a command that it lacks can only be explained.
-                    cli::Command::Init(_) => Self::Help(HelpArgs { topic: Some("init".to_owned()) }),
-                    cli::Command::Clean(_) => Self::Help(HelpArgs { topic: Some("clean".to_owned()) }),
-                    cli::Command::Logs(_) => Self::Help(HelpArgs { topic: Some("logs".to_owned()) }),
-                    cli::Command::Retest(_) => Self::Help(HelpArgs { topic: Some("retest".to_owned()) }),
+                    args::Command::Init(_) => Self::Help(HelpArgs { topic: Some("init".to_owned()) }),
+                    args::Command::Clean(_) => Self::Help(HelpArgs { topic: Some("clean".to_owned()) }),
+                    args::Command::Logs(_) => Self::Help(HelpArgs { topic: Some("logs".to_owned()) }),
+                    args::Command::Retest(_) => Self::Help(HelpArgs { topic: Some("retest".to_owned()) }),
                     #[cfg(feature = "reference")]
-                    cli::Command::Backup(_) => Self::Help(HelpArgs { topic: Some("backup".to_owned()) }),
-                    cli::Command::Guest
-                    | cli::Command::Agent { .. } | cli::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
-                    cli::Command::Supervisor(args) => Self::Guardian(args),
-                    $($(#[$feature])? cli::Command::$name(args) => Self::$name(args.into()),)*
-                    $(cli::Command::$last(args) => Self::$last(args),)*
+                    args::Command::Backup(_) => Self::Help(HelpArgs { topic: Some("backup".to_owned()) }),
+                    args::Command::Guest
+                    | args::Command::Agent { .. } | args::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
+                    args::Command::Supervisor(args) => Self::Guardian(args),
+                    $($(#[$feature])? args::Command::$name(args) => Self::$name(args.into()),)*
+                    $(args::Command::$last(args) => Self::$last(args),)*
                 }
             }
         }
     };
 }
 
-impl From<SimulateArgs> for cli::LayeredSimulateArgs {
+impl From<SimulateArgs> for args::LayeredSimulateArgs {
     fn from(base: SimulateArgs) -> Self {
         Self { base, relays: None, shards: None }
     }
 }
 
-impl From<cli::LayeredSimulateArgs> for SimulateArgs {
-    fn from(new: cli::LayeredSimulateArgs) -> Self {
+impl From<args::LayeredSimulateArgs> for SimulateArgs {
+    fn from(new: args::LayeredSimulateArgs) -> Self {
         new.base
     }
 }
@@ -153,8 +153,8 @@ pub struct Cli {
     pub verb: Verb,
 }
 
-impl From<cli::Cli> for Cli {
-    fn from(new: cli::Cli) -> Self {
+impl From<args::Cli> for Cli {
+    fn from(new: args::Cli) -> Self {
         Self { verb: new.command.into() }
     }
 }
@@ -162,7 +162,7 @@ impl From<cli::Cli> for Cli {
 pub fn parse(
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Result<Result<Cli, String>, Failure> {
-    Ok(cli::parse(arguments)?.map(Cli::from))
+    Ok(args::parse(arguments)?.map(Cli::from))
 }
 
 /// Implements clap's traits for `$old` by those of `$new`. Each of the `$method`s adds arguments to a command.
@@ -187,28 +187,28 @@ macro_rules! parsed_as {
     };
 }
 
-parsed_as!(RunArgs, cli::RunArgs, clap::Args { augment_args, augment_args_for_update });
+parsed_as!(RunArgs, args::RunArgs, clap::Args { augment_args, augment_args_for_update });
 #[cfg(feature = "reference")]
 parsed_as!(
     super::node::Args,
     crate::commands::node::Args,
     clap::Args { augment_args, augment_args_for_update }
 );
-parsed_as!(Cli, cli::Cli, clap::Args { augment_args, augment_args_for_update });
+parsed_as!(Cli, args::Cli, clap::Args { augment_args, augment_args_for_update });
 parsed_as! {
-    Verb, cli::Command, Subcommand { augment_subcommands, augment_subcommands_for_update }
+    Verb, args::Command, Subcommand { augment_subcommands, augment_subcommands_for_update }
     fn has_subcommand(name: &str) -> bool {
-        cli::Command::has_subcommand(name)
+        args::Command::has_subcommand(name)
     }
 }
 
 impl CommandFactory for Cli {
     fn command() -> Command {
-        cli::command()
+        args::command()
     }
 
     fn command_for_update() -> Command {
-        cli::Cli::command_for_update()
+        args::Cli::command_for_update()
     }
 }
 

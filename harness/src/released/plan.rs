@@ -1,7 +1,7 @@
 //! The first released `Plan`, which has only the fields of its time.
 
 use super::parts::plan::released_plan;
-use crate::cli::RunArgs;
+use crate::args::RunArgs;
 use crate::engine::worker::ClientRole;
 pub use records::plan::{ClientCounts, Omitted};
 use records::plan::{OwnWorkload, Pacing, PlanRecord, Programs};
@@ -51,7 +51,7 @@ released_plan!(declare);
 
 impl Plan {
     pub fn resolve(args: &RunArgs, seed: Seed) -> Result<Self, Failure> {
-        let args = crate::cli::RunArgs::from(args.clone());
+        let args = crate::args::RunArgs::from(args.clone());
         args.check_count()?;
         let mut plan = plans::Plan::resolve(&args.request, seed)?.record;
         // This type cannot say how rounds are fitted to the run, so such rounds get fixed times.

@@ -1,6 +1,6 @@
 //! Makes the plan of a run, from the flags or from the run that is replayed.
 
-use crate::cli::RunArgs;
+use crate::args::RunArgs;
 use crate::exact;
 use reader::output::terminal;
 use reader::output::terminal::progress::{Progress, busy};

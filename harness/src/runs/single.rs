@@ -1,7 +1,7 @@
 //! Executes one run in this process or in an emulated machine, and shows its plan and its result.
 
 use super::planning::moments_file;
-use crate::cli::RunArgs;
+use crate::args::RunArgs;
 use crate::engine::{self, RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;

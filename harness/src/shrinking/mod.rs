@@ -18,7 +18,7 @@ mod trials;
 mod tests;
 
 use crate::batch::{failure_time, symptoms};
-use crate::cli::ShrinkArgs;
+use crate::args::ShrinkArgs;
 use candidate::Candidate;
 use reader::output::report::markdown::escape;
 use reader::output::terminal::style::Style;

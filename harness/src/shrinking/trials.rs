@@ -3,7 +3,7 @@
 use super::candidate::Candidate;
 use super::search::{CONFIRMATIONS, Trials};
 use crate::batch::{RunPool, Symptom, symptoms};
-use crate::cli::ShrinkArgs;
+use crate::args::ShrinkArgs;
 use crate::engine::Signals;
 use faults::disk::Confined;
 use reader::output::terminal::announce;

@@ -2,7 +2,7 @@
 
 pub mod episode;
 
-use crate::cli::{LayeredSimulateArgs, SimulateArgs};
+use crate::args::{LayeredSimulateArgs, SimulateArgs};
 use crate::store;
 use reader::output::terminal::style::Style;
 use reader::output::terminal::{self, summary};

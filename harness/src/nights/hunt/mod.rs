@@ -9,7 +9,7 @@ use super::journal::NightJournal;
 use super::plan::{Combination, NightPlan};
 use super::record::RunRecord;
 use crate::batch::RunCommand;
-use crate::cli::{HuntArgs, OutputArgs};
+use crate::args::{HuntArgs, OutputArgs};
 use crate::engine::Signals;
 use reader::output::report::markdown::table;
 use reader::output::terminal;

@@ -6,7 +6,7 @@ mod counts;
 
 use super::planning::replay_plan;
 use crate::batch::{FailureRate, RunCommand, RunPool, Symptom, failures};
-use crate::cli::RetestArgs;
+use crate::args::RetestArgs;
 use crate::engine::Signals;
 use crate::nights::journal::NightJournal;
 use counts::RunCounts;

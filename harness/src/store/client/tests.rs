@@ -1,6 +1,6 @@
 //! Checks that the commands which nodes and `harness client` advise are commands of this program.
 
-use crate::cli::{self, Command};
+use crate::args::{self, Command};
 use crate::commands::help::help;
 use regex::Regex;
 use std::ffi::OsString;
@@ -32,7 +32,7 @@ fn every_advised_command_is_accepted() {
     for found in Regex::new("`(harness [^`]+)`").unwrap().captures_iter(&code) {
         let line = found[1].replace("ADDRESS", "127.0.0.1:7104");
         let line = placeholder.replace_all(&line, "4");
-        let parsed = cli::parse(line.split(' ').map(OsString::from));
+        let parsed = args::parse(line.split(' ').map(OsString::from));
         let cli = parsed.unwrap_or_else(|failure| panic!("`{}`: {failure}", &found[1]));
         if let Ok(Command::Help(args)) = cli.map(|cli| cli.command) {
             help(args.topic.as_deref()).unwrap();
