@@ -127,12 +127,16 @@ pub(in crate::verdicts) fn name_in_crashes(
             true => format!("downgrade from {new} to {old}"),
             false => format!("upgrade from {old} to {new}"),
         };
-        let symptom = format!("after its {step}, {}", check.symptom());
-        check = check.with_symptom(Some(symptom));
-        check.message = format!("after its {step}, {}", check.message);
-        check = check.with(fact::UPGRADE_STEP, step);
+        check = after_step(check, step);
     }
     check
+}
+
+/// Names the step in the message only. The symptom must match the listed exit, or one crash counts as two failures.
+fn after_step(mut check: Check, step: String) -> Check {
+    let symptom = check.symptom().to_owned();
+    check.message = format!("after its {step}, {}", check.message);
+    check.with_symptom(Some(symptom)).with(fact::UPGRADE_STEP, step)
 }
 
 #[cfg(test)]
@@ -178,5 +182,13 @@ mod tests {
         let written = judged(false, &some);
         assert_eq!((drawn.verdict, &*drawn.message), (Verdict::Unknown, text));
         assert_eq!((written.verdict, written.warnings), (Verdict::Valid, vec![text.to_owned()]));
+    }
+
+    #[test]
+    fn an_upgrade_does_not_change_the_symptom_of_a_crash() {
+        let crash = Check::new("crashes", Verdict::Invalid, "n1 ended");
+        let check = after_step(crash, "upgrade from 1 to 2".to_owned());
+        assert_eq!(check.message, "after its upgrade from 1 to 2, n1 ended");
+        assert_eq!(check.symptom(), "n1 ended");
     }
 }
