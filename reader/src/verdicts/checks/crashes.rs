@@ -151,20 +151,25 @@ fn explained_exits(by_fault: u64, permitted: usize, restarts: u64) -> String {
     message
 }
 
-/// Names the key that would allow the first unexplained exit, unless that exit was a panic.
+/// Names the key that would allow the first unexplained exit, unless it was an uncaught error or a failed start.
 fn restart_hint(facts: &Facts<'_>) -> Option<String> {
-    let (status, log) =
+    let mut ready = BTreeSet::new();
+    let (status, log, was_ready) =
         facts.observations.iter().find_map(|observation| match &observation.what {
-            Observed::Exit { status, log, cause: ExitCause::Unexplained, .. } => {
-                Some((status, log))
+            Observed::Ready { node } => {
+                ready.insert(*node);
+                None
+            }
+            Observed::Exit { node, status, log, cause } => {
+                let was_ready = ready.remove(node);
+                (*cause == ExitCause::Unexplained).then_some((status, log, was_ready))
             }
             _ => None,
         })?;
     let code: u8 = status.strip_prefix("exit code ")?.parse().ok()?;
     // A Rust program that panics ends with 101, and a shell reports a signal by a code above 128.
-    let is_panic = matches!(code, 101 | 129..160)
-        || fatal_error::uncaught(log) == Some(fatal_error::Uncaught::Panic);
-    if facts.own_clients || is_panic {
+    let is_uncaught = matches!(code, 101 | 129..160) || fatal_error::uncaught(log).is_some();
+    if facts.own_clients || is_uncaught || !was_ready {
         return None;
     }
     Some(format!(

@@ -521,3 +521,22 @@ fn a_node_must_answer_but_may_refuse() {
     let no_write = Some("n2 answered no write at the end of the run".to_owned());
     assert_eq!(judge([Kind::Ok, Kind::Info, Kind::Ok], "timeout"), no_write);
 }
+
+#[test]
+fn restart_on_is_not_suggested_after_a_traceback_or_a_failed_start() {
+    let empty = history(&[]);
+    let hints = |before: Observed, log: &str| {
+        let node = NodeId(2);
+        let log = log.lines().map(str::to_owned).collect();
+        let status = "exit code 1".to_owned();
+        let ended = Observed::Exit { node, status, cause: ExitCause::Unexplained, log };
+        let observations = [seen(0, Observed::Ready { node }), seen(1, before), seen(2, ended)];
+        let run = Facts { own_clients: false, ..facts(&empty, &[], &observations, &[]) };
+        crashes(&run).hints.len()
+    };
+    let traceback =
+        "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
+    assert_eq!(hints(leads(2, 1), "lost the lease"), 1);
+    assert_eq!(hints(leads(2, 1), traceback), 0);
+    assert_eq!(hints(exit(ExitCause::Fault), "unknown format"), 0);
+}
