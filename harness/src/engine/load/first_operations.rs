@@ -23,6 +23,10 @@ const QUICK_ATTEMPTS: u64 = 50;
 const SLOW_PAUSE: Duration = Duration::from_secs(1);
 /// After how many failed operations in a row another node is asked. Each change may start a client program.
 const ATTEMPTS_PER_NODE: u64 = 3;
+/// The error of an answer that breaks the client protocol.
+const MALFORMED: &str = "client-answer";
+/// After this many malformed answers in a row, waiting for the system will not help.
+const MAX_MALFORMED: u64 = 20;
 
 /// Repeats the set-up of a built-in client until it succeeds.
 async fn set_up_clients(
@@ -60,13 +64,30 @@ struct Refusals {
     counts: BTreeMap<String, u64>,
     /// The last error, and since when all attempts have ended with it.
     last: Option<(String, Instant)>,
+    /// How many of the latest attempts in a row ended with [`MALFORMED`].
+    malformed: u64,
 }
 
 impl Refusals {
     fn add(&mut self, error: String) {
+        self.malformed = if error == MALFORMED { self.malformed + 1 } else { 0 };
         self.last.take_if(|(last, _)| *last != error);
         self.last.get_or_insert_with(|| (error.clone(), Instant::now()));
         *self.counts.entry(error).or_default() += 1;
+    }
+
+    /// Fails if the client keeps giving malformed answers. `last_error` describes the latest one.
+    fn check_answers(&self, last_error: Option<String>) -> Result<(), Failure> {
+        if self.malformed < MAX_MALFORMED {
+            return Ok(());
+        }
+        let last = last_error.map(|text| format!("; last, {text}")).unwrap_or_default();
+        let message = format!(
+            "the client gave {MAX_MALFORMED} malformed answers to a first {}{last}",
+            self.function
+        );
+        Err(Failure::environment(message)
+            .hint("`harness help clients` says what a client reads and writes"))
     }
 
     /// Describes the most frequent error, as the end of a sentence.
@@ -145,6 +166,8 @@ async fn repeat_operations(
             }
             Completion::Fail { error } | Completion::Info { error } => {
                 refusals().add(error);
+                let checked = refusals().check_answers(run.notes.last_error());
+                checked.map_err(|failure| run.notes.never_answered().unwrap_or(failure))?;
                 failed += 1;
                 if failed % ATTEMPTS_PER_NODE == 0 {
                     session = Session::open(run.worker_context.clone(), routes.next().flatten());
@@ -155,4 +178,22 @@ async fn repeat_operations(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn malformed_answers_in_a_row_end_the_wait_and_are_shown() {
+        let mut refusals = Refusals::default();
+        for _ in 0..MAX_MALFORMED {
+            assert!(refusals.check_answers(None).is_ok());
+            refusals.add(MALFORMED.to_owned());
+        }
+        let failure = refusals.check_answers(Some("it wrote `x`".to_owned())).unwrap_err();
+        assert!(failure.message.ends_with("; last, it wrote `x`"), "{failure:?}");
+        refusals.add("timeout".to_owned());
+        assert!(refusals.check_answers(None).is_ok());
+    }
 }

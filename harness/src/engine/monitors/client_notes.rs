@@ -47,6 +47,8 @@ pub(in crate::engine) struct RunNotes {
     /// How often a client was late.
     late: AtomicUsize,
     first: Mutex<Option<Finding>>,
+    /// The text of the latest finding that is not a late answer.
+    last_error: Mutex<Option<String>>,
     not_a_client: watch::Sender<Option<Failure>>,
     log: Mutex<Log>,
 }
@@ -68,6 +70,7 @@ impl RunNotes {
             findings: AtomicUsize::new(0),
             late: AtomicUsize::new(0),
             first: Mutex::default(),
+            last_error: Mutex::default(),
             not_a_client: watch::channel(None).0,
             log: Mutex::new(Log { path: log, file: None, left: LOG_LIMIT_BYTES }),
         }
@@ -109,6 +112,11 @@ impl RunNotes {
         Some(failure.hint("`harness help clients` says what a client reads and writes"))
     }
 
+    /// Describes how a client last broke the protocol.
+    pub(in crate::engine) fn last_error(&self) -> Option<String> {
+        self.last_error.lock().clone()
+    }
+
     /// Returns the log, if a client has written to it.
     pub(in crate::engine) fn written_log(&self) -> Option<PathBuf> {
         let log = self.log.lock();
@@ -138,6 +146,7 @@ impl ClientNotes for RunNotes {
         if is_late {
             return self.log_output(format!("(a client was late: {text})\n").as_bytes());
         }
+        *self.last_error.lock() = Some(text.clone());
         let text = match before.cmp(&MAX_FINDINGS) {
             std::cmp::Ordering::Less => text,
             std::cmp::Ordering::Equal => "further problems were not recorded".to_owned(),
