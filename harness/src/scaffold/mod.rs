@@ -171,6 +171,7 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
         true => {
             "Make the client speak your system's protocol, and check system.toml. Then run them"
         }
+        false if names.len() == 1 => "To run it",
         false => "To run them",
     };
     let model = if names.contains(&"model.py") { " --model ./model.py" } else { "" };
