@@ -204,7 +204,7 @@ pub(crate) fn explain_failure(operation: &Operation) -> Option<String> {
         "" => "`fail`".to_owned(),
         reason => format!("`fail` ({})", truncated(reason.to_owned())),
     };
-    Some(match may_have_happened(reason) {
+    Some(match may_be_misrecorded(reason) {
         true => format!(
             "That is recorded as {fail}, but a client that gets no answer cannot know whether it \
              happened: record a timeout or a lost connection as `info`."
@@ -236,6 +236,12 @@ pub(crate) fn may_have_happened(reason: &str) -> bool {
     let reason = reason.to_lowercase();
     // A refused connection means that nothing was sent.
     !reason.contains("refused") && WORDS.iter().any(|word| reason.contains(word))
+}
+
+/// Returns whether a `fail` with this error should probably have been an `info`. Clients report `no-connection` only
+/// if they have sent nothing.
+pub(crate) fn may_be_misrecorded(reason: &str) -> bool {
+    reason != "no-connection" && may_have_happened(reason)
 }
 
 /// Formats the process and node of an operation: `c7 on n2`.
@@ -420,5 +426,11 @@ pub(crate) mod tests {
         }
         let long = Value::String("ä".repeat(100));
         assert_eq!(super::shortened(&long).chars().count(), 61);
+    }
+
+    #[test]
+    fn an_operation_that_was_never_sent_is_rightly_a_failure() {
+        assert!(!may_be_misrecorded("no-connection"));
+        assert!(may_be_misrecorded("connection reset"));
     }
 }

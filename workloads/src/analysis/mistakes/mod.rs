@@ -22,7 +22,7 @@ pub(crate) use values::are_alike;
 use crate::analysis::judge::counterexample_header;
 use crate::decode::label;
 use crate::promise::{
-    self, answer_and_end, explain_failure, failed, find, may_have_happened, precedes, truncated,
+    self, answer_and_end, explain_failure, failed, find, may_be_misrecorded, precedes, truncated,
 };
 use crate::rule::IMPOSSIBLE;
 use crate::{JudgeOptions, MISMATCH, Object, Properties, Workload};
@@ -248,7 +248,7 @@ impl Explainer<'_> {
         // If a successful operation wrote the required value, this may be a stale read. In that
         // case, blame a failed operation only if its error is indefinite.
         let is_likely = |failure: &&Operation| {
-            !unwritten_values.is_empty() || may_have_happened(reason(failure))
+            !unwritten_values.is_empty() || may_be_misrecorded(reason(failure))
         };
         if !failures.is_empty()
             && (!self.properties.shows_written_values || failures.iter().all(is_likely))
