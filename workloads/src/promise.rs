@@ -430,7 +430,7 @@ pub(crate) mod tests {
 
     #[test]
     fn an_operation_that_was_never_sent_is_rightly_a_failure() {
-        assert!(!may_be_misrecorded("no-connection"));
-        assert!(may_be_misrecorded("connection reset"));
+        assert!(!super::may_be_misrecorded("no-connection"));
+        assert!(super::may_be_misrecorded("connection reset"));
     }
 }
