@@ -80,7 +80,7 @@ pub mod night {
 pub mod series {
     use records::values::exit::{Exit, Failure};
 
-    pub fn execute(args: &crate::args::RunArgs) -> Result<Exit, Failure> {
+    pub fn execute(args: &super::cli::RunArgs) -> Result<Exit, Failure> {
         crate::commands::run::execute(&args.clone().into())
     }
 }

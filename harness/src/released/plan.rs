@@ -1,7 +1,7 @@
 //! The first released `Plan`, which has only the fields of its time.
 
+use super::cli::RunArgs;
 use super::parts::plan::released_plan;
-use crate::args::RunArgs;
 use crate::engine::worker::ClientRole;
 pub use records::plan::{ClientCounts, Omitted};
 use records::plan::{OwnWorkload, Pacing, PlanRecord, Programs};
