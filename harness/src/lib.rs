@@ -77,8 +77,8 @@
 )]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]
 
-mod batch;
 mod args;
+mod batch;
 pub mod commands;
 pub mod engine;
 mod exact;

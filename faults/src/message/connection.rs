@@ -22,7 +22,7 @@ const HANDSHAKE_LIMIT: Duration = Duration::from_secs(30);
 const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 /// How long to flush the last replies if the target has closed its connection with calls unanswered.
 const FLUSH_TIME: Duration = Duration::from_millis(2);
-/// The flow control windows of a stream and of a connection, in bytes.
+/// The flow control window of a stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 /// The maximum number of concurrent calls on a connection.

@@ -16,4 +16,3 @@ pub(crate) use catalog::WantedMoment;
 pub use catalog::{Catalog, Growth, MomentRecord};
 pub use log::{Exploration, MomentLog};
 pub use moment::{Aim, Moment};
-

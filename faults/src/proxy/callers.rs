@@ -25,4 +25,3 @@ pub trait Callers: Send + Sync {
     /// the calling thread.
     fn who(&self, call: AcceptedConnection) -> BoxFuture<'_, Option<NodeId>>;
 }
-

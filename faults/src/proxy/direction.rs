@@ -52,4 +52,3 @@ impl Caller {
         self.directions(0)[0]
     }
 }
-

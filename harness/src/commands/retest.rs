@@ -1,7 +1,7 @@
 //! `harness retest`: says whether the failure of a run is fixed in the current checkout.
 
-use crate::batch::failure_of;
 use crate::args::RetestArgs;
+use crate::batch::failure_of;
 use crate::runs;
 use reader::verdicts::judging;
 use records::RunFolder;

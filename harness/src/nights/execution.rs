@@ -4,8 +4,8 @@ use super::commit;
 use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal, RUNS};
 use super::plan::{Combination, NightPlan, RunId};
 use super::record::RunRecord;
-use crate::batch::RunPool;
 use crate::args::{NightArgs, Shard};
+use crate::batch::RunPool;
 use crate::engine::Signals;
 use reader::output::terminal::{announce, status::count};
 use reader::verdicts::Verdict;
@@ -114,8 +114,8 @@ fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
     files.map(|file| (file.len(), file.mtime())).collect()
 }
 
-/// Resumes the latest night with the same runs, if it is recent and has the same programs and commit. Otherwise starts a
-/// new night.
+/// Resumes the latest night with the same runs, if it is recent, has the same programs and commit, and is unfinished or a
+/// shard. Otherwise starts a new night.
 fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure> {
     let newest = NightJournal::similar(&args.results, &header)
         .find(|night| night.header.has_same_runs(&header));

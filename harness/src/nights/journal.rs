@@ -5,8 +5,8 @@
 
 use super::plan::NightPlan;
 use super::record::RunRecord;
-use crate::batch::RunCommand;
 use crate::args::Shard;
+use crate::batch::RunCommand;
 use records::point_latest;
 use records::values::exit::Failure;
 use records::values::seed::Seed;

@@ -1,7 +1,7 @@
 //! The runs of a night, and which shard executes each.
 
-use crate::batch::RunCommand;
 use crate::args::Shard;
+use crate::batch::RunCommand;
 use records::values::duration::as_text;
 use records::values::exit::Failure;
 use serde::{Deserialize, Serialize};

@@ -4,8 +4,8 @@
 //! needs no change here.
 
 use super::plan::{Combination, NightPlan};
-use crate::batch::RunCommand;
 use crate::args::RunArgs;
+use crate::batch::RunCommand;
 use clap::{Args, Command};
 use records::values::duration;
 use records::values::exit::Failure;

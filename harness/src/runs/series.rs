@@ -6,8 +6,8 @@
 
 use super::planning::moments_file;
 use super::single::{announce, context, execute_one};
-use crate::batch::{FailureRate, RunCommand, RunEnd, RunPool, Throttle, failure_of};
 use crate::args::RunArgs;
+use crate::batch::{FailureRate, RunCommand, RunEnd, RunPool, Throttle, failure_of};
 use crate::engine::{RunResult, Signals};
 use crate::exact;
 use reader::output::terminal::style::Style;

@@ -17,8 +17,8 @@ mod trials;
 #[cfg(test)]
 mod tests;
 
-use crate::batch::{failure_time, symptoms};
 use crate::args::ShrinkArgs;
+use crate::batch::{failure_time, symptoms};
 use candidate::Candidate;
 use reader::output::report::markdown::escape;
 use reader::output::terminal::style::Style;

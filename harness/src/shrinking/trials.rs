@@ -2,8 +2,8 @@
 
 use super::candidate::Candidate;
 use super::search::{CONFIRMATIONS, Trials};
-use crate::batch::{RunPool, Symptom, symptoms};
 use crate::args::ShrinkArgs;
+use crate::batch::{RunPool, Symptom, symptoms};
 use crate::engine::Signals;
 use faults::disk::Confined;
 use reader::output::terminal::announce;

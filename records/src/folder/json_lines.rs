@@ -103,4 +103,3 @@ pub fn read_lines<H: DeserializeOwned, T: DeserializeOwned>(
     }
     Ok(header.map(|header| (header, values)))
 }
-

@@ -118,5 +118,3 @@ pub struct HostSetup {
     pub(crate) selection: Selection,
     pub(crate) has_shards: bool,
 }
-
-

@@ -193,4 +193,3 @@ fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static
     let bugs = bugs.map(|bug| ("bug", ArgPredicate::Equals(bug.name.into()), value));
     bugs.chain([("shards", ArgPredicate::IsPresent, value)]).collect()
 }
-

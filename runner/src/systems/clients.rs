@@ -126,4 +126,3 @@ pub enum ClientKind {
     /// Only the user's programs work, so the key `client` is ignored too.
     Unused,
 }
-

@@ -125,7 +125,7 @@ impl Forwarder {
         OpenSessionResponse { outcome, ..local }
     }
 
-    /// Sends a request to the leader once. After a failed call, the next one connects again.
+    /// Sends a request to the leader once. After a gRPC error, the next call connects again.
     async fn call(
         &self,
         leader: NodeId,

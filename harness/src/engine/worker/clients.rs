@@ -33,4 +33,3 @@ pub trait Clients: Send + Sync {
     /// Ends the clients that were released.
     fn close_idle(&self) {}
 }
-

@@ -5,8 +5,8 @@
 mod counts;
 
 use super::planning::replay_plan;
-use crate::batch::{FailureRate, RunCommand, RunPool, Symptom, failures};
 use crate::args::RetestArgs;
+use crate::batch::{FailureRate, RunCommand, RunPool, Symptom, failures};
 use crate::engine::Signals;
 use crate::nights::journal::NightJournal;
 use counts::RunCounts;

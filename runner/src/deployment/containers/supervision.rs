@@ -35,4 +35,3 @@ impl Drop for ProjectSupervisor {
         let _ = self.close();
     }
 }
-

@@ -103,7 +103,7 @@ fn write(folder: &Confined, file: &NodeFile, account: Option<&Account>) -> io::R
     ))?;
     new.write_all(file.text.as_bytes())?;
     written.insert(0, new);
-    written.iter().try_for_each(|path| give(path, account))?;
+    written.iter().try_for_each(|opened| give(opened, account))?;
     Ok(written)
 }
 

@@ -332,5 +332,3 @@ pub struct HostRecord {
     pub(super) clock_error_ns: u64,
     pub dropped_datagrams: u64,
 }
-
-

@@ -63,4 +63,3 @@ impl Deployment {
         panicked.count() > 0 || self.exits().iter().any(|exit| exit.cause == ExitCause::Unexplained)
     }
 }
-

@@ -300,7 +300,7 @@ fn has_changed(path: &Path, since: SystemTime) -> bool {
 }
 
 impl LaterChanges {
-    /// Copies a folder with its owners, modes and times of change, and notes the entries that have changed `since`.
+    /// Copies a folder with its owners, modes and modification times, and notes the entries that have changed `since`.
     fn copy(&mut self, from: &Path, to: &Confined, since: SystemTime) -> io::Result<()> {
         let entries = Confined::entry(from).walk()?;
         let mut copied = 0;

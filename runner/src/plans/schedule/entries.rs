@@ -62,5 +62,3 @@ pub(in crate::plans) fn find_fault(name: &str, flag: &str) -> Result<&'static dy
         Failure::unknown_name("fault", name, flag, &known)
     })
 }
-
-

@@ -232,7 +232,7 @@ fn role(config: &ServiceConfig, services: &[ServiceConfig]) -> Role {
     if is_idle(config) {
         Role::Companion
     } else if may_be_job && !awaited.iter().any(|sibling| shares_program(config, sibling)) {
-        // It waits for the servers, and runs another program of their image.
+        // It waits for other services of its image, and runs another program.
         Role::Job
     } else if !is_known && is_marked(config) && has_servers {
         // A driver or a proxy that comes in the image of the servers.

@@ -116,4 +116,3 @@ fn success(CallOutput { status, stdout, stderr }: CallOutput) -> Result<String, 
     }
     if status.success() { Ok(stdout) } else { Err(CallError::Failed(lines)) }
 }
-

@@ -25,7 +25,7 @@ const LATEST_UNKNOWN: usize = 24;
 const RESERVE: usize = 8;
 /// The maximum number of candidate adds in one subset-sum search.
 const MOST_ITEMS: usize = 96;
-/// With at most this many open adds left, none is counted without trying alternatives.
+/// With at most this many open adds that are not yet due, the first subset-sum search gets all of them.
 const FEW_OPEN: usize = 16;
 /// With more open adds, the subset-sum search is left a sum of about this many average amounts.
 const SEARCHED_AMOUNTS: i64 = 12;

@@ -53,7 +53,7 @@ const REFUSALS: [&str; 9] = [
 pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
     let settle = facts.phase(Phase::Settle)?;
     let mut heard = BTreeSet::new();
-    // For each function and node, whether any operation after the last heal was answered.
+    // For each function and node, whether any operation since the settle phase began was answered.
     let mut at_end: BTreeMap<(&str, NodeId), bool> = BTreeMap::new();
     for operation in &facts.history.operations {
         let node = if facts.own_clients { operation.node } else { asked(operation) };
