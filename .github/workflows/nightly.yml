@@ -19,7 +19,7 @@ jobs:
       steps: ${{ steps.list.outputs.steps }}
     steps:
       - uses: actions/checkout@v4
-      # Real servers run on Debian 12, whose packages are the versions that docs/start/real-servers.md describes.
+      # Real servers run on Debian 12, whose packages are the versions that examples/servers/README.md describes.
       - id: list
         shell: bash
         run: |

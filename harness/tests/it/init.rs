@@ -138,7 +138,8 @@ fn every_real_server_is_written_with_all_its_files() {
         files.map(|entry| entry.file_name().into_string().unwrap()).collect()
     };
     let place = Place::new();
-    let mut written = BTreeSet::new();
+    // The README describes all servers, so `init` does not write it.
+    let mut written = BTreeSet::from(["README.md".to_owned()]);
     for name in names(&servers).iter().filter_map(|file| file.strip_suffix(".toml")) {
         assert_eq!(place.harness(&format!("init {name} --example {name}")).code, 0, "{name}");
         written.extend(names(&place.directory.path().join(name)));
