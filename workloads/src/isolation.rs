@@ -109,6 +109,6 @@ pub struct Dependency {
     pub from: u64,
     /// The later operation.
     pub to: u64,
-    /// The kind of the dependency with its key, such as `rw x`. See `docs/reference/histories.md`.
+    /// The kind of the dependency with its key, such as `rw x`. See `docs/reference/consistency.md`.
     pub why: String,
 }

@@ -15,6 +15,10 @@
 //!   others, and a shard that waits too long asks it, which aborts an undecided transaction.
 //! * A *handover* gives a range to a new group. It splits a shard or moves it.
 //!
+//! With about 1,000 groups, the limits come in this order: checkpoints rewrite all groups;
+//! handovers run one at a time; idle groups send heartbeats on one thread; every change rewrites
+//! the whole map; a transaction takes a round for each shard.
+//!
 //! # Invariants
 //!
 //! * At most one group serves a key: the old group stops, by an entry in its log, before the new

@@ -16,6 +16,8 @@
 //! | `probe` | does this machine allow all that? |
 //!
 //! There is no seccomp filter. It would spare the other calls their stops, but could not be removed after the fault.
+//!
+//! An `epoll_wait` or socket timeout that is under way when a fault begins starts over.
 
 #[cfg(feature = "mechanisms")]
 mod calls;

@@ -2,6 +2,8 @@
 //!
 //! Each packet is written once, when it leaves the switch, so a held packet does not look like a retransmission. Its
 //! interface says what became of it. A thread of its own writes the file, and the switch never waits for it.
+//!
+//! No library is used, because only four kinds of block are needed.
 
 use super::table::Table;
 use super::{frame, host_name};

@@ -4,6 +4,9 @@
 //! where the proxy must accept every connection to identify its caller, it also hangs while the plan leaves that caller
 //! unanswered. Then the task *dials* the target, and finally *carries* bytes until both directions have ended. If the
 //! target cannot be reached, the caller gets a reset, subject to the rule of the link from the target to the caller.
+//!
+//! Connections are polled by hand, because `select!` needs a lock and an allocation for each wait,
+//! and more system calls.
 
 use super::active_plan::ActivePlan;
 use super::counters::count;

@@ -325,7 +325,7 @@ pub struct SimulateArgs {
 pub(crate) struct LayeredSimulateArgs {
     #[command(flatten)]
     pub(crate) base: SimulateArgs,
-    /// Let each leader send its entries through this many followers; `harness help scaling`
+    /// Let each leader send its entries through this many followers; `harness help shards`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) relays: Option<u32>,
     /// Simulate a cluster with this many shards, with transactions, splits and moves

@@ -33,7 +33,7 @@ pub fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Fa
             faults::registry::all().iter().map(here).collect()
         }
         ListTopic::Systems => {
-            let own = named("FILE.toml", "yours, described in a file: `harness help systems`");
+            let own = named("FILE.toml", "yours, described in a file: `harness help system-file`");
             systems::all()
                 .iter()
                 .map(|system| named(system.name(), &system.profile().about))

@@ -20,7 +20,7 @@ const OBSERVATION_DELAY: Duration = Duration::from_millis(50);
 #[group(id = "exact_replay")]
 #[command(next_help_heading = "Exact replay")]
 pub(crate) struct Args {
-    /// Run in an emulated machine, so that `--replay` is exact; `harness help exact-replay`
+    /// Run in an emulated machine, so that `--replay` is exact; `harness help shrinking`
     #[arg(id = "exact", long = "exact")]
     pub(crate) is_on: bool,
     /// More files or folders for the machine, separated by commas

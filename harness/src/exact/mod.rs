@@ -197,7 +197,7 @@ pub(crate) fn show_comparison(folder: &RunFolder, is_quiet: bool) {
         terminal::announce(false, "recorded", &difference.recorded);
         terminal::announce(false, "replayed", &difference.replayed);
         let cause = text::first_of(changed).unwrap_or_else(|| {
-            "no recorded input has changed; see `harness help exact-replay`".to_owned()
+            "no recorded input has changed; see `harness help shrinking`".to_owned()
         });
         terminal::announce(false, "", &cause);
     } else if *is_exact {

@@ -5,6 +5,10 @@
 //! lists or that an earlier night had is preferred to a new one, which keeps the ids stable.
 //!
 //! The fault of a cause is only a suspect. `harness shrink` finds out which faults are needed.
+//!
+//! A night warns if another fault came closer to a known failure than the fault in its id. It is
+//! unknown if that holds for every failure, and earlier nights leave a chance of at most 1 % for
+//! that.
 
 use super::journal::NightJournal;
 use super::record::RunRecord;

@@ -15,7 +15,7 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
     let (violations, undecided) = summary.split_causes();
     let about_causes = html! {
         "The fault of a cause came before the failure in all its runs. To accept a cause, list its id in the plan: "
-        code { "harness help known-failures" }
+        code { "harness help ci" }
     };
     let about_undecided = "These runs are neither failures nor passes.";
     let about_gone = "A rare bug can skip nights, so a cause is gone only when chance is unlikely.";

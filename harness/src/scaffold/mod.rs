@@ -143,11 +143,11 @@ pub(crate) fn execute(args: &Args) -> Result<Exit, Failure> {
     let needs_client = outline.as_ref().is_none_or(|outline| outline.built_in.is_none());
     let (mut files, page): (Vec<(&str, &str)>, _) = match (&args.example, &outline) {
         (Some(name), _) if name == "model" => (example(name)?.to_vec(), "own-model"),
-        (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "tls"),
-        (Some(name), _) => (example(name)?.to_vec(), "servers"),
+        (Some(name), _) if name == "tls" => (example(name)?.to_vec(), "protocols"),
+        (Some(name), _) => (example(name)?.to_vec(), "system-file"),
         (None, Some(_)) if needs_client => (client.files.clone(), "compose"),
         (None, Some(_)) => (Vec::new(), "compose"),
-        (None, None) if is_program => ([client.template, &client.files].concat(), "systems"),
+        (None, None) if is_program => ([client.template, &client.files].concat(), "system-file"),
         (None, None) => (client.template.to_vec(), "protocols"),
     };
     create_empty(&args.folder)?;

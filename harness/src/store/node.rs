@@ -37,10 +37,10 @@ pub struct Args {
     /// ID of the cluster; needed only to join a restored cluster [default: that of the data directory, or 1]
     #[arg(long, value_name = "ID")]
     pub cluster: Option<u64>,
-    /// Divide the keys of a new cluster into this many shards; every node needs the flag; `harness help scaling`
+    /// Divide the keys of a new cluster into this many shards; every node needs the flag; `harness help shards`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(SHARDS_MAX)))]
     pub shards: Option<u32>,
-    /// While this node leads, send the entries through this many followers; `harness help scaling`
+    /// While this node leads, send the entries through this many followers; `harness help shards`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub relays: Option<u32>,
     /// Address to listen on for other nodes; port 0 chooses a free port

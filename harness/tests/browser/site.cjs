@@ -59,9 +59,9 @@ test("every relative link leads to a file and an anchor of the site", () => {
 test("the search finds a page, whose link shows an example", () => withTab("light", 1280, async (tab) => {
   await tab.goto(`${SITE}index.html`);
   await tab.click("#mdbook-search-toggle");
-  await tab.fill("#mdbook-searchbar", "crash points embedded");
+  await tab.fill("#mdbook-searchbar", "embedded store compactions");
   await tab.keyboard.press("End");
-  const result = tab.locator('#mdbook-searchresults a[href*="test/crash-points.html"]').first();
+  const result = tab.locator('#mdbook-searchresults a[href*="test/moments.html"]').first();
   await result.waitFor();
   assert.deepEqual(await audit(tab), []);
   await result.click();

@@ -124,7 +124,7 @@ fn a_file_that_cannot_be_used_is_told_with_its_line_and_where_to_look() {
     place.file("bad.toml", "name = \"bad\"\nabout = \"x\"\nstart = []\n");
     let left = place.harness("run --system bad.toml");
     assert_eq!(left.code, 254);
-    for part in ["cannot use the system bad.toml: line ", "harness help systems"] {
+    for part in ["cannot use the system bad.toml: line ", "harness help system-file"] {
         assert!(left.stderr.contains(part), "{}", left.stderr);
     }
     let left = place.harness("run --system ./absent.toml");
@@ -141,15 +141,10 @@ fn a_file_that_cannot_be_used_is_told_with_its_line_and_where_to_look() {
 
 #[test]
 fn the_page_shows_the_example_as_it_is() {
-    for (page, language, file) in
-        [("system-file", "toml", "tiny.toml"), ("clients", "python", "tiny_client.py")]
-    {
-        let page = fs::read_to_string(root().join(format!("docs/test/{page}.md"))).unwrap();
-        let block = page.split(&format!("```{language}\n")).nth(1).unwrap();
-        let block = block.split("```").next().unwrap();
-        let shown = fs::read_to_string(root().join("examples/systems").join(file)).unwrap();
-        assert!(block.lines().count() > 5 && shown.contains(block), "{file} is not as shown");
-    }
+    let page = fs::read_to_string(root().join("docs/test/system-file.md")).unwrap();
+    let block = page.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
+    let file = fs::read_to_string(root().join("examples/systems/tiny.toml")).unwrap();
+    assert!(block.lines().count() > 5 && file.contains(block), "tiny.toml is not as shown");
 }
 
 #[test]

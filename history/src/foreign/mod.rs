@@ -17,6 +17,9 @@
 //!
 //! The readers do not decompress files, do not open files, and do not interpret operations.
 //!
+//! A completion may reorder the steps of a transaction, if the steps of each key keep their order.
+//! In an invocation, `[:r key]` means `[:r key nil]`.
+//!
 //! [`Order::Position`]: crate::Order::Position
 
 mod assemble;

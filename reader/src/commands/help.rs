@@ -40,43 +40,32 @@ macro_rules! folders {
 /// command has the name of its file.
 const FOLDERS: &[Folder] = folders! {
     "Start" in "start" {
-        "guide": "a run, its verdict and the exit codes";
-        "choosing": "a system file, a compose file, Maelstrom, `cargo test` or a history?";
+        "first-server": "a tutorial: make Redis lose a write, and fix its settings";
+        "guide": "a run, its verdict, and the ways to test your system";
         "walkthrough": "write a small store, find its bug, shrink the failure and fix it";
-        "real-servers" or "servers": "real servers, and the command that finds each weakness";
-        "findings": "defects that the harness found in other systems";
-        "published-bugs": "bugs in old releases, and how soon the harness finds them";
+        "bugs-found": "defects that the harness found in real servers";
         "comparison": "when to use Jepsen, Elle, Porcupine or another tool";
     }
     "Test your system" in "test" {
-        "system-file" or "systems": "describe how your servers start";
+        "system-file" or "systems": "describe how your servers start; several kinds of node";
         "compose": "test what a compose file starts, unedited";
-        "node-kinds" or "kinds": "several kinds of node, such as servers and their store";
         "claims": "what a system claims to survive, and which faults follow from that";
         "clients": "the client and the probe of a system of your own";
-        "protocols": "built-in clients for Redis, PostgreSQL, etcd and HTTP";
-        "tls": "certificates for nodes and clients";
+        "protocols": "built-in clients for Redis, PostgreSQL, etcd and HTTP; TLS";
         "own-model": "operations of your own, checked by a small program in any language";
         "assertions" or "promises": "your own programs and assertions as the workload";
         "upgrades": "restart the nodes as another version, under load and faults";
         "own-faults": "commands as faults, changes of members, a lost data folder";
-        "moments": "faults at a disk operation, a log line or a connection";
-        "crash-points": "a power loss at each disk operation of one server";
-        "crash-states": "second servers on what a power loss could have left";
-        "ci": "GitHub, GitLab and cron; nights of many runs";
-        "known-failures": "nights that pass with a known bug; new, back and gone";
+        "moments": "faults at a disk operation, a log line or a connection; crash states";
+        "ci": "GitHub, GitLab and cron; nights of many runs; known failures";
         "cargo-test" or "testing": "start a run from `cargo test`";
         "hosts": "nodes on several hosts, through ssh";
-        "etcd": "test a release of etcd";
-        "postgres": "test the isolation levels and replicas of PostgreSQL";
-        "maelstrom": "test programs that were written for Maelstrom";
+        "built-in": "test PostgreSQL, etcd, or programs written for Maelstrom";
     }
     "Understand a failure" in "debug" {
-        "report" or "reports": "read the report of a run";
-        "logs" or "causes": "from a violation to its cause, by the logs of the nodes";
-        "messages": "the messages and packets between the nodes";
-        "exact-replay" or "exact": "repeat a run exactly, and stop it before the failure";
-        "shrinking": "repeat a failure, and reduce it to a few faults";
+        "report" or "reports": "the report, the logs and the messages of a run";
+        "trust": "what a verdict proves, and how to check it";
+        "shrinking": "reduce a failure to a few faults, or replay it exactly";
         "trouble": "why a run is unknown or refused";
     }
     "Reference" in "reference" {
@@ -86,21 +75,14 @@ const FOLDERS: &[Folder] = folders! {
         "rights": "what needs root, user namespaces or Docker";
         "faults": "every class of faults, with its options and evidence";
         "schedules": "write a schedule of faults";
-        "clocks": "clocks that jump or drift";
-        "disks": "what a simulated disk keeps and loses";
-        "power-loss" or "machines": "what a power loss does to connections and temporary folders";
-        "your-files": "what the harness may delete";
-        "histories": "formats, workloads and the promises that are judged";
-        "consistency" or "models": "sequential, causal and other models below linearizability";
-        "delivery": "at least or at most once, Kafka's transactions, total order";
-        "predicates": "reads by a condition, and the phantoms that they find";
+        "disks": "what a power loss keeps and loses; what the harness may delete";
+        "histories": "the format of a history, and the operations of each workload";
+        "consistency" or "models": "consistency models, isolation levels and delivery guarantees";
         "system-keys": "every key and placeholder of a system file";
-        "client-protocol": "the exact rules for clients and probes";
-        "limits": "limits on input";
-        "run-folder": "the files of a run";
-        "verdict": "the fields of verdict.json and of `--json`";
+        "run-folder": "the files of a run; limits of the simulation and on input";
+        "verdict": "the checks, and the fields of verdict.json and of `--json`";
     }
-    "The Raft store" in "store" {
+    "Appendix: the bundled Raft store" in "store" {
         "playground" or "tutorial": "three Raft nodes to play with";
         "design" or "cluster": "the reference cluster: Raft, client protocol, disk";
         "shards" or "scaling": "relays, shards and transactions across them";
@@ -109,7 +91,7 @@ const FOLDERS: &[Folder] = folders! {
         "metrics": "metrics, readiness and alerts";
         "scripting": "the JSON and the exit codes of `harness client`";
     }
-    "Internals" in "internals" {
+    "Appendix: internals, for contributors" in "internals" {
         "results": "speed, bugs found, false alarms";
         "architecture": "crates, data flow, and paths through the code";
         "checker": "how a history is decided, and why to believe it";
@@ -118,6 +100,32 @@ const FOLDERS: &[Folder] = folders! {
         "decisions": "design decisions and their reasons";
     }
 };
+
+/// The path and names of each former page, and the path of the page that took over its subject.
+const MERGED: &[(&[&str], &str)] = &[
+    (&["start/choosing", "choosing"], "start/guide"),
+    (&["start/real-servers", "real-servers", "servers"], "start/bugs-found"),
+    (&["start/findings", "findings"], "start/bugs-found"),
+    (&["start/published-bugs", "published-bugs"], "start/bugs-found"),
+    (&["test/node-kinds", "node-kinds", "kinds"], "test/system-file"),
+    (&["test/tls", "tls"], "test/protocols"),
+    (&["test/crash-points", "crash-points"], "test/moments"),
+    (&["test/crash-states", "crash-states"], "test/moments"),
+    (&["test/known-failures", "known-failures"], "test/ci"),
+    (&["test/etcd", "etcd"], "test/built-in"),
+    (&["test/postgres", "postgres"], "test/built-in"),
+    (&["test/maelstrom", "maelstrom"], "test/built-in"),
+    (&["debug/logs", "causes"], "debug/report"),
+    (&["debug/messages", "messages"], "debug/report"),
+    (&["debug/exact-replay", "exact-replay", "exact"], "debug/shrinking"),
+    (&["reference/clocks", "clocks"], "reference/faults"),
+    (&["reference/power-loss", "power-loss", "machines"], "reference/disks"),
+    (&["reference/your-files", "your-files"], "reference/disks"),
+    (&["reference/delivery", "delivery"], "reference/consistency"),
+    (&["reference/predicates", "predicates"], "reference/consistency"),
+    (&["reference/client-protocol", "client-protocol"], "test/clients"),
+    (&["reference/limits", "limits"], "reference/run-folder"),
+];
 
 impl Page {
     /// Returns the names that no listed command has.
@@ -158,6 +166,8 @@ pub fn help(mut cli: Command, topic: Option<&str>) -> Result<String, Failure> {
         }
         return Ok(text);
     };
+    let merged = MERGED.iter().find(|(names, _)| names.contains(&topic));
+    let topic = merged.map_or(topic, |(_, path)| *path);
     let is_named =
         |page: &&Page| page.path == topic || page.free_names(&cli).any(|name| name == topic);
     if let Some(page) = pages().find(is_named) {
@@ -211,6 +221,48 @@ mod tests {
             scaling backups metrics architecture";
         for name in released.split(' ') {
             assert!(help(Some(name)).unwrap().starts_with("# "), "{name}");
+        }
+    }
+
+    #[test]
+    fn former_paths_and_names_show_a_page() {
+        let former = "start/guide start/choosing start/walkthrough start/real-servers servers \
+            start/findings start/published-bugs start/comparison test/system-file \
+            systems test/compose test/node-kinds kinds test/claims test/clients \
+            test/protocols test/tls test/own-model test/assertions promises \
+            test/upgrades test/own-faults test/moments test/crash-points \
+            test/crash-states test/ci test/known-failures test/cargo-test testing \
+            test/hosts test/etcd test/postgres test/maelstrom debug/report reports \
+            debug/logs causes debug/messages debug/exact-replay exact debug/shrinking \
+            debug/trouble reference/commands reference/glossary reference/support \
+            reference/rights reference/faults reference/schedules reference/clocks \
+            reference/disks reference/power-loss machines reference/your-files \
+            reference/histories reference/consistency models reference/delivery \
+            reference/predicates reference/system-keys reference/client-protocol \
+            reference/limits reference/run-folder reference/verdict store/playground \
+            tutorial store/design cluster store/shards scaling store/operations \
+            store/backups store/metrics store/scripting internals/results \
+            internals/architecture internals/checker internals/networks internals/rounds \
+            internals/decisions";
+        let cli = Cli::command();
+        for topic in former.split(' ') {
+            let text = help(Some(topic)).unwrap();
+            assert!(text.starts_with("# "), "{topic}");
+            let name = topic.rsplit('/').next().unwrap();
+            let is_command = commands(&cli).any(|command| command == name);
+            assert!(is_command || help(Some(name)).unwrap() == text, "{name} is not {topic}");
+        }
+    }
+
+    #[test]
+    fn a_merged_name_shows_the_page_with_its_subject() {
+        for (name, heading) in [
+            ("kinds", "## Kinds of node"),
+            ("test/crash-states", "## Crash states"),
+            ("clocks", "## Clocks"),
+            ("limits", "## Limits on input"),
+        ] {
+            assert!(help(Some(name)).unwrap().contains(heading), "{name}");
         }
     }
 

@@ -6,6 +6,9 @@
 //! distant hosts, which make the timeouts longer. A plan fixes what is done, not how the operating system interleaves it.
 //!
 //! A plan only names its system. `built_in` has the few facts by which the runs of built-in systems are judged.
+//!
+//! During a `message` fault, which may duplicate a forwarded write, pinned clients record a refusal
+//! as an unknown outcome.
 
 pub mod built_in;
 mod containers;

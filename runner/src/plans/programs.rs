@@ -68,7 +68,7 @@ impl Plan {
             let message =
                 format!("`--workload {PROGRAMS}`: system `{}` has no program", profile.name);
             return Err(Failure::usage(message)
-                .hint("name one, as in `--workload ./load.py`; see `harness help promises`"));
+                .hint("name one, as in `--workload ./load.py`; see `harness help assertions`"));
         }
         self.clients = ClientCounts::divide(self.clients.total().min(MAX_DRIVERS), self.nodes);
         Ok(())

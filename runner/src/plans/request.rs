@@ -43,7 +43,7 @@ pub struct Request {
     /// Your own operations and their rules, as a program; `harness help own-model`
     #[arg(long, value_name = "PATH", conflicts_with = "workload")]
     pub(crate) model: Option<PathBuf>,
-    /// A program of yours that must succeed after the last heal; `harness help promises`
+    /// A program of yours that must succeed after the last heal; `harness help assertions`
     #[arg(long, value_name = "PATH")]
     pub check: Option<PathBuf>,
     /// PostgreSQL's read-committed, repeatable-read or serializable (default)
@@ -58,7 +58,7 @@ pub struct Request {
     /// A system that is a single server is killed and paused by default.
     #[arg(long, value_name = "NAMES")]
     pub faults: Option<String>,
-    /// Draw faults only for these kinds of node, separated by commas; `harness help kinds`
+    /// Draw faults only for these comma-separated kinds of node; `harness help system-file`
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     #[arg(conflicts_with = "schedule")]
     pub(crate) faults_on: Vec<String>,
@@ -71,7 +71,7 @@ pub struct Request {
     #[arg(long, value_name = "HOSTS|FILE")]
     #[doc(hidden)]
     pub hosts: Option<String>,
-    /// Divide the keys among this many Raft groups; `harness help scaling`
+    /// Divide the keys among this many Raft groups; `harness help shards`
     #[arg(long, value_name = "N")]
     pub shards: Option<u32>,
     /// Let this many followers pass entries on to the others

@@ -170,7 +170,7 @@ fn find(name: &str) -> Result<Create, Failure> {
     known.iter().position(|candidate| *candidate == name).map(|index| BUILT_IN[index]).ok_or_else(
         || {
             Failure::unknown_name("system", name, "--system", &known)
-                .hint("or the path of a file that describes one: `harness help systems`")
+                .hint("or the path of a file that describes one: `harness help system-file`")
         },
     )
 }

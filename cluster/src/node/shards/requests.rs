@@ -42,7 +42,7 @@ pub(crate) fn is_for_shards(kind: &RequestKind) -> bool {
 
 /// Returns the error for something that needs one order of all changes, such as "watches".
 pub(crate) fn unsupported(what: &str) -> Error {
-    let message = format!("a cluster with shards has no {what}; see `harness help scaling`");
+    let message = format!("a cluster with shards has no {what}; see `harness help shards`");
     not_applied(Reason::Malformed, message)
 }
 

@@ -15,6 +15,9 @@
 //! are most likely to break when the other nodes make progress without the affected node. Clock faults are therefore
 //! scheduled together with a fault that isolates the leader ([`Fault::pairs_with_isolation`]). A stopped node may be
 //! hit too ([`Fault::reaches_stopped`]): it wakes up to a different time, like a machine after suspend.
+//!
+//! The built-in systems get any skew, because the leases of the reference cluster and etcd use a
+//! monotonic clock (etcd-io/etcd#16432), and PostgreSQL's snapshots consist of transaction IDs.
 
 use crate::clock::{ClockReading, Clocks, Skew};
 use crate::entry::Entry;

@@ -1,4 +1,7 @@
 //! What `/proc` shows of a thread that waits for the disk.
+//!
+//! The range of a sync is unknown within 2 s of a `sync` for mapped files, after unsynced
+//! `O_DIRECT` writes, and for an interrupted `syncfs` or one of the run folder's file system.
 
 use crate::disk::fuse::Header;
 use nix::libc;

@@ -9,6 +9,9 @@
 //!   data folder that has moved on.
 //!
 //! If the sandbox may explain a failure that has come this far, the failure neither accuses nor passes: the run is unknown.
+//!
+//! No states are taken while a fault wipes, replaces or upgrades the node, or after its files were
+//! damaged.
 
 use super::past::{Expectation, Past};
 use super::trial::{Patience, Trial, TrialSettings};

@@ -2,6 +2,9 @@
 //!
 //! Probes print digests at different times, so their indexes are equal only while no client writes. One comparison at the
 //! end of the run is not enough, because the next snapshot or write repairs most differences.
+//!
+//! Breaks take about a thirteenth of the run. They come by the clock, so a replay may take them
+//! elsewhere.
 
 use super::{Answer, LIMIT, PAUSE, are_comparable, ask, compared, states};
 use crate::engine::observer::{ClusterView, KindView, Nodes};

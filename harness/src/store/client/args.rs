@@ -11,7 +11,7 @@ use std::time::Duration;
 use workloads::{Guard, StoreStep};
 
 const AFTER_HELP: &str = "\
-`harness help tutorial` shows how to start three nodes and use them, `harness help operations`
+`harness help playground` shows how to start three nodes and use them, `harness help operations`
 how to operate them, and `harness help scripting` the output of `--json`.
 
 Exit codes: 0 done; 1 no such key, condition false, lock lost, or change refused; 2 outcome unknown;
@@ -88,7 +88,7 @@ pub(super) enum ClientCommand {
     },
     /// List, add, promote, remove or replace the members of the cluster
     Members(MembersArgs),
-    /// List, split or move the shards of the cluster; `harness help scaling`
+    /// List, split or move the shards of the cluster; `harness help shards`
     Shards(ShardsArgs),
     /// Hand the leadership to another voter
     Transfer {

@@ -79,7 +79,7 @@ impl Endpoints {
     pub(super) fn failure(&self, message: &str) -> Failure {
         let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
         Failure::environment(format!("{message} at {}", addresses.join(", "))).hint(
-            "a majority of the nodes must run; `harness help tutorial` shows how to start them",
+            "a majority of the nodes must run; `harness help playground` shows how to start them",
         )
     }
 }

@@ -202,7 +202,7 @@ impl Listings {
         listings.sort_by_key(|listing| std::cmp::Reverse(listing.version));
         match listings.first() {
             None => Err(Failure::usage("the cluster has no shards")
-                .hint("its nodes must be founded with `--shards`; `harness help scaling`")),
+                .hint("its nodes must be founded with `--shards`; `harness help shards`")),
             Some(newest) if newest.version == 0 => Err(endpoints.failure("no node has a map yet")),
             Some(_) => Ok(Self { answers: listings }),
         }

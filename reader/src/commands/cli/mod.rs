@@ -60,8 +60,8 @@ pub struct CheckArgs {
     pub initial: Option<serde_json::Value>,
     /// What the system promises, instead of the header's, such as `serializable`
     ///
-    /// Without it, the strictest promise of the workload is judged. `harness help models` lists the weaker promises
-    /// of keys, and leads to those of transactions and queues.
+    /// Without it, the strictest promise of the workload is judged. `harness help consistency` lists the weaker promises
+    /// of keys, transactions and queues.
     #[arg(long, value_name = "LEVEL", value_parser = consistency)]
     pub consistency: Option<String>,
     /// Treat every failed compare-and-set as a mismatch: the value was another one

@@ -1,6 +1,6 @@
 //! The limits of the harness. A result that one of them may have caused or hidden is unknown.
 //!
-//! [`RULES`] has a row for each limit, and `docs/reference/limits.md` has the same table.
+//! [`RULES`] has a row for each limit, and `docs/reference/run-folder.md` has the same table.
 
 use super::coverage::outages::never_synced;
 use crate::verdicts::evidence::Evidence;

@@ -215,7 +215,7 @@ pub(super) fn malformed(path: &Path, error: &HistoryError) -> Failure {
             "name the workload with `--workload`; `harness list workloads` shows all workloads",
         ),
         HistoryError::Event { column: LONGEST_LINE_BYTES, .. } => failure.hint(format!(
-            "a line may have {} MiB; `harness help limits` lists all limits",
+            "a line may have {} MiB; `harness help run-folder` lists all limits",
             LONGEST_LINE_BYTES >> 20
         )),
         _ => failure,

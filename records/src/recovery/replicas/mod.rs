@@ -3,6 +3,10 @@
 //! Clients cannot see this, because a node that has dropped out may still redirect them or serve old data. So this
 //! duty is judged from the recorded answers of the probes. Each kind of node is compared with how it looked before the
 //! first fault. Nodes may swap their roles, and a node that never had a role or a moving index owes none.
+//!
+//! The recovery limit begins after 4 s, or 12 s for a silent probe. An index is not judged if it is
+//! 0, lacks only the leader's last two changes, or belongs to a former PostgreSQL primary with
+//! neither `primary_conninfo` nor `restore_command`.
 
 #[cfg(test)]
 mod tests;

@@ -4,6 +4,9 @@
 //! The library may come from an image or from a mount, so only a created container shows it. The replacement is mounted
 //! over it, because a copy into the container would change a mounted file of the user. Other containers get no library:
 //! a static program that finds one cannot load it, and ends.
+//!
+//! The library is replaced and not hidden: a mount cannot remove a file, and the SDKs for Go and
+//! C++ end the process if it exists and does not load.
 
 use super::docker::{Docker, Inspected};
 use crate::deployment::assertions::LIBRARY;

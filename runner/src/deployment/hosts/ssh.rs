@@ -2,6 +2,8 @@
 //!
 //! One connection does everything. Its command is a line for `sh`, which says what the host is, takes this program from
 //! its standard input unless the cache has it, runs it, and removes the run's folder however the agent has ended.
+//!
+//! A run uses an open `ControlMaster` connection, but never becomes the master.
 
 use super::archive::Bundle;
 use super::protocol::{MARK, Pipe};

@@ -24,7 +24,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// What works where containers cannot be connected.
-const INSTEAD: &str = "a system file that starts the servers as local processes needs no containers (`harness help systems`)";
+const INSTEAD: &str = "a system file that starts the servers as local processes needs no containers (`harness help system-file`)";
 /// Where the helper's container has the harness's program, the namespace of the switch, and the machine's libraries.
 const PROGRAM: &str = "/.harness/program";
 const NAMESPACE: &str = "/.harness/switch";

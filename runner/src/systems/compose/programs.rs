@@ -94,8 +94,7 @@ pub(super) fn resolve(compose: &Compose) -> Result<(String, String), Failure> {
 }
 
 /// What works on a machine that cannot run containers.
-pub(super) const WITHOUT_CONTAINERS: &str =
-    "a system file starts the nodes as processes and needs no containers: `harness help systems`";
+pub(super) const WITHOUT_CONTAINERS: &str = "a system file starts the nodes as processes and needs no containers: `harness help system-file`";
 
 /// Runs a command whose progress the user sees on standard error.
 pub(super) fn run_visibly(command: &mut Command) -> Result<(), CallError> {

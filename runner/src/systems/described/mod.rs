@@ -133,7 +133,7 @@ fn read(file: &str, client: ClientKind) -> Result<Description, String> {
 
 fn unusable(file: &str, why: &str) -> Failure {
     Failure::usage(format!("cannot use the system {file}: {why}"))
-        .hint("`harness help systems` shows how one is written; examples/systems holds some")
+        .hint("`harness help system-file` shows how one is written; examples/systems holds some")
 }
 
 /// A system that is described by a file.

@@ -1,6 +1,9 @@
 //! Turns the [ballast](crate::systems::ballast) of a write into further steps of its transaction.
 //!
 //! Ballast thus has no revision of its own, which a watch would wait for in vain.
+//!
+//! There is no ballast if the user gives `--quota-backend-bytes`, `--max-request-bytes`,
+//! `--max-txn-ops` or `--config-file`.
 
 use super::api::{PutRequest, RequestOp};
 use crate::systems::ballast::Ballast;

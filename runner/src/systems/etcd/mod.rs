@@ -21,7 +21,7 @@
 //! | `version` | the version of the etcd program |
 //! | [`api`] | the messages and calls |
 //!
-//! `docs/test/etcd.md` describes etcd for users: flags, errors, and what it is assumed to survive.
+//! `docs/test/built-in.md` describes etcd for users.
 //!
 //! Not supported: TLS and authentication without a system file. etcd's own settings
 //! can be given after `--`; they are recorded in the plan.

@@ -3,6 +3,9 @@
 //! etcd's own hash covers the whole history. But several releases hash a compacted store differently while the compaction
 //! is running or after it was interrupted. The keys are therefore digested too, each with its revisions and its number of
 //! writes. That happens during the work as well, before a wrong value is overwritten and compacted away.
+//!
+//! During the work, the first 2,000 keys are compared. At the end, `HashKV` is compared, or up to
+//! 100,000 keys after a compaction.
 
 use super::api::{HashKvRequest, HashKvResponse, LocalRangeRequest, Stub};
 use super::ballast;

@@ -16,6 +16,9 @@
 //! PostgreSQL never promotes a replica by itself, and neither does the system `postgres`. The system
 //! `postgres-failover` does, and loses commits as the manual warns. Not supported: synchronous and logical
 //! replication.
+//!
+//! The primary keeps 256 MB of log, so that replicas can catch up after a fault. The content of
+//! cold keys and large values is not checked.
 
 mod answer;
 mod client;

@@ -1,4 +1,7 @@
 //! Counts the lost, repeated and unexpected messages of queues, and proves the first of each kind.
+//!
+//! Order and losses are judged separately, so one dequeue of unknown outcome can excuse both an
+//! overtaken and a missing message.
 
 use super::messages::{Message, QueueHistory, acknowledges};
 use crate::promise::{

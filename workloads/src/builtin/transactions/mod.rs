@@ -22,6 +22,9 @@
 //!
 //! If a value was appended to a list twice, the history is judged by the general search, which
 //! supports only strict serializability.
+//!
+//! Reads are final only if some node showed a new write at once. Without final reads, a write seems
+//! lost if the last read shows later writes, or if it has been missing for 2 s.
 
 mod collect;
 mod convergence;

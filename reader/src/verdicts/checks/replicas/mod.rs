@@ -6,6 +6,10 @@
 //!
 //! The nodes are compared at the end of a run, and some systems also allow it while clients work. The check also
 //! reports any Raft safety violation that the observer saw.
+//!
+//! Raft's rules are: a term has one leader; learners and removed nodes do not campaign; votes and
+//! committed entries are on a majority of disks and never lost; a leader commits only up to an
+//! entry of its own term; a node's indexes are in order, and it truncates only on a conflict.
 
 use crate::verdicts::evidence::facts::Facts;
 use crate::verdicts::{Check, CheckName, Reason, Verdict, fact};

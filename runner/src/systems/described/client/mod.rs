@@ -20,6 +20,9 @@
 //!
 //! Output that arrives between two operations is noticed before the next operation, or when the
 //! client is dropped.
+//!
+//! Any answer may set or withdraw `reuse`. With `reuse`, and at its first operation, a process gets
+//! 3 s more for an overdue answer.
 
 pub(super) mod child;
 pub(super) mod protocol;

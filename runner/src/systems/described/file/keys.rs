@@ -1,6 +1,9 @@
 //! Declares each key of a system file: its parser, its example for errors, its rules and its row in the manual.
 //!
 //! A parser runs only if the file has its key. The defaults are in `Description::new` and `KindKeys::default`.
+//!
+//! A file states `udp` itself, because a plan must not depend on what a run sees. Plain files keep
+//! the harness's working directory, because files for older releases may name paths relative to it.
 
 use super::super::template::Scope::{Cluster, Node, Probe, Process};
 use super::entry::{Entry, Parsed};
@@ -89,7 +92,7 @@ pub(super) static KEYS: &[Key] = &[
     Key::of_system("consistency", workloads::consistency)
         .example(r#"consistency = "serializable""#)
         .rules(&[NeedsOwnClient])
-        .meaning("the promised [model](consistency.md), [delivery](delivery.md) or isolation level; by default the workload's"),
+        .meaning("the promised [consistency model](consistency.md), [delivery](consistency.md#queues) or isolation level; by default the workload's"),
     Key::of_kind("nodes", kinds::count)
         .example("nodes = 1")
         .meaning("the default of `--nodes`, otherwise 5. With 1, the default faults kill and pause that node, and it must keep its data"),
@@ -158,7 +161,7 @@ pub(super) static KEYS: &[Key] = &[
         .meaning("TCP ports [outside the test](../internals/networks.md#packets) that nodes and clients may call"),
     Key::of_system("own_folders", |entry, file| file.folders.read_own(entry))
         .example(r#"own_folders = ["/run", "/tmp", "/dev/shm"], or fewer"#)
-        .meaning("which of `/run`, `/tmp` and `/dev/shm` each node [has for itself](power-loss.md#own-folders)"),
+        .meaning("which of `/run`, `/tmp` and `/dev/shm` each node [has for itself](disks.md#own-folders)"),
     Key::of_system("programs", |entry, file| set(&mut file.programs, programs::parse(entry)))
         .example(r#"programs = { workload = ["{here}/load.py"], check = ["{here}/check.py"] }, or with template = "FOLDER""#)
         .rules(&[BesideClients])
@@ -166,11 +169,11 @@ pub(super) static KEYS: &[Key] = &[
     Key::of_system("kind", kinds::read)
         .example(r#"kind.store = { nodes = 3, start = ["my-store"], ports = { peers = [7000] } }"#)
         .rules(&[MayNameVariable, NeedsOwnClient])
-        .meaning("further [kinds of node](../test/node-kinds.md)"),
+        .meaning("further [kinds of node](../test/system-file.md#kinds-of-node)"),
     Key::of_system("main_kind", |entry, file| set(&mut file.kinds[0].name, entry.name()))
         .example(r#"main_kind = "server", the name of the nodes that are not under `kind`"#)
         .rules(&[ReadFirst])
-        .meaning("the name of the [main kind](../test/node-kinds.md#keys); by default `name`"),
+        .meaning("the name of the [main kind](#several-kinds); by default `name`"),
     Key::of_system("faults", |entry, file| set(&mut file.own_faults, own_faults::parse(entry, &file.kinds)))
         .example(r#"faults.compact = { inject = ["ctl", "compact"], evidence = ["ctl", "compacted"], loses_node = false }"#)
         .meaning("[faults of your own](../test/own-faults.md)"),

@@ -2,6 +2,9 @@
 //!
 //! A `cas` sends the version with which its expected value was last read, even if the key has changed since. So the
 //! store itself must refuse it. If the client refused it, a store that ignores the condition would pass.
+//!
+//! A refused write is a `mismatch` only if the read found another value, and otherwise a
+//! `conflict`. A version may have several parts.
 
 use super::super::super::file::client::ClientKey;
 use super::super::results;

@@ -1,4 +1,7 @@
 //! Tells a replica from a master.
+//!
+//! The role comes from `ROLE`, `INFO replication` or `HELLO`. A server without a role counts as a
+//! master unless it answered its last write with `READONLY`.
 
 use super::wire::{Command, command};
 use crate::systems::{NodeStatus, Role};
