@@ -54,6 +54,7 @@ pub(crate) fn judge_keys<'a>(
     Ok(all)
 }
 
+/// Returns why a key with this many operations cannot be judged, or `None` if it can.
 fn beyond_budget(
     key: Option<&str>,
     operations: usize,

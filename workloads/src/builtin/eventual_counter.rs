@@ -155,6 +155,7 @@ impl Workload for EventualCounter {
         QUIET_PERIOD
     }
 
+    /// Collects the adds and final reads, and checks the sums. Other reads need only be well-formed.
     fn judge(
         &self,
         history: &History,
@@ -178,11 +179,8 @@ impl Workload for EventualCounter {
                         final_read_nodes.record(operation);
                     }
                     match sum {
-                        Ok(sum) => {
-                            if is_final && let Some(sum) = sum {
-                                final_reads.push((operation, sum));
-                            }
-                        }
+                        Ok(Some(sum)) if is_final => final_reads.push((operation, sum)),
+                        Ok(_) => {}
                         Err(why) => impossible.record(operation, why),
                     }
                 }
@@ -207,6 +205,8 @@ impl Workload for EventualCounter {
 }
 
 /// Checks that every final read shows a possible sum. Each add comes with its amount, and each read with its sum.
+///
+/// `failures` are the adds that are recorded as failed. They only serve to explain a wrong sum.
 fn verdict(
     initial: i64,
     adds: &[(&Operation, i128)],
@@ -224,10 +224,10 @@ fn verdict(
     let mut wrong = 0;
     let mut first_violation = None;
     // Consecutive reads usually have the same possible sums, so the last result is kept.
-    let mut known: Option<(i128, Vec<i128>, PossibleSums)> = None;
+    let mut cached: Option<(i128, Vec<i128>, PossibleSums)> = None;
     for &(read, sum) in final_reads {
         let (certain, open) = visible_adds(read, adds);
-        let is_cached = known.as_ref().is_some_and(|(known_certain, known_open, _)| {
+        let is_cached = cached.as_ref().is_some_and(|(known_certain, known_open, _)| {
             *known_certain == certain && *known_open == open
         });
         if !is_cached {
@@ -238,38 +238,16 @@ fn verdict(
                         pluralized(open.len(), "add of unknown outcome")
                     ));
                 }
-                Ok(possible) => known = Some((certain, open, possible)),
+                Ok(possible) => cached = Some((certain, open, possible)),
             }
         }
-        let Some((.., possible)) = &known else { continue };
+        let Some((.., possible)) = &cached else { continue };
         if !possible.has(sum) {
             wrong += 1;
-            first_violation.get_or_insert_with(|| {
-                let mut operations: Vec<u64> = adds.iter().map(|(add, _)| add.index).collect();
-                operations.push(read.index);
-                let mut sentences = vec![format!(
-                    "The final read of {} shows {sum}; expected {possible}.",
-                    process_and_node(read)
-                )];
-                // The usual mistake is an add that happened and is recorded as failed.
-                let mut failures = failures.iter().filter(|(add, _)| !precedes(read, add));
-                if let Some((add, amount)) =
-                    failures.find(|(_, amount)| *amount != 0 && possible.has(sum - amount))
-                {
-                    operations.push(add.index);
-                    sentences.push(format!(
-                        "It would be right if {} had added {amount}.",
-                        process_and_node(add)
-                    ));
-                    sentences.extend(explain_failure(add));
-                }
-                let rule = Rule::WrongSum;
-                let message = String::new();
-                PromiseViolation { rule, message, operations, sentences }
-            });
+            first_violation.get_or_insert_with(|| wrong_sum(read, sum, possible, adds, failures));
         }
     }
-    match (first_violation, final_read_nodes.unanswered(), known) {
+    match (first_violation, final_read_nodes.unanswered(), cached) {
         (Some(finding), ..) => {
             let message = format!("{wrong} of {reads} shows a wrong sum");
             WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }])
@@ -283,6 +261,35 @@ fn verdict(
         )),
         (None, None, None) => WorkloadVerdict::Unknown("no sum is known".to_owned()),
     }
+}
+
+/// Explains a final read whose `sum` is not `possible`. The caller fills in the message.
+fn wrong_sum(
+    read: &Operation,
+    sum: i128,
+    possible: &PossibleSums,
+    adds: &[(&Operation, i128)],
+    failures: &[(&Operation, i128)],
+) -> PromiseViolation {
+    let mut operations: Vec<u64> = adds.iter().map(|(add, _)| add.index).collect();
+    operations.push(read.index);
+    let mut sentences = vec![format!(
+        "The final read of {} shows {sum}; expected {possible}.",
+        process_and_node(read)
+    )];
+    // The usual mistake is an add that happened and is recorded as failed.
+    let mut failures = failures.iter().filter(|(add, _)| !precedes(read, add));
+    if let Some((add, amount)) =
+        failures.find(|(_, amount)| *amount != 0 && possible.has(sum - amount))
+    {
+        operations.push(add.index);
+        sentences
+            .push(format!("It would be right if {} had added {amount}.", process_and_node(add)));
+        sentences.extend(explain_failure(add));
+    }
+    let rule = Rule::WrongSum;
+    let message = String::new();
+    PromiseViolation { rule, message, operations, sentences }
 }
 
 /// Returns the sum that a read must include, and the amounts that it may include. It must include

@@ -65,7 +65,7 @@ impl GrowingSet {
         operations: impl Iterator<Item = &'a Operation>,
     ) -> Result<WorkloadVerdict, DecodeError> {
         let mut seen = SetHistory::default();
-        let mut wrong = ImpossibleAnswers::default();
+        let mut impossible = ImpossibleAnswers::default();
         let refuse = |why| DecodeError::of_initial(initial, format!("it {why}"));
         seen.initial.extend(elements(initial).map_err(refuse)?);
         for operation in operations {
@@ -76,26 +76,23 @@ impl GrowingSet {
                         seen.final_read_nodes.record(operation);
                     }
                     match shown {
-                        Ok(shown) => {
+                        Ok(None) => {}
+                        Ok(Some(shown)) => {
                             if self == Self::Set
-                                && let Some(element) = shown.as_deref().and_then(first_repeated)
+                                && let Some(element) = first_repeated(&shown)
                             {
                                 let element = truncated(element.to_string());
-                                wrong.record(operation, &format!("shows {element} twice"));
+                                impossible.record(operation, &format!("shows {element} twice"));
                                 continue;
                             }
-                            seen.reads.extend(shown.map(|shown| SetRead {
-                                operation,
-                                last,
-                                shown,
-                            }));
+                            seen.reads.push(SetRead { operation, last, shown });
                         }
-                        Err(why) => wrong.record(operation, why),
+                        Err(why) => impossible.record(operation, why),
                     }
                 }
             }
         }
-        Ok(wrong.and(seen.verdict()))
+        Ok(impossible.and(seen.verdict()))
     }
 
     /// Parses an operation.
@@ -254,6 +251,8 @@ struct SetHistory<'a> {
 }
 
 impl SetHistory<'_> {
+    /// Reports lost and unexplained elements. Without any, the set is valid only if an add was acknowledged and
+    /// the final reads were answered.
     fn verdict(&self) -> WorkloadVerdict {
         let lost = self.lost();
         let wrong: Vec<PromiseViolation> = lost
@@ -284,6 +283,7 @@ impl SetHistory<'_> {
 
     /// Finds acknowledged elements that are missing from a later final read.
     fn lost(&self) -> LostElements {
+        // Each element, with the add that was acknowledged first and the end of that add.
         let mut acknowledged: Vec<(&Datum, &Operation, u64)> = Vec::new();
         for (element, adds) in &self.adds {
             let ends = adds.iter().filter_map(|add| answer_and_end(add).map(|(_, end)| (add, end)));
@@ -298,18 +298,17 @@ impl SetHistory<'_> {
             let shown: HashSet<&Datum> = read.shown.iter().collect();
             for (element, add, end) in &acknowledged {
                 let start = read.operation.start;
-                let may_be_later =
-                    *end > start || (*end == start && !self.had_added(element, read));
-                if may_be_later || shown.contains(element) {
-                    continue;
+                let was_added_before =
+                    *end < start || (*end == start && self.had_added(element, read));
+                if was_added_before && !shown.contains(element) {
+                    missing.insert(element);
+                    first.get_or_insert((*element, *add, read.operation));
                 }
-                missing.insert(element);
-                first.get_or_insert((*element, *add, read.operation));
             }
         }
         let first = first.map(|(element, add, read)| {
             let element = truncated(element.to_string());
-            let from = match missing.len() {
+            let subject = match missing.len() {
                 1 => format!("{element} is"),
                 more => format!("{element} and {} more are", more - 1),
             };
@@ -319,7 +318,7 @@ impl SetHistory<'_> {
                 process_and_node(read)
             );
             PromiseViolation {
-                message: format!("{from} lost: acknowledged, but missing at the end"),
+                message: format!("{subject} lost: acknowledged, but missing at the end"),
                 ..PromiseViolation::new(Rule::ElementLost, &[add, read], sentence)
             }
         });

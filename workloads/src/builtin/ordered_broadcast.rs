@@ -71,6 +71,8 @@ impl Workload for OrderedBroadcast {
         QUIET_PERIOD
     }
 
+    /// Judges each topic twice: as a set, for lost and invented messages, and against its longest read, for order
+    /// and repetitions. The verdict is unknown if no message was delivered.
     fn judge(
         &self,
         history: &History,
@@ -78,27 +80,28 @@ impl Workload for OrderedBroadcast {
     ) -> Result<CheckResult, DecodeError> {
         let mut delivered = 0;
         let mut result = judge_keys(history, options, |initial, operations| {
-            let complete = GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
+            let set_verdict = GrowingSet::Broadcast.examine(initial, operations.iter().copied())?;
             let reads = operations.iter().filter_map(|read| Some((*read, messages(read)?)));
             let longest = reads.clone().max_by_key(|(_, messages)| messages.len());
             let before_final = reads.clone().filter(|(read, _)| read.input != FINAL);
             let before_final = before_final.max_by_key(|(_, messages)| messages.len());
-            let length = longest.map_or(0, |(_, messages)| messages.len());
-            delivered += length;
-            let found = longest.and_then(|longest| {
+            let longest_length = longest.map_or(0, |(_, messages)| messages.len());
+            delivered += longest_length;
+            let order_violation = longest.and_then(|longest| {
                 repetition(longest, initial, &operations)
                     .or_else(|| reads.clone().find_map(|read| disagreement(read, longest)))
                     .or_else(|| reads.clone().find_map(|read| omission(read, before_final?)))
             });
             let is_acknowledged =
                 |operation: &&Operation| operation.f == "broadcast" && answer(operation).is_some();
-            let lags =
-                |(read, messages): Listing<'_>| read.input == FINAL && messages.len() < length;
+            let lags = |(read, messages): Listing<'_>| {
+                read.input == FINAL && messages.len() < longest_length
+            };
             let has_final = reads.clone().any(|(read, _)| read.input == FINAL);
             let has_lagging_final = reads.clone().any(lags);
-            let finals_show_all = length == 0 || (has_final && !has_lagging_final);
-            Ok(match (found, complete) {
-                (Some(found), _) => WorkloadVerdict::Invalid(vec![found]),
+            let finals_show_all = longest_length == 0 || (has_final && !has_lagging_final);
+            Ok(match (order_violation, set_verdict) {
+                (Some(order_violation), _) => WorkloadVerdict::Invalid(vec![order_violation]),
                 (_, WorkloadVerdict::Valid(_)) if has_lagging_final => WorkloadVerdict::Unknown(
                     "the final reads differ in a message that may have arrived between them"
                         .to_owned(),
@@ -109,7 +112,7 @@ impl Workload for OrderedBroadcast {
                 {
                     WorkloadVerdict::Valid(why)
                 }
-                (_, complete) => complete,
+                (_, set_verdict) => set_verdict,
             })
         })?;
         if result.ruling == Verdict::Valid {

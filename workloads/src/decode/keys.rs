@@ -116,12 +116,14 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
         Ok(judgement)
     }
 
-    /// Converts the operations of one key to calls. The result is empty if one of them is invalid.
+    /// Converts the operations at `places`, all of one key, to calls. `spans`, if given, replace their recorded
+    /// times. The first impossible answer goes to `problems`. So does a malformed operation, and the result is
+    /// then empty.
     pub(super) fn calls(
         &self,
         places: &[u32],
         spans: Option<&Spans>,
-        found: &ConversionProblems,
+        problems: &ConversionProblems,
     ) -> Vec<Call<D::Spec>> {
         let operations = &self.history.operations;
         let mut calls = Vec::with_capacity(places.len());
@@ -139,7 +141,7 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
                     Ok(Decoded::Impossible(call, why)) => {
                         if !has_impossible_answer {
                             has_impossible_answer = true;
-                            found.add_wrong(impossible_answer(self.decode, operation, why));
+                            problems.add_wrong(impossible_answer(self.decode, operation, why));
                         }
                         // A read with an impossible answer can be left out, because it changes
                         // nothing.
@@ -149,13 +151,16 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
                         call
                     }
                     Err(error) => {
-                        found.refuse(error);
+                        problems.refuse(error);
                         return Vec::new();
                     }
                 };
-                if let Some((start, end)) = spans.map(|spans| spans[*place as usize]) {
+                if let Some(spans) = spans {
+                    let (start, end) = spans[*place as usize];
                     call.start = start;
-                    call.answer.iter_mut().for_each(|answer| answer.end = end);
+                    if let Some(answer) = &mut call.answer {
+                        answer.end = end;
+                    }
                 }
                 calls.push(call);
             }
@@ -215,15 +220,17 @@ struct CachedKey {
 }
 
 /// Groups the positions of the operations by key.
+///
+/// Each part's `size` is its number of operations, with `SIZE_OF_UNKNOWN` for each one of unknown outcome.
 pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u32>>> {
     let mut parts: Vec<Part<Vec<u32>>> = Vec::new();
-    let mut numbers: HashMap<Option<String>, usize> = HashMap::new();
+    let mut part_indexes: HashMap<Option<String>, usize> = HashMap::new();
     // Key names are interned, so most keys can be recognised by their address. Each slot caches the
     // last key that hashed to it.
     let slots = history.operations.len().next_power_of_two().clamp(2, MAX_SLOTS);
     let mut cache: Vec<Option<CachedKey>> = vec![None; slots];
     // The index in `parts` of the group for keyless operations.
-    let mut nameless: Option<usize> = None;
+    let mut keyless_part: Option<usize> = None;
     for (place, operation) in (0_u32..).zip(&history.operations) {
         let uses_recorded_key = decode.uses_recorded_key();
         let interned = match &operation.key {
@@ -232,26 +239,26 @@ pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u3
         };
         let slot = interned.map(|(address, _)| slot(address, slots));
         let cached = slot.and_then(|slot| cache[slot]);
-        let number = match (interned, cached, nameless) {
+        let part_index = match (interned, cached, keyless_part) {
             (Some(name), Some(cached), _) if name == cached.name => cached.part,
-            (None, _, Some(nameless)) if uses_recorded_key => nameless,
+            (None, _, Some(keyless_part)) if uses_recorded_key => keyless_part,
             _ => {
                 let key = decode.key(operation);
-                *numbers.entry(key).or_insert_with_key(|key| {
+                *part_indexes.entry(key).or_insert_with_key(|key| {
                     parts.push(Part { key: key.clone(), size: 0, calls: Vec::new() });
                     parts.len() - 1
                 })
             }
         };
         if uses_recorded_key && interned.is_none() {
-            nameless = Some(number);
+            keyless_part = Some(part_index);
         }
         if let Some(name) = interned
             && let Some(slot) = slot
         {
-            cache[slot] = Some(CachedKey { name, part: number });
+            cache[slot] = Some(CachedKey { name, part: part_index });
         }
-        let part = &mut parts[number];
+        let part = &mut parts[part_index];
         part.calls.push(place);
         part.size += match operation.outcome {
             Outcome::Info { .. } => SIZE_OF_UNKNOWN,

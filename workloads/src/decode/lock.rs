@@ -38,7 +38,8 @@ impl Decode for LockDecoder {
             {
                 Ok(Response::Answer(Ret::Token(None)))
             }
-            // Other texts may name the holder, so they are refused and not taken for a violation.
+            // A decimal or a quoted number is a wrong token. Any other text may name the holder, so the last
+            // arm refuses it with an error instead of reporting a violation.
             (Op::Acquire(_), Some(value))
                 if value.is_f64()
                     || value.as_str().is_some_and(|text| text.parse::<f64>().is_ok()) =>

@@ -45,14 +45,19 @@ impl Decode for SetDecoder {
         match (op, answer(operation)) {
             (_, None) => Ok(response_without_answer(operation)),
             (set::Op::Contains(_), Some(value)) => Ok(found(value, set::Ret::Bool)),
-            (set::Op::Read, Some(value)) => Ok(match elements(value).map(all_different) {
-                Ok(Ok(items)) => Response::Answer(set::Ret::Items(items)),
-                Ok(Err(twice)) => Response::Impossible(format!(
-                    "shows {} twice, and a set holds an element once",
-                    truncated(twice.to_string())
-                )),
-                Err(why) => Response::Impossible(why.to_owned()),
-            }),
+            (set::Op::Read, Some(value)) => {
+                let shown = match elements(value) {
+                    Ok(shown) => shown,
+                    Err(why) => return Ok(Response::Impossible(why.to_owned())),
+                };
+                Ok(match all_different(shown) {
+                    Ok(items) => Response::Answer(set::Ret::Items(items)),
+                    Err(repeated) => Response::Impossible(format!(
+                        "shows {} twice, and a set holds an element once",
+                        truncated(repeated.to_string())
+                    )),
+                })
+            }
             (set::Op::Add(_) | set::Op::Remove(_), Some(_)) => {
                 acknowledged(operation, set::Ret::Done)
             }

@@ -43,8 +43,11 @@ impl ModelEffects {
             let state = states.entry(key).or_insert_with(|| decoder.start_of(key));
             let call = decoder.calls(&[operation]).pop()?;
             if call.answer.is_some() && !call.op.input.is_read && !has_effect(state, &call)? {
+                // A change is declined if another answer would have changed the state.
                 let is_declined = state.can_change(&call.op, None)?;
-                self.declined.extend(is_declined.then_some(*index));
+                if is_declined {
+                    self.declined.insert(*index);
+                }
                 // Up to 0.5.0, a run may have asked a recovered node for nothing but such an operation.
                 if is_declined || !key.is_some_and(is_recovery_key) {
                     self.unchanged.insert(*index);
@@ -52,7 +55,8 @@ impl ModelEffects {
             }
             state.states = state.after(&call.op, call.answer.as_ref().map(|answer| &answer.ret))?;
         }
-        // A key may have ended in a state that is too far away for the survey.
+        // A function may wait if the model allows it no result in the last state of a key. The survey, which
+        // explores only states near the initial one, may not have reached that state.
         for operation in operations {
             if !matches!(operation.outcome, Outcome::Ok { .. })
                 && let Some(state) = states.get(&operation.key.as_deref())
@@ -70,6 +74,8 @@ fn has_effect(state: &Possible, call: &Call<Possible>) -> Option<bool> {
 }
 
 /// Returns why a system that keeps nothing would have given the same answers.
+///
+/// Returns `None` if some answer depends on the state, or if a step cannot be evaluated.
 pub(super) fn why_nothing_shown(decoder: &Decoder<'_>) -> Option<&'static str> {
     let mut answered = Vec::new();
     let mut has_change = false;

@@ -101,10 +101,13 @@ impl Tables {
     }
 
     /// Returns a missing step, followed by those that the search will probably need in the same state.
+    ///
+    /// Those are the inputs near `position`, and the lingering ones. An input lingers for `LINGERING_REQUESTS`
+    /// requests if the previous request was for the same state, and the input lies far behind the search.
     fn batch(&mut self, state: TextId, input: u32, position: usize) -> Vec<Step> {
-        self.lingering.retain_mut(|(_, requests)| {
-            *requests -= 1;
-            *requests > 0
+        self.lingering.retain_mut(|(_, requests_left)| {
+            *requests_left -= 1;
+            *requests_left > 0
         });
         let is_second_miss = self.asked.last().is_some_and(|(last_state, _)| *last_state == state);
         if is_second_miss && position + NEIGHBOURS < self.last_position {
@@ -201,6 +204,8 @@ impl Evaluator {
 
     /// Returns the input with these `fields`, and the position of its operation among the decoded ones. Only the inputs
     /// of operations that `may_happen` are asked in advance.
+    ///
+    /// For a new input, `describe` gives its text and whether it is a read.
     pub(super) fn input(
         &self,
         fields: String,
@@ -217,11 +222,16 @@ impl Evaluator {
             id
         });
         let position = sequence.len();
-        sequence.extend(may_happen.then_some(id));
+        if may_happen {
+            sequence.push(id);
+        }
         (Arc::clone(&inputs[id as usize]), position)
     }
 
     /// Returns the outcomes of `input` in `state`. `position` is that of [`Self::input`].
+    ///
+    /// If they are not cached, asks the program for a batch of steps and caches all answers. Returns `None` if
+    /// the memory limit is reached, the check is stopped, or the program fails.
     pub(super) fn outcomes(
         &self,
         state: TextId,

@@ -46,6 +46,7 @@ pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: 
             *violation = shorter;
         }
     }
+    // This adds nothing, but sorts the changed violations and derives the message again.
     result.include(Vec::new());
 }
 
@@ -54,11 +55,12 @@ pub(super) fn shorten(decoder: &Decoder<'_>, result: &mut CheckResult, options: 
 fn excerpt(start: &Possible, calls: &[Call<Possible>]) -> Option<KeyCalls<Possible>> {
     let budget = &mut (KEY_BUDGET + CALL_BUDGET * calls.len());
     let whole = sweep(start, calls, u64::MAX, budget)?;
+    // The first call that no legal order contains.
     let stuck = &calls[whole.stuck?];
-    let mut single: Option<KeyCalls<Possible>> = None;
+    let mut single_call: Option<KeyCalls<Possible>> = None;
     for cut in whole.cuts.iter().rev() {
         let initial = start.with_states(vec![cut.state]);
-        if single.as_ref().is_some_and(|single| single.initial == initial) {
+        if single_call.as_ref().is_some_and(|single_call| single_call.initial == initial) {
             continue;
         }
         let Some((window, earlier)) = window(calls, &whole, cut) else { continue };
@@ -67,9 +69,9 @@ fn excerpt(start: &Possible, calls: &[Call<Possible>]) -> Option<KeyCalls<Possib
         if excerpt.calls.len() > 1 {
             return Some(excerpt);
         }
-        single = Some(excerpt);
+        single_call = Some(excerpt);
     }
-    single
+    single_call
 }
 
 /// Returns the calls between a cut and the end of the sweep, and how many earlier calls are left out. A call that may
@@ -98,19 +100,23 @@ fn without_bystanders(
     stuck: &Call<Possible>,
     budget: &mut usize,
 ) -> Option<Vec<Call<Possible>>> {
-    let mut refute = |calls: &[Call<Possible>]| {
+    let mut sweep_if_still_stuck = |calls: &[Call<Possible>]| {
         let found = sweep(start, calls, u64::MAX, budget)?;
         (calls[found.stuck?].index == stuck.index).then_some(found)
     };
-    let effects = calls.iter().zip(refute(&calls)?.has_effect);
-    let bystanders = effects.filter(|(call, has_effect)| !has_effect && call.index != stuck.index);
-    let bystanders = Vec::from_iter(bystanders.map(|(call, _)| call.index));
+    let effects = sweep_if_still_stuck(&calls)?.has_effect;
+    let mut bystanders = Vec::new();
+    for (call, has_effect) in calls.iter().zip(effects) {
+        if !has_effect && call.index != stuck.index {
+            bystanders.push(call.index);
+        }
+    }
     // Try to drop all bystanders at once, and halve each group that is needed.
     let mut groups = vec![&bystanders[..]];
     while let Some(group) = groups.pop() {
         let rest = calls.iter().filter(|call| !group.contains(&call.index));
         let rest = Vec::from_iter(rest.cloned());
-        if refute(&rest).is_some() {
+        if sweep_if_still_stuck(&rest).is_some() {
             calls = rest;
         } else if group.len() > 1 {
             let (first, second) = group.split_at(group.len() / 2);

@@ -210,6 +210,8 @@ impl Workload for ExternalModel {
         Some(self.survey().waiting.clone())
     }
 
+    /// Searches for a legal order, then asks steps again to check that the model is deterministic. The verdict is
+    /// unknown if the model failed, or if it rejects an answer that a client got while it ran alone.
     fn judge(
         &self,
         history: &History,

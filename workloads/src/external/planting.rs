@@ -100,7 +100,8 @@ fn warning(f: &str, sites: &[Site<'_>]) -> Option<String> {
             accepted += usize::from(is_accepted);
         }
     }
-    if planted < LEAST_PLANTED || accepted * 4 < planted * 3 {
+    let accepts_three_quarters = accepted * 4 >= planted * 3;
+    if planted < LEAST_PLANTED || !accepts_three_quarters {
         return None;
     }
     Some(format!(

@@ -128,10 +128,13 @@ impl ModelProcess {
                 request = match self.stdin.write(request) {
                     Ok(count) => &request[count..],
                     Err(error) if error.kind() == io::ErrorKind::BrokenPipe => &[],
+                    // The pipe does not block, so try again after the wait.
                     Err(_) => request,
                 };
             }
-            if !self.await_output(!request.is_empty(), deadline)? {
+            let is_writing = !request.is_empty();
+            let has_output = self.await_output(is_writing, deadline)?;
+            if !has_output {
                 continue;
             }
             let count = self.stdout.read(&mut self.buffer).map_err(unreadable)?;
@@ -151,11 +154,17 @@ impl ModelProcess {
     }
 
     /// Waits for any of the pipes, and reads the standard error. Returns whether the standard output can be read.
+    ///
+    /// Fails once the deadline has passed without output.
     fn await_output(&mut self, is_writing: bool, deadline: Instant) -> Result<bool, String> {
         let left = deadline.saturating_duration_since(Instant::now());
         let mut pipes = vec![PollFd::new(self.stdout.as_fd(), PollFlags::POLLIN)];
-        pipes.extend(self.stderr.as_ref().map(|pipe| PollFd::new(pipe.as_fd(), PollFlags::POLLIN)));
-        pipes.extend(is_writing.then(|| PollFd::new(self.stdin.as_fd(), PollFlags::POLLOUT)));
+        if let Some(stderr) = &self.stderr {
+            pipes.push(PollFd::new(stderr.as_fd(), PollFlags::POLLIN));
+        }
+        if is_writing {
+            pipes.push(PollFd::new(self.stdin.as_fd(), PollFlags::POLLOUT));
+        }
         match poll(&mut pipes, PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(unreadable(error.into())),

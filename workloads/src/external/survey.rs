@@ -30,6 +30,9 @@ struct FirstStep {
 
 impl Survey {
     /// Explores breadth first. Stops early if a step cannot be evaluated.
+    ///
+    /// Notes the functions that have no outcome in some state, and so may wait, and the steps that the initial
+    /// state allows.
     pub(super) fn new(description: &Description, evaluator: &Evaluator) -> Self {
         let mut survey = Self::default();
         let initial = evaluator.intern(&value_text(&description.initial));
@@ -41,7 +44,9 @@ impl Survey {
         {
             for (f, argument) in description.examples(depth) {
                 steps += 1;
-                let (input, position) = spec::input(description, evaluator, f, &argument, false);
+                let ask_in_advance = false;
+                let (input, position) =
+                    spec::input(description, evaluator, f, &argument, ask_in_advance);
                 let Some(outcomes) = evaluator.outcomes(state, input.id, position) else {
                     return survey;
                 };

@@ -119,37 +119,40 @@ impl Sweeper<'_> {
     }
 
     /// Extends every order until it contains the call at `place`, and closes that call.
+    ///
+    /// Returns `None` if the budget is spent or a step cannot be evaluated.
     fn complete(&mut self, place: usize) -> Option<()> {
         let slot = self.slots.iter().position(|call| *call == Some(place))?;
         let open = self.open();
-        let due = 1 << slot;
+        let call_bit = 1 << slot;
+        // Each configuration, with whether the call was already satisfied in its predecessor.
         let mut pending =
             Vec::from_iter(self.frontier.drain(..).map(|configuration| (configuration, false)));
         let mut seen = HashSet::new();
         let mut complete = Vec::new();
-        while let Some((mut configuration, is_redundant)) = pending.pop() {
-            if configuration.placed & due != 0 {
+        while let Some((mut configuration, extends_complete_order)) = pending.pop() {
+            if configuration.placed & call_bit != 0 {
                 complete.push(configuration);
                 continue;
             }
             let Configuration { state, placed, satisfied } = &configuration;
-            if !seen.insert((state.states.clone(), *placed, *satisfied, is_redundant)) {
+            if !seen.insert((state.states.clone(), *placed, *satisfied, extends_complete_order)) {
                 continue;
             }
             let successors = self.successors(&mut configuration, &open)?;
             // Orders that only extend a complete one can be formed later, unless they give the call an effect.
-            let is_satisfied = configuration.satisfied & due != 0;
+            let is_satisfied = configuration.satisfied & call_bit != 0;
             if !is_satisfied || !self.calls[place].op.is_pure {
                 pending.extend(successors.into_iter().map(|next| (next, is_satisfied)));
             }
-            if is_satisfied && !is_redundant {
+            if is_satisfied && !extends_complete_order {
                 complete.push(configuration);
             }
         }
         self.slots[slot] = None;
         for mut configuration in complete {
-            configuration.placed &= !due;
-            configuration.satisfied &= !due;
+            configuration.placed &= !call_bit;
+            configuration.satisfied &= !call_bit;
             self.add(configuration)?;
         }
         Some(())
@@ -205,19 +208,19 @@ impl Sweeper<'_> {
         let first = &self.frontier[0];
         let all = &self.frontier;
         let agrees = |configuration: &Configuration| {
-            configuration.state == first.state
-                && (configuration.placed ^ first.placed) & !self.unknown == 0
+            let placed_differently = configuration.placed ^ first.placed;
+            configuration.state == first.state && placed_differently & !self.unknown == 0
         };
         let [state] = &first.state.states[..] else { return };
         if !all.iter().all(agrees) {
             return;
         }
-        let is_unplaced =
+        let is_unplaced_in_some =
             |bit: Slots| all.iter().any(|configuration| configuration.placed & bit == 0);
-        let is_satisfied =
+        let is_satisfied_in_some =
             |bit: Slots| all.iter().any(|configuration| configuration.satisfied & bit != 0);
-        let open = self.open().into_iter().filter(|(bit, _)| is_unplaced(*bit));
-        let open = open.map(|(bit, place)| (place, is_satisfied(bit)));
+        let open = self.open().into_iter().filter(|(bit, _)| is_unplaced_in_some(*bit));
+        let open = open.map(|(bit, place)| (place, is_satisfied_in_some(bit)));
         let cut = Cut { state: *state, started: self.found.started, open: open.collect() };
         if self.found.cuts.len() == MAX_CUTS {
             self.found.cuts.pop_front();

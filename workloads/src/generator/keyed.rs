@@ -145,20 +145,11 @@ impl SharedState {
         let is_active = |(key, _): &(String, i64)| self.keys.is_active(key);
         let known_value = worker.known_value.clone().filter(is_active);
         let old_value = worker.old_value.clone().filter(is_active);
-        let is_old = drawn == CAS && worker.draw.below(100) < OLD_VALUE_PERCENT;
+        let expects_old_value = drawn == CAS && worker.draw.below(100) < OLD_VALUE_PERCENT;
         if reads_only {
-            if grows && worker.draw.below(2) == 0 {
-                return read_of(self.keys.draw_recent(&mut worker.draw));
-            }
-            if let Some(last) = &self.last_changed
-                && self.keys.is_active(last)
-                && worker.draw.below(100) < LAST_CHANGE_PERCENT
-            {
-                return read_of(last.clone());
-            }
-            return read_of(key);
+            return read_of(self.key_for_reader(worker).unwrap_or(key));
         }
-        let expected = if is_old { old_value.or(known_value) } else { known_value };
+        let expected = if expects_old_value { old_value.or(known_value) } else { known_value };
         match (drawn, expected) {
             (WRITE, _) => {
                 let value = self.value(&mut worker.draw);
@@ -171,6 +162,16 @@ impl SharedState {
             (DELETE, _) => Invocation { f: "delete", key: Some(key), value: Value::Null },
             _ => read_of(key),
         }
+    }
+
+    /// Sometimes steers a worker that only reads to a recent key, or to the key that changed last.
+    fn key_for_reader(&self, worker: &mut Worker) -> Option<String> {
+        if self.keys.emphasis == Emphasis::Growth && worker.draw.below(2) == 0 {
+            return Some(self.keys.draw_recent(&mut worker.draw));
+        }
+        let last = self.last_changed.as_ref()?;
+        let reads_last = self.keys.is_active(last) && worker.draw.below(100) < LAST_CHANGE_PERCENT;
+        reads_last.then(|| last.clone())
     }
 }
 
@@ -198,6 +199,8 @@ impl Generator for KeyedGenerator {
         invocation
     }
 
+    /// Updates the shared state of the keys, excludes an unsupported function, and lets the worker learn the
+    /// value of the key. After a mismatch, the worker forgets the value that it expected.
     fn complete(&mut self, caller: &Caller, invocation: &Invocation, completion: &Completion) {
         let Some(key) = invocation.key.clone() else { return };
         if matches!(completion, Completion::Info { .. }) {

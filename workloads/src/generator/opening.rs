@@ -78,6 +78,8 @@ fn key(attempt: u32) -> String {
 }
 
 impl<G: Generator> Generator for Opening<G> {
+    /// Returns the next step of the script if the caller plays it or can take it over, and otherwise a usual
+    /// operation. A step whose function is excluded is skipped, with null as its answer.
     fn next(&mut self, caller: &Caller) -> Invocation {
         let is_step_free = !self.has_one_player && !self.is_step_open;
         let can_take_over =
@@ -100,10 +102,12 @@ impl<G: Generator> Generator for Opening<G> {
         self.usual.next(caller)
     }
 
+    /// Tracks the failing workers, and advances the script or the countdown to its next attempt. Only operations
+    /// outside the script are passed on to the usual generator.
     fn complete(&mut self, caller: &Caller, invocation: &Invocation, completion: &Completion) {
-        let is_lacking = OPTIONAL_FUNCTIONS.contains(&invocation.f)
+        let lacks_function = OPTIONAL_FUNCTIONS.contains(&invocation.f)
             && matches!(completion, Completion::Fail { error } if is_unsupported(error));
-        if is_lacking {
+        if lacks_function {
             self.exclude(invocation.f);
         }
         let is_change = matches!(completion, Completion::Ok(_))
@@ -121,7 +125,7 @@ impl<G: Generator> Generator for Opening<G> {
                     Completion::Ok(answer) => answers.push(answer.clone()),
                     Completion::Fail { error } if error == MISMATCH => answers.push(Value::Null),
                     // `next` skips the step, because its function is now excluded.
-                    _ if is_lacking => {}
+                    _ if lacks_function => {}
                     _ => self.state = OpeningState::Waiting(2_u64.saturating_pow(self.attempts)),
                 };
             }
@@ -129,7 +133,7 @@ impl<G: Generator> Generator for Opening<G> {
                 self.attempts += 1;
                 self.state = OpeningState::Playing { worker: caller.worker, answers: Vec::new() };
             }
-            OpeningState::Waiting(changes) if is_change => *changes -= 1,
+            OpeningState::Waiting(changes_left) if is_change => *changes_left -= 1,
             _ => {}
         }
         self.usual.complete(caller, invocation, completion);

@@ -157,33 +157,39 @@ impl<'a> SetOperations<'a> {
         Some(set)
     }
 
+    /// Returns whether each read may show the elements that it shows, and may lack the others.
     fn is_legal(&self, stop: &dyn Fn() -> bool) -> bool {
         // The start of the latest `contains` for each element. A `contains` is a last read if no later one asked
         // about the same element and no later read showed the whole set.
-        let mut asked: HashMap<&Datum, u64> = HashMap::new();
+        let mut latest_contains_start: HashMap<&Datum, u64> = HashMap::new();
         for (read, shown) in &self.reads {
             if let ReadResult::One(element, _) = shown {
-                let start = asked.entry(element).or_default();
+                let start = latest_contains_start.entry(element).or_default();
                 *start = read.start.max(*start);
             }
         }
-        let whole = self.reads.iter().filter(|(_, shown)| matches!(shown, ReadResult::All(_)));
-        let last =
-            LastReads::of(whole.map(|(read, _)| *read), self.changes.values().flatten().copied());
+        let whole_reads =
+            self.reads.iter().filter(|(_, shown)| matches!(shown, ReadResult::All(_)));
+        let last = LastReads::of(
+            whole_reads.map(|(read, _)| *read),
+            self.changes.values().flatten().copied(),
+        );
         self.reads.iter().all(|(read, shown)| match shown {
             // On timeout, treat the history as valid to avoid a false alarm.
             _ if stop() => true,
             ReadResult::All(shown) => {
-                let is_shown_or_may_lack = |element: &Datum| {
-                    shown.contains(element) || self.may_be(read, element, false, last)
-                };
-                shown.iter().all(|element| self.may_be(read, element, true, last))
+                let may_show = |element: &Datum| self.may_be(read, element, true, last);
+                let may_lack = |element: &Datum| self.may_be(read, element, false, last);
+                let is_shown_or_may_lack =
+                    |element: &Datum| shown.contains(element) || may_lack(element);
+                // Only a last read must reflect the changes. The initial elements are checked in every read.
+                shown.iter().all(may_show)
                     && (!last.is_last(read) || self.changes.keys().all(is_shown_or_may_lack))
                     && self.held.iter().all(is_shown_or_may_lack)
             }
-            ReadResult::One(element, there) => {
-                let start = last.start.max(asked[element]);
-                self.may_be(read, element, *there, LastReads { start, ..last })
+            ReadResult::One(element, is_present) => {
+                let start = last.start.max(latest_contains_start[element]);
+                self.may_be(read, element, *is_present, LastReads { start, ..last })
             }
         })
     }
@@ -223,14 +229,13 @@ fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> 
         }
     }
     let last = LastReads::of(reads.iter().map(|(read, _)| *read), adds.iter().map(|(add, _)| *add));
-    // All sums that a stale read may show at this time.
+    // The sums of all subsets of the adds begun so far. `None` once there are too many, or time is up.
     let mut stale_sums = Some(PossibleSums::of(0, &[], stop).ok()?);
     let mut later_adds = adds.iter().peekable();
     reads.sort_by_key(|(read, _)| read.end);
     for (read, sum) in reads {
-        while let Some((_, amount)) =
-            later_adds.next_if(|(add, _)| read.end.is_none_or(|end| add.start <= end))
-        {
+        let began_before_read_ended = |add: &Operation| read.end.is_none_or(|end| add.start <= end);
+        while let Some((_, amount)) = later_adds.next_if(|(add, _)| began_before_read_ended(add)) {
             stale_sums = stale_sums.and_then(|stale_sums| stale_sums.with(*amount, stop).ok());
         }
         if stale_sums.as_ref().is_some_and(|stale_sums| !stale_sums.has(sum)) {
@@ -239,17 +244,17 @@ fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> 
         if !last.is_last(read) {
             continue;
         }
-        let mut certain = 0;
-        let mut open = Vec::new();
+        let mut required_sum = 0;
+        let mut optional_amounts = Vec::new();
         for (add, amount) in &adds {
             if last.must_show(read, add) {
-                certain += amount;
+                required_sum += amount;
             } else if !precedes(read, add) {
-                open.push(*amount);
+                optional_amounts.push(*amount);
             }
         }
         // If too many sums are possible to enumerate, the read counts as valid.
-        let possible = PossibleSums::of(certain, &open, stop);
+        let possible = PossibleSums::of(required_sum, &optional_amounts, stop);
         if possible.is_ok_and(|possible| !possible.has(sum)) {
             return Some(false);
         }

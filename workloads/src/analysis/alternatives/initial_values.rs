@@ -51,6 +51,7 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option
     let mut judged = judgement.clone();
     let mut decided = true;
     // A check stops early after the first violation, so keys that it left undecided may be invalid too.
+    // Explain the invalid keys and judge the rest again, until the rest has no violation.
     let rest = loop {
         for violation in &judged.violations {
             let key = case.operation(*violation.operations.first()?)?.key.as_ref();
@@ -82,15 +83,26 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option
             Verdict::Invalid => {}
         }
     };
-    if let Some((value, is_proven)) = same_value(case, &explained, &rest) {
+    choose_values(case, &explained, &rest, decided)
+}
+
+/// Chooses one initial value for all keys if possible, and otherwise the first candidate of each `explained` key.
+/// `rest` holds the operations of the other keys, and `decided` says whether those are proven valid.
+fn choose_values(
+    case: &InvalidHistory<'_>,
+    explained: &BTreeMap<Option<&Name>, (History, ExplainingValues)>,
+    rest: &History,
+    mut decided: bool,
+) -> Option<InitialValues> {
+    if let Some((value, is_proven)) = same_value(case, explained, rest) {
         return Some(InitialValues {
             values: KeyValues::Same(value),
             decided: decided && is_proven,
         });
     }
     let mut values = BTreeMap::new();
-    for (key, (_, legal)) in &explained {
-        let (value, is_proven) = legal.first()?;
+    for (key, (_, candidates)) in explained {
+        let (value, is_proven) = candidates.first()?;
         values.insert(key.as_ref()?.to_string(), value.clone());
         decided &= is_proven;
     }
@@ -123,14 +135,17 @@ fn of_all_keys(
 pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> Vec<Value> {
     let mut operations = case.of_key(key).operations;
     let enqueued = first_starts(&operations, "enqueue");
+    // The first answers end with the first read, or with the first dequeue that shows no initial item.
     let first_answer_end = operations.iter().find_map(|operation| {
         let (answer, end) = answer_and_end(operation)?;
-        let is_new = || Datum::from_json(answer).is_none_or(|item| enqueued.contains_key(&item));
-        (operation.f == "read" || operation.f == "dequeue" && is_new()).then_some(end)
+        let is_past_initial_items =
+            || Datum::from_json(answer).is_none_or(|item| enqueued.contains_key(&item));
+        (operation.f == "read" || operation.f == "dequeue" && is_past_initial_items())
+            .then_some(end)
     });
-    operations.retain(|operation| {
-        first_answer_end.is_none_or(|first_answer_end| operation.start <= first_answer_end)
-    });
+    if let Some(end) = first_answer_end {
+        operations.retain(|operation| operation.start <= end);
+    }
     match case.object {
         Object::Set => of_set(&operations),
         Object::Counter => of_counter(&operations, case.options.stop),
@@ -141,6 +156,8 @@ pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> V
 
 /// Finds one initial value that fits every key, including the keys that are valid without it.
 /// The flag is true if all keys are proven valid with it.
+///
+/// `explained` has the operations and candidate values of each invalid key. `rest` has the other keys.
 fn same_value(
     case: &InvalidHistory<'_>,
     explained: &BTreeMap<Option<&Name>, (History, ExplainingValues)>,
@@ -149,11 +166,9 @@ fn same_value(
     let (_, values) = explained.values().next()?;
     values.iter().find_map(|(value, is_proven)| {
         let mut is_proven = *is_proven;
-        for (part, known) in explained.values() {
-            let known =
-                known.iter().find(|(known, _)| known == value).map(|(_, is_proven)| *is_proven);
-            is_proven &= match known {
-                Some(is_proven) => is_proven,
+        for (part, candidates) in explained.values() {
+            is_proven &= match candidates.iter().find(|(candidate, _)| candidate == value) {
+                Some((_, is_key_proven)) => *is_key_proven,
                 None => is_valid_from(case, part, value)?,
             };
         }
@@ -198,24 +213,26 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
 
 /// Judges a key with an initial value. Returns true if the key is valid, false if it is undecided, and `None` if it is
 /// invalid.
-fn is_valid_from(case: &InvalidHistory<'_>, part: &History, start: &Value) -> Option<bool> {
-    let legal = |verdict| match verdict {
+fn is_valid_from(case: &InvalidHistory<'_>, part: &History, initial: &Value) -> Option<bool> {
+    let proven_unless_invalid = |verdict| match verdict {
         Verdict::Valid => Some(true),
         Verdict::Unknown => Some(false),
         Verdict::Invalid => None,
     };
-    if let Some(sure) = judge_from(case, part, start, false).and_then(legal) {
-        return Some(sure);
+    let with_null_reads = |initial: &Value| judge_from(case, part, initial, false);
+    let without_null_reads = |initial: &Value| judge_from(case, part, initial, true);
+    if let Some(is_proven) = with_null_reads(initial).and_then(proven_unless_invalid) {
+        return Some(is_proven);
     }
     // If the key always held a value, null reads can only mean "answer unknown", so they are
     // ignored. But ignoring them may make the history valid by itself. In that case the initial
     // value explains nothing, and accepting it would excuse lost writes.
-    let explains_reads = case.null_may_be_unknown
-        && judge_from(case, part, &Value::Null, true) == Some(Verdict::Invalid);
-    if !explains_reads || start.is_null() {
+    let explains_reads =
+        case.null_may_be_unknown && without_null_reads(&Value::Null) == Some(Verdict::Invalid);
+    if !explains_reads || initial.is_null() {
         return None;
     }
-    judge_from(case, part, start, true).and_then(legal)
+    without_null_reads(initial).and_then(proven_unless_invalid)
 }
 
 /// Judges operations with the initial value `start` for every key.
@@ -378,6 +395,7 @@ fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
     let first_add_end =
         adds.iter().filter_map(|(add, _)| answer_and_end(add)).map(|(_, end)| end).min();
     let first_add_end = first_add_end.unwrap_or(u64::MAX);
+    // The first read proposes the candidates, and each further read narrows them down.
     let mut candidates: Option<BTreeSet<i128>> = None;
     let reads = operations.iter().filter(|operation| operation.f == "read");
     for read in reads.filter(|read| answer_and_end(read).is_some()).take(READS) {
@@ -386,17 +404,20 @@ fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
         };
         let (certain, open) = visible_adds(read, &adds);
         let Ok(possible) = PossibleSums::of(certain, &open, stop) else { return Vec::new() };
-        let is_early = read.start <= first_add_end;
+        let may_be_negative = read.start <= first_add_end;
         match &mut candidates {
             Some(candidates) => candidates.retain(|initial| possible.has(sum - initial)),
             None => {
                 let added = possible.sums().take(READS * MAX_SUMS);
-                let held = added.map(|added| sum - added);
-                candidates = Some(held.filter(|initial| *initial >= 0 || is_early).collect());
+                let initial_values = added.map(|added| sum - added);
+                candidates = Some(
+                    initial_values.filter(|initial| *initial >= 0 || may_be_negative).collect(),
+                );
             }
         }
     }
     let mut candidates: Vec<i128> = candidates.unwrap_or_default().into_iter().collect();
+    // Prefer the values nearest to 0. The default, 0 itself, has already been judged.
     candidates.sort_by_key(|initial| initial.abs());
     let candidates = candidates.into_iter().filter(|initial| *initial != 0).take(MAX_SUMS);
     candidates

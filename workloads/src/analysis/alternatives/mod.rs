@@ -84,25 +84,26 @@ pub fn alternatives(
     }
     let start = if history.initial_assumed { other_initial_values(&case, judgement) } else { None };
     let promise = if history.workload_assumed { weaker_promise(&case, "") } else { None };
-    let (mut legal, mut strict): (Vec<Assumption>, Vec<DefaultAssumption>) =
+    // Each assumption that excuses the history comes with the default that it replaces.
+    let (mut excuses, mut defaults): (Vec<Assumption>, Vec<DefaultAssumption>) =
         start.into_iter().chain(promise).unzip();
-    if legal.is_empty() {
+    if excuses.is_empty() {
         let (both, default) = other_start_and_promise(&case, judgement)?;
-        legal.push(both);
-        strict.push(default);
+        excuses.push(both);
+        defaults.push(default);
     }
-    let legal_if: Vec<&str> = legal.iter().map(|reading| reading.condition.as_str()).collect();
-    let illegal_if: Vec<&str> = strict.iter().map(|strict| strict.condition).collect();
+    let legal_if: Vec<&str> = excuses.iter().map(|excuse| excuse.condition.as_str()).collect();
+    let illegal_if: Vec<&str> = defaults.iter().map(|default| default.condition).collect();
     let illegal_if = illegal_if.join(" and ");
-    let flags: Vec<&str> = strict.iter().map(|strict| strict.flag.as_str()).collect();
-    let hints = legal.iter().filter_map(|reading| reading.hint.clone());
-    let stated = format!("`{}` if {illegal_if} (then it is invalid)", flags.join(" "));
+    let flags: Vec<&str> = defaults.iter().map(|default| default.flag.as_str()).collect();
+    let hints = excuses.iter().filter_map(|excuse| excuse.hint.clone());
+    let hint_for_defaults = format!("`{}` if {illegal_if} (then it is invalid)", flags.join(" "));
     Some(Alternatives {
         message: format!(
             "legal if {}, illegal if {illegal_if}; the file does not say which",
             legal_if.join(", or if ")
         ),
-        hints: hints.chain([stated]).collect(),
+        hints: hints.chain([hint_for_defaults]).collect(),
         conflict: conflict(&case, judgement, &illegal_if),
     })
 }
@@ -111,11 +112,11 @@ pub fn alternatives(
 /// header. Sets, counters and locks are only checked for linearizability, so that model may
 /// allow the history, unless some operation is impossible on its own.
 fn weaker_model(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<Alternatives> {
-    let judged = "linearizable";
-    if case.object == Object::UnorderedQueue
-        || models::has_models(case.workload)
-        || case.workload.check() != judged
-    {
+    let checked_model = "linearizable";
+    let checks_only_linearizability = case.object != Object::UnorderedQueue
+        && !models::has_models(case.workload)
+        && case.workload.check() == checked_model;
+    if !checks_only_linearizability {
         return None;
     }
     let promised = models::weaker_promise(&case.history.header)?;
@@ -128,12 +129,12 @@ fn weaker_model(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<Al
     }
     Some(Alternatives {
         message: format!(
-            "not {judged}, but the header promises only `{promised}`, which is not judged"
+            "not {checked_model}, but the header promises only `{promised}`, which is not judged"
         ),
         hints: vec![format!(
-            "`\"consistency\":\"{judged}\"` in the header if that is promised (then it is invalid)"
+            "`\"consistency\":\"{checked_model}\"` in the header if that is promised (then it is invalid)"
         )],
-        conflict: conflict(case, judgement, &format!("the system promises to be {judged}")),
+        conflict: conflict(case, judgement, &format!("the system promises to be {checked_model}")),
     })
 }
 
@@ -348,7 +349,8 @@ fn conflict(case: &InvalidHistory<'_>, judgement: &CheckResult, strict: &str) ->
     format!("if {strict}, these contradict each other: {}{more}{mistake}", named.join(", "))
 }
 
-/// Describes a recording mistake that would also explain the answer of an operation.
+/// Looks for a recording mistake that explains the answer of operation `index`: its value comes from a write that
+/// is recorded as failed, or in another spelling. The result starts with ". ", to follow another sentence.
 fn likely_mistake(case: &InvalidHistory<'_>, index: u64) -> Option<String> {
     let read = case.operation(index)?;
     let (answer, _) = answer_and_end(read)?;

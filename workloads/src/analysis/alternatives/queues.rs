@@ -35,9 +35,11 @@ pub(super) fn weaker_promise(
     // Without an answer other than null, an unordered queue has shown nothing.
     let takes = case.history.operations.iter().filter(|operation| operation.f != "enqueue");
     let has_output = takes.filter_map(answer_and_end).any(|(answer, _)| !answer.is_null());
-    let is_stated = case.history.header.consistency.is_some();
-    let mut open = WEAKER.into_iter().filter(|(_, model, ..)| model.is_none() || !is_stated);
-    open.find_map(|(name, model, condition, strict)| {
+    let header_states_model = case.history.header.consistency.is_some();
+    // A consistency model that the header states is never replaced.
+    let mut candidates =
+        WEAKER.into_iter().filter(|(_, model, ..)| model.is_none() || !header_states_model);
+    candidates.find_map(|(name, model, condition, default_condition)| {
         let workload = under_model(by_name(name)?, model);
         let judged = workload.judge(case.history, &case.options).ok()?;
         // Without a repeated message, an undecided history must not excuse a loss.
@@ -53,7 +55,7 @@ pub(super) fn weaker_promise(
         let hint = format!("`--workload {name}{model}{flags}` if {condition} ({then})");
         Some((
             Assumption { condition: condition.to_owned(), hint: Some(hint) },
-            DefaultAssumption { condition: strict, flag: "--workload queue".to_owned() },
+            DefaultAssumption { condition: default_condition, flag: "--workload queue".to_owned() },
         ))
     })
 }

@@ -7,6 +7,8 @@ use history::{Operation, value_text};
 impl Explainer<'_> {
     /// Explains an unexpected value in an answer: it was written as another type, too late, or
     /// under another key.
+    ///
+    /// Returns the advice and the index of the writer. In a transaction, `item` also names the list of the value.
     pub(super) fn explain_misplaced(
         &self,
         case: &BlockedOperation<'_>,
@@ -38,6 +40,17 @@ impl Explainer<'_> {
             );
             return Some((vec![advice], vec![writer.index]));
         }
+        self.explain_other_key(case, item, &what)
+    }
+
+    /// Explains a value that was written under another key, or to another list. `what` describes the reader.
+    fn explain_other_key(
+        &self,
+        case: &BlockedOperation<'_>,
+        (list, value): WrittenValue<'_>,
+        what: &str,
+    ) -> Option<(Vec<String>, Vec<u64>)> {
+        let value_shown = shortened(value);
         if case.history.operations.len() > MANY_OPERATIONS {
             // The search below scans the whole history, so a large history gets only a few.
             let searches_left = self.searches.get().checked_sub(1)?;

@@ -11,27 +11,28 @@ use history::{History, Operation, value_text};
 use std::collections::HashSet;
 
 /// Reduces a violation if one of its reads lacks an acknowledged element that was never removed.
+///
+/// Returns `None`, and leaves the violation unchanged, if there is no such read.
 pub(super) fn reduce(history: &History, violation: &mut Violation) -> Option<()> {
-    let operations = history
+    let on_key = history
         .operations
         .iter()
         .filter(|operation| operation.key.as_deref() == violation.key.as_deref());
-    let removes =
-        operations.clone().filter(|operation| operation.f == "remove" && !failed(operation));
+    let removes = on_key.clone().filter(|operation| operation.f == "remove" && !failed(operation));
     let removed: HashSet<Datum> =
         removes.filter_map(|remove| Datum::from_json(&remove.input)).collect();
     let proof: HashSet<u64> = violation.operations.iter().copied().collect();
-    let mut reads = operations
+    let mut reads = on_key
         .clone()
         .filter(|operation| operation.f == "read" && proof.contains(&operation.index));
-    let (add, read, answer, count) = reads.find_map(|read| {
+    let (add, read, answer, shown_count) = reads.find_map(|read| {
         let (answer, _) = answer_and_end(read)?;
         let shown: HashSet<Datum> = elements(answer).ok()?.into_iter().collect();
         let is_missing = |add: &&Operation| {
             let element = Datum::from_json(&add.input);
             element.is_some_and(|element| !shown.contains(&element) && !removed.contains(&element))
         };
-        let adds = operations
+        let adds = on_key
             .clone()
             .filter(|operation| operation.f == "add" && answer_and_end(operation).is_some());
         let add = adds.filter(|add| precedes(add, read)).find(is_missing)?;
@@ -39,7 +40,7 @@ pub(super) fn reduce(history: &History, violation: &mut Violation) -> Option<()>
     })?;
     let element = shortened(&add.input);
     violation.operations = vec![add.index, read.index];
-    violation.earlier = Some(Earlier { operations: count as u64, state: value_text(answer) });
+    violation.earlier = Some(Earlier { operations: shown_count as u64, state: value_text(answer) });
     violation.steps.clear();
     violation.others.clear();
     violation.sentences = vec![
@@ -51,7 +52,7 @@ pub(super) fn reduce(history: &History, violation: &mut Violation) -> Option<()>
             "A read by {} began after that and does not show {element}.",
             process_and_node(read)
         ),
-        format!("The adds of the {count} elements that the read shows are left out."),
+        format!("The adds of the {shown_count} elements that the read shows are left out."),
     ];
     Some(())
 }

@@ -63,7 +63,8 @@ pub fn explain(
     explain_mistakes(workload, history, judgement, options);
 }
 
-/// Like [`explain`]. Returns for each violation how many of its first sentences do not come from the search.
+/// Like [`explain`], adds advice to the violations and moves those with a likely mistake to the front. Returns
+/// for each violation how many of its first sentences do not come from the search.
 pub fn explain_mistakes(
     workload: &dyn Workload,
     history: &History,
@@ -77,6 +78,7 @@ pub fn explain_mistakes(
     let explainer = Explainer { workload, properties, options, searches: Cell::new(MAX_SEARCHES) };
     let peers = by_key(history, &judgement.violations);
     let violations = std::mem::take(&mut judgement.violations);
+    // Each violation, with whether a mistake explains it and the number of its sentences of advice.
     let mut ranked: Vec<_> =
         violations.into_iter().map(|violation| (violation, (false, 0))).collect();
     for (violation, (has_mistake, advice_count)) in ranked.iter_mut().take(MAX_EXPLAINED) {
@@ -189,7 +191,8 @@ impl Explainer<'_> {
             violation.blocked.iter().filter_map(|blocked| find(history, blocked.operation));
         let blocked: Vec<&Operation> =
             blocked.filter(|operation| operation.end.is_some()).collect();
-        let mut named = BTreeSet::new();
+        let mut named_in_advice = BTreeSet::new();
+        // The writes that the blocked and the named operations depend on.
         let mut context = BTreeSet::new();
         for operation in &blocked {
             let peers = peers.get(&operation.key.as_deref()).into_iter().flatten().copied();
@@ -203,18 +206,24 @@ impl Explainer<'_> {
                 for failure in failures.filter(|operation| failed(operation)) {
                     context.extend(self.cas_dependencies(&case, failure));
                 }
-                named.extend(operations);
+                named_in_advice.extend(operations);
             }
             context.extend(self.missing_writers(&case, &explanation.operations));
         }
-        context.extend(&named);
-        let suspects =
-            blocked.iter().map(|operation| operation.index).chain(named.iter().copied()).collect();
+        context.extend(&named_in_advice);
+        let suspects = blocked
+            .iter()
+            .map(|operation| operation.index)
+            .chain(named_in_advice.iter().copied())
+            .collect();
         // Add the named operations with their context. If that is unsound, try the named ones alone.
-        for more in [context, named] {
-            let all: BTreeSet<u64> = explanation.operations.union(&more).copied().collect();
-            if all.len() > explanation.operations.len() && self.is_sound(history, &all, &suspects) {
-                explanation.operations = all;
+        for additions in [context, named_in_advice] {
+            let extended: BTreeSet<u64> =
+                explanation.operations.union(&additions).copied().collect();
+            if extended.len() > explanation.operations.len()
+                && self.is_sound(history, &extended, &suspects)
+            {
+                explanation.operations = extended;
                 break;
             }
         }
@@ -271,25 +280,32 @@ impl Explainer<'_> {
 
     /// Finds an operation that observed the effect of a compare-and-set that was recorded as
     /// failed.
+    ///
+    /// Returns the advice and the index of that operation.
     fn explain_visible_effect(
         &self,
         case: &BlockedOperation<'_>,
     ) -> Option<(Vec<String>, Vec<u64>)> {
         let written_values = self.written_values(case.operation);
-        let saw_it = |peer: &&&Operation| {
+        let has_no_other_source = |peer: &&&Operation| {
             let others = case.peers.iter().copied().filter(|other| other.index != peer.index);
-            let other = BlockedOperation {
+            let observer = BlockedOperation {
                 history: case.history,
                 operation: peer,
                 peers: others.collect(),
             };
             !precedes(peer, case.operation)
-                && self.unwritten_values(&other).iter().any(|item| written_values.contains(item))
+                && self.unwritten_values(&observer).iter().any(|item| written_values.contains(item))
         };
-        let may_see = |peer: &&&Operation| {
+        let needs_written_value = |peer: &&&Operation| {
             self.required_values(peer).iter().any(|item| written_values.contains(item))
         };
-        let witness = case.peers.iter().filter(may_see).take(MAX_VALUES).find(saw_it)?;
+        let witness = case
+            .peers
+            .iter()
+            .filter(needs_written_value)
+            .take(MAX_VALUES)
+            .find(has_no_other_source)?;
         let mut advice = vec![format!(
             "{} shows a value that only {} could have written.",
             self.describe(case, witness),

@@ -54,6 +54,7 @@ pub(super) struct ExpectedForms {
 }
 
 impl ExpectedForms {
+    /// Collects the forms of all written and initial values, which answers are expected to share.
     pub(super) fn new(workload: &dyn Workload, history: &History) -> Self {
         let has_transactions = workload.check() == "isolation";
         let mut written = BTreeSet::new();
@@ -116,18 +117,7 @@ impl ExpectedForms {
                 Some(!matches!(acknowledged(operation, ()), Ok(Response::Impossible(_))))
             }
             ("watch", "write") => Some(answer.is_u64()),
-            ("watch", "watch") => match answer["changes"].as_array() {
-                // One change of the form `[revision, key, value]` is enough.
-                Some(changes) if answer["through"].is_u64() => changes
-                    .iter()
-                    .map(|change| {
-                        change[0].is_u64()
-                            && change[1].is_string()
-                            && self.is_written(&change[2]) != Some(false)
-                    })
-                    .max(),
-                _ => Some(false),
-            },
+            ("watch", "watch") => self.fits_watch(answer),
             ("counter" | "g-counter" | "pn-counter", "read") => {
                 let sum = answer_field(answer, "value");
                 Form::of(sum).map(|form| matches!(form, Form::Integer | Form::Decimal))
@@ -146,6 +136,20 @@ impl ExpectedForms {
             }
             _ => None,
         }
+    }
+
+    /// Like [`Self::fits`], for a watch. One change of the form `[revision, key, value]` is enough.
+    fn fits_watch(&self, answer: &Value) -> Option<bool> {
+        let Some(changes) = answer["changes"].as_array() else { return Some(false) };
+        if !answer["through"].is_u64() {
+            return Some(false);
+        }
+        let is_well_formed = |change: &Value| {
+            change[0].is_u64()
+                && change[1].is_string()
+                && self.is_written(&change[2]) != Some(false)
+        };
+        if changes.is_empty() { None } else { Some(changes.iter().any(is_well_formed)) }
     }
 
     /// Describes the form that is expected of a function.

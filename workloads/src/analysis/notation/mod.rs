@@ -113,22 +113,24 @@ fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Fi
         match operation.f.as_str() {
             // This looks like `[key, [from, to]]`.
             "cas" => input[1].is_array() && expected.is_written(&input[0]) == Some(false),
+            // A compound argument may name keys, unless it merely repeats the answer.
             _ if input.is_array() || input.is_object() => input != answer,
+            // A plain argument looks like a key if the answer is null or `[key, value]`.
             _ => !input.is_null() && (answer.is_null() || answer[0] == *input),
         }
     };
     ["read", "dequeue", "cas"].into_iter().find_map(|f| {
-        let all = || history.operations.iter().filter(|operation| operation.f == f);
-        let example =
-            all().find(|operation| answer(operation).is_some_and(|value| !value.is_null()))?;
+        let invocations = || history.operations.iter().filter(|operation| operation.f == f);
+        let example = invocations()
+            .find(|operation| answer(operation).is_some_and(|value| !value.is_null()))?;
         // One argument names one object, unless it is a map with a place for each key.
         let is_map_of_keys = example
             .input
             .as_object()
             .is_some_and(|keys| keys.values().all(Value::is_null) && keys.len() > 1);
-        let names_several =
-            is_map_of_keys || all().any(|operation| operation.input != example.input);
-        let is_keyed = all().all(names_key) && names_several;
+        let names_several_keys =
+            is_map_of_keys || invocations().any(|operation| operation.input != example.input);
+        let is_keyed = invocations().all(names_key) && names_several_keys;
         let what = format!("the argument of every {f} seems to name a key");
         is_keyed.then_some(Finding { what, example, remainder: None })
     })
@@ -210,23 +212,28 @@ fn may_be_sum<'a>(read: &Operation, adds: impl Iterator<Item = &'a Operation>) -
     shown.is_some_and(|sum| (least..=greatest).contains(&i128::from(sum)))
 }
 
-/// Finds the functions of which no answer has the expected form, and at least one has another.
+/// Finds the functions whose answers all have an unexpected form. The finding's remainder is the history without
+/// those answers, or `None` if it cannot be judged without them.
 fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
-    let mut has_usual: BTreeMap<&str, bool> = BTreeMap::new();
+    let mut has_fitting_answer: BTreeMap<&str, bool> = BTreeMap::new();
     for operation in &history.operations {
         if let Some(fits) = expected.fits(operation) {
-            *has_usual.entry(expected.function(operation)).or_default() |= fits;
+            *has_fitting_answer.entry(expected.function(operation)).or_default() |= fits;
         }
     }
-    let is_odd = |operation: &Operation| {
-        has_usual.get(expected.function(operation)) == Some(&false)
+    let is_in_other_notation = |operation: &Operation| {
+        has_fitting_answer.get(expected.function(operation)) == Some(&false)
             && expected.fits(operation).is_some()
     };
-    let example = history.operations.iter().find(|operation| is_odd(operation))?;
+    let example = history.operations.iter().find(|operation| is_in_other_notation(operation))?;
     let mut remainder = Some(history.clone());
-    for (f, _) in has_usual.iter().filter(|(_, has_usual)| !**has_usual) {
-        let is_doubtful =
-            |operation: &Operation| expected.function(operation) == *f && is_odd(operation);
+    for (f, any_fits) in &has_fitting_answer {
+        if *any_fits {
+            continue;
+        }
+        let is_doubtful = |operation: &Operation| {
+            expected.function(operation) == *f && is_in_other_notation(operation)
+        };
         remainder = remainder.and_then(|mut rest| match *f {
             // These change nothing, so they can be left out.
             "read" | "contains" | "poll" => {

@@ -15,6 +15,8 @@ pub(super) struct AnswerPart<'a> {
 }
 
 /// Returns the answers for each object, in invocation order.
+///
+/// An object is an operation's key together with a name inside the answer: a field, or the key of a step.
 pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<AnswerPart<'_>>> {
     let mut objects: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let last_read = history
@@ -56,7 +58,9 @@ pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<Answ
             }
         };
         if is_whole {
-            add(String::new(), String::new(), answer);
+            let no_name = String::new();
+            let root_pointer = String::new();
+            add(no_name, root_pointer, answer);
         }
     }
     objects.into_values().collect()

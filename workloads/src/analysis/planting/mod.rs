@@ -38,6 +38,8 @@ pub struct PlantedCounts {
 
 /// Plants violations of the workload's promise, one at a time. The choice is deterministic for a
 /// given history. Stops early if `options.stop` returns true.
+///
+/// Returns for each kind of violation how many were planted and how many were caught.
 #[must_use]
 pub fn plant_violations(
     workload: &dyn Workload,
@@ -53,10 +55,10 @@ pub fn plant_violations(
     };
     let kinds: Vec<_> = violations.iter().copied().map(edits::kind).collect();
     let objects = answers::by_object(history, properties.answers);
-    let sites = objects
+    let locations = objects
         .iter()
         .flat_map(|answers| (0..answers.len()).map(|at| EditLocation { history, answers, at }));
-    let sites: Vec<EditLocation<'_>> = sites.collect();
+    let locations: Vec<EditLocation<'_>> = locations.collect();
     let mut counts: Vec<PlantedCounts> =
         kinds.iter().map(|(kind, _)| PlantedCounts { kind, planted: 0, caught: 0 }).collect();
     // The kinds take turns. A kind drops out when no new violation is found for it.
@@ -69,8 +71,9 @@ pub fn plant_violations(
         }
         let (_, plant) = kinds[kind];
         let drawn = (0..ATTEMPTS).find_map(|_| {
-            let location = sites.get(random.below(sites.len() as u64) as usize)?;
+            let location = locations.get(random.below(locations.len() as u64) as usize)?;
             let edits = plant(location, &mut random)?;
+            // Two violations count as the same if they share the first edit and the number of edits.
             let identity = (edits.first()?.clone(), edits.len());
             (!planted.contains(&identity)).then_some((identity, edits))
         });

@@ -220,7 +220,7 @@ fn opening_balances(history: &History) -> Value {
 }
 
 impl Bank {
-    /// Judges the reads.
+    /// Checks that all reads show the same accounts and total and, without overdrafts, no negative balance.
     fn verdict(
         self,
         reads: &[Read<'_>],
@@ -230,16 +230,20 @@ impl Bank {
         let mut findings = Vec::new();
         let all: Vec<&Read<'_>> = reads.iter().collect();
         let optional = optional_accounts(&all, initial, turnover);
-        let names = |balances: &Balances| {
+        let required_accounts = |balances: &Balances| {
             balances.keys().filter(|name| !optional.contains(name)).cloned().collect::<Vec<_>>()
         };
-        let (wrong, right) = different(&all, &|read| names(&read.balances), initial.map(names));
+        let (wrong, with_right_accounts) = different(
+            &all,
+            &|read| required_accounts(&read.balances),
+            initial.map(required_accounts),
+        );
         if let Some((count, read, other)) = wrong {
             findings.push(wrong_accounts(count, read, other, initial));
         }
         // A read that lacks an account also has a different total, so leave those reads out here.
         let total = initial.map(|initial| initial.values().sum::<i128>());
-        let (wrong, _) = different(&right, &|read| read.total(), total);
+        let (wrong, _) = different(&with_right_accounts, &|read| read.total(), total);
         if let Some((count, read, other)) = wrong {
             findings.push(wrong_total(count, read, other, total));
         }
@@ -249,6 +253,16 @@ impl Bank {
         if !findings.is_empty() {
             return WorkloadVerdict::Invalid(findings);
         }
+        self.verdict_without_violation(reads, turnover, &optional)
+    }
+
+    /// Returns valid, or unknown if the reads show too little. A read may leave out the `optional` accounts.
+    fn verdict_without_violation(
+        self,
+        reads: &[Read<'_>],
+        turnover: &Turnovers,
+        optional: &BTreeSet<&String>,
+    ) -> WorkloadVerdict {
         // With overdrafts, all accounts may start at 0.
         let shows_money = |read: &Read<'_>| {
             read.balances.values().any(|balance| *balance != 0 || self == Self::Overdraft)
@@ -288,19 +302,21 @@ fn optional_accounts<'a>(
     turnover: &Turnovers,
 ) -> BTreeSet<&'a String> {
     let total = initial.map(|initial| initial.values().sum());
-    let (_, right) = different(reads, &|read| read.total(), total);
-    let states = || right.iter().map(|read| &read.balances).chain(initial);
+    let (_, with_right_total) = different(reads, &|read| read.total(), total);
+    let states = || with_right_total.iter().map(|read| &read.balances).chain(initial);
     let first = states().next();
     let have_same_accounts =
         states().all(|state| first.is_some_and(|first| first.keys().eq(state.keys())));
     // A system that was given every account, and shows empty ones, has no reason to leave one out.
     let is_initial = |name: &String| initial.is_some_and(|initial| initial.contains_key(name));
-    let lists_all = initial.is_some()
+    let initial_lists_all = initial.is_some()
         && turnover.iter().all(|(name, account)| account.range() == 0 || is_initial(name));
-    let shows_empty = right.iter().flat_map(|read| read.balances.values()).any(|money| *money == 0);
-    if have_same_accounts || (lists_all && shows_empty) {
+    let shows_empty =
+        with_right_total.iter().flat_map(|read| read.balances.values()).any(|money| *money == 0);
+    if have_same_accounts || (initial_lists_all && shows_empty) {
         return BTreeSet::new();
     }
+    // An account can reach 0 if its transfers move at least as much as a balance that it had.
     let can_be_empty = |(name, balance): &(&String, &i128)| match turnover.get(*name) {
         Some(turnover) => balance.abs() <= turnover.range(),
         None => **balance == 0 && is_initial(name),
@@ -313,6 +329,9 @@ type MismatchedReads<'a> = (usize, &'a Read<'a>, Option<&'a Read<'a>>);
 
 /// Finds the reads whose `property` differs from `expected`, or from the most common value if
 /// `expected` is `None`. Also returns the remaining reads.
+///
+/// The first result has the number of differing reads, the first of them and, without `expected`, a read of the
+/// most common value to compare it with.
 fn different<'a, T: Clone + Eq + std::hash::Hash>(
     reads: &[&'a Read<'a>],
     property: &dyn Fn(&Read<'_>) -> T,
@@ -325,13 +344,13 @@ fn different<'a, T: Clone + Eq + std::hash::Hash>(
         let (count, _) = counts.entry(property(read)).or_insert((0, earliness));
         *count += 1;
     }
-    let usual = || counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(value, _)| value);
+    let most_common = || counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(value, _)| value);
     let is_known = expected.is_some();
-    let Some(expected) = expected.or_else(usual) else { return (None, Vec::new()) };
+    let Some(expected) = expected.or_else(most_common) else { return (None, Vec::new()) };
     let (right, wrong): (Vec<_>, Vec<_>) =
         reads.iter().copied().partition(|read| property(read) == expected);
-    let other = if is_known { None } else { right.first().copied() };
-    (wrong.first().map(|first| (wrong.len(), *first, other)), right)
+    let reference_read = if is_known { None } else { right.first().copied() };
+    (wrong.first().map(|first| (wrong.len(), *first, reference_read)), right)
 }
 
 fn finding(rule: Rule, message: String, reads: &[&Read<'_>], sentence: String) -> PromiseViolation {

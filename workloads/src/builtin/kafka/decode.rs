@@ -115,34 +115,40 @@ impl<'a> LogHistory<'a> {
         Ok(history)
     }
 
-    fn add(&mut self, by: &'a Operation, names: &LogNames<'_>) -> Result<(), String> {
-        let asked =
-            || offsets(&by.input).ok_or_else(|| format!("`{}` needs {{log: offset}}", by.f));
-        match by.f.as_str() {
-            "send" => return self.add_send(by, names.of_send(by)),
+    /// Records an operation under the logs that it touches. A malformed argument is an error, and a malformed
+    /// answer is recorded as impossible.
+    fn add(&mut self, operation: &'a Operation, names: &LogNames<'_>) -> Result<(), String> {
+        let requested_offsets = || {
+            offsets(&operation.input)
+                .ok_or_else(|| format!("`{}` needs {{log: offset}}", operation.f))
+        };
+        match operation.f.as_str() {
+            "send" => return self.add_send(operation, names.of_send(operation)),
             "poll" => {
-                if self.add_poll(by, asked()?).is_none() {
-                    self.impossible.record(by, "is not of the form {log: [[offset, message]]}");
+                if self.add_poll(operation, requested_offsets()?).is_none() {
+                    self.impossible
+                        .record(operation, "is not of the form {log: [[offset, message]]}");
                 }
             }
             "commit_offsets" => {
-                let offsets = asked()?;
-                if !failed(by) {
+                let offsets = requested_offsets()?;
+                if !failed(operation) {
                     for (log, offset) in offsets {
-                        self.log(log).commits.push((offset, by));
+                        self.log(log).commits.push((offset, operation));
                     }
                 }
             }
             "list_committed_offsets" => {
-                let listed = answer(by).map(offsets);
-                if listed == Some(None) {
-                    self.impossible.record(by, "is not of the form {log: offset}");
-                }
-                for (log, offset) in listed.flatten().unwrap_or_default() {
-                    self.log(log).listed.push((offset, by));
+                let Some(answered) = answer(operation) else { return Ok(()) };
+                let Some(listed) = offsets(answered) else {
+                    self.impossible.record(operation, "is not of the form {log: offset}");
+                    return Ok(());
+                };
+                for (log, offset) in listed {
+                    self.log(log).listed.push((offset, operation));
                 }
             }
-            _ => return Err(unknown_function(by, FUNCTIONS)),
+            _ => return Err(unknown_function(operation, FUNCTIONS)),
         }
         Ok(())
     }

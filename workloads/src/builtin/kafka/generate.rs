@@ -53,6 +53,8 @@ impl Generator for LogGenerator {
         Invocation { f, key: None, value }
     }
 
+    /// Records each offset, with whether a poll has returned it. Moves the caller's cursor past a polled message,
+    /// or to a listed committed offset.
     fn complete(&mut self, caller: &Caller, invocation: &Invocation, completion: &Completion) {
         let Completion::Ok(answer) = completion else { return };
         let cursors = self.cursors.entry(caller.worker).or_default();

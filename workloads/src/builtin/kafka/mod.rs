@@ -101,8 +101,8 @@ impl Workload for Kafka {
     }
 }
 
-/// Returns whether the answer of a send or poll has the form that its function requires. Returns `None` for other
-/// operations.
+/// Returns whether the answer of a send, poll or listing has the form that its function requires. Returns `None`
+/// for other operations, and for answers that are missing or empty.
 pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
     if steps::has_steps(operation) {
         return steps::has_expected_form(operation);
@@ -113,7 +113,7 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
         ("poll", None) => Some(false),
         ("poll", Some(logs)) => {
             let filled = logs.values().filter(|pairs| **pairs != json!([]));
-            // One well-formed log is enough.
+            // One well-formed log is enough: `max` acts as `any`, but gives `None` without logs.
             filled.map(|pairs| decode::placements(pairs, operation).is_some()).max()
         }
         ("list_committed_offsets", None) => Some(false),

@@ -47,23 +47,7 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
             check_each_log(&|log| check_offsets(log).map_err(|found| with_commits(found, &commits)))
         })
         .or_else(|| check_each_log(&|log| check_sources(log, isolated)));
-    let mut seen = 0;
-    let mut unseen = 0;
-    for log in logs.values().filter(|log| !log.polls.is_empty()) {
-        let offsets: HashSet<i64> = polled(log).map(|placement| placement.offset).collect();
-        seen += offsets.len();
-        unseen += log
-            .acknowledged
-            .iter()
-            .filter(|placement| !offsets.contains(&placement.offset))
-            .count();
-        if !log.without_offset.is_empty() {
-            let messages: HashSet<&String> =
-                polled(log).map(|placement| &placement.message).collect();
-            unseen +=
-                log.without_offset.iter().filter(|message| !messages.contains(message)).count();
-        }
-    }
+    let (seen, unseen) = count_seen_and_unseen(logs.values());
     impossible.and(match found {
         Some(found) => WorkloadVerdict::Invalid(vec![found]),
         None if seen == 0 => {
@@ -86,6 +70,30 @@ pub(super) fn judge(mut history: LogHistory<'_>, isolated: bool) -> WorkloadVerd
             }
         )),
     })
+}
+
+/// Counts the polled offsets, and the acknowledged messages that no poll returned. Skips logs without polls.
+fn count_seen_and_unseen<'a, 'h: 'a>(
+    logs: impl Iterator<Item = &'a LogOperations<'h>>,
+) -> (usize, usize) {
+    let mut seen = 0;
+    let mut unseen = 0;
+    for log in logs.filter(|log| !log.polls.is_empty()) {
+        let offsets: HashSet<i64> = polled(log).map(|placement| placement.offset).collect();
+        seen += offsets.len();
+        unseen += log
+            .acknowledged
+            .iter()
+            .filter(|placement| !offsets.contains(&placement.offset))
+            .count();
+        if !log.without_offset.is_empty() {
+            let messages: HashSet<&String> =
+                polled(log).map(|placement| &placement.message).collect();
+            unseen +=
+                log.without_offset.iter().filter(|message| !messages.contains(message)).count();
+        }
+    }
+    (seen, unseen)
 }
 
 fn polled<'a>(log: &'a LogOperations<'a>) -> impl Iterator<Item = &'a Placement<'a>> {
@@ -183,15 +191,18 @@ fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked 
 }
 
 /// Checks rule 5: every polled message was sent.
+///
+/// A failed send must stay hidden. Only consumers that are not `isolated` may see the sends of an aborted
+/// transaction.
 fn check_sources(log: &LogOperations<'_>, isolated: bool) -> Checked {
-    let is_hidden = |send: &Operation| failed(send) && (isolated || !has_steps(send));
+    let must_stay_hidden = |send: &Operation| failed(send) && (isolated || !has_steps(send));
     for Poll { messages, .. } in &log.polls {
         let mut proof = Vec::new();
         for placement in messages {
             let send = log.sends.get(&placement.message).copied();
             proof.extend(send);
-            if send.is_none_or(|send| is_hidden(send) || precedes(placement.by, send)) {
-                let why = send.filter(|send| is_hidden(send)).and_then(explain_failure);
+            if send.is_none_or(|send| must_stay_hidden(send) || precedes(placement.by, send)) {
+                let why = send.filter(|send| must_stay_hidden(send)).and_then(explain_failure);
                 let why = why.as_deref().unwrap_or("No client had sent that.");
                 proof.push(placement.by);
                 let found = PromiseViolation::new(

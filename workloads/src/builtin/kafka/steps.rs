@@ -77,37 +77,43 @@ pub(super) fn decode(operations: &[Operation]) -> Result<LogHistory<'_>, DecodeE
 }
 
 impl<'a> StepReader<'a> {
-    fn add(&mut self, by: &'a Operation) -> Result<(), String> {
-        match by.f.as_str() {
+    /// Records the steps of an operation, or its effect on the consumer's position. Fails if it is malformed.
+    fn add(&mut self, operation: &'a Operation) -> Result<(), String> {
+        match operation.f.as_str() {
             "send" | "poll" | "txn" => {}
             f @ ("assign" | "subscribe") => {
                 let seeks_to_start =
-                    by.input.get("from-beginning").is_some() && answer(by).is_some();
-                let may_stay_subscribed = answer(by).is_none()
-                    && self.consumers.get(&by.process).is_some_and(|old| old.is_subscribed);
-                let rewind = seeks_to_start.then_some(by);
+                    operation.input.get("from-beginning").is_some() && answer(operation).is_some();
+                let may_stay_subscribed = answer(operation).is_none()
+                    && self.consumers.get(&operation.process).is_some_and(|old| old.is_subscribed);
+                let rewind = seeks_to_start.then_some(operation);
                 let is_subscribed = f == "subscribe" || may_stay_subscribed;
                 let consumer = Consumer { rewind, is_subscribed, ..Consumer::default() };
-                self.consumers.insert(by.process, consumer);
+                self.consumers.insert(operation.process, consumer);
                 return Ok(());
             }
             "crash" => {
-                self.forget_position(by);
+                self.forget_position(operation);
                 return Ok(());
             }
             "debug-topic-partitions" => return Ok(()),
-            _ => return Err(unknown_function(by, FUNCTIONS)),
+            _ => return Err(unknown_function(operation, FUNCTIONS)),
         }
         let malformed = || {
-            let found = shortened(&by.input);
-            format!("the steps of `{}` are [:send log message] and [:poll], not {found}", by.f)
+            let found = shortened(&operation.input);
+            format!(
+                "the steps of `{}` are [:send log message] and [:poll], not {found}",
+                operation.f
+            )
         };
-        let steps = by.input.as_array().ok_or_else(malformed)?;
+        let steps = operation.input.as_array().ok_or_else(malformed)?;
         for (at, step) in steps.iter().enumerate() {
-            let result = answer(by).map(|answer| &answer[at]);
+            let result = answer(operation).map(|answer| &answer[at]);
             match step.as_array().map(Vec::as_slice) {
-                Some([f, log, message]) if f == "send" => self.send(by, log, message, result)?,
-                Some([f] | [f, _]) if f == "poll" => self.poll(by, result),
+                Some([f, log, message]) if f == "send" => {
+                    self.send(operation, log, message, result)?
+                }
+                Some([f] | [f, _]) if f == "poll" => self.poll(operation, result),
                 _ => return Err(malformed()),
             }
         }
@@ -126,15 +132,13 @@ impl<'a> StepReader<'a> {
         let log = self.history.log(&log_name(name));
         let message = log.record_send(sent, by)?;
         let Some(result) = result else { return Ok(()) };
-        let (offset, repeated) = match &result[2] {
-            same if same == sent => (&Value::Null, sent),
-            pair => (&pair[0], &pair[1]),
-        };
+        let (offset, echoed) =
+            if result[2] == *sent { (&Value::Null, sent) } else { (&result[2][0], &result[2][1]) };
         match offset.as_i64() {
-            Some(offset) if repeated == sent => {
+            Some(offset) if echoed == sent => {
                 log.acknowledged.push(Placement { offset, message, by, is_sent: true });
             }
-            None if repeated == sent && offset.is_null() => log.without_offset.push(message),
+            None if echoed == sent && offset.is_null() => log.without_offset.push(message),
             _ => self.history.impossible.record(by, "lacks a step [:send log [offset message]]"),
         }
         Ok(())
@@ -150,24 +154,31 @@ impl<'a> StepReader<'a> {
             return self.forget_position(by);
         };
         let consumer = self.consumers.entry(by.process).or_default();
-        let moved = result.and_then(|step| step[2]["rebalanced"].as_array());
-        if moved.is_some() {
+        let rebalanced = result.and_then(|step| step[2]["rebalanced"].as_array());
+        if rebalanced.is_some() {
             consumer.is_subscribed = true;
             consumer.rewind = None;
         }
         for (name, messages) in logs {
-            if moved.is_some_and(|moved| moved.iter().any(|log| log_name(log) == name)) {
+            if rebalanced
+                .is_some_and(|rebalanced| rebalanced.iter().any(|log| log_name(log) == name))
+            {
                 // A rebalance may change the position between any two messages, so each counts as its own poll.
                 let alone = |message| Poll { from: UNKNOWN, after: None, messages: vec![message] };
                 self.history.log(name).polls.extend(messages.into_iter().map(alone));
                 continue;
             }
             let Some(last) = messages.last() else { continue };
-            let known = consumer.positions.insert(name, (last.offset.saturating_add(1), by));
-            // A subscriber keeps its position within one operation.
-            let known = known.filter(|(_, last)| !consumer.is_subscribed || last.index == by.index);
-            let known = known.or(consumer.rewind.map(|assign| (0, assign)));
-            let (from, after) = known.map_or((UNKNOWN, None), |(from, after)| (from, Some(after)));
+            let previous = consumer.positions.insert(name, (last.offset.saturating_add(1), by));
+            // The offset at which this poll starts, and the operation that left the consumer there.
+            let (from, after) = match (previous, consumer.rewind) {
+                // A subscriber keeps its position only within one operation.
+                (Some((offset, poll)), _) if !consumer.is_subscribed || poll.index == by.index => {
+                    (offset, Some(poll))
+                }
+                (_, Some(assign)) => (0, Some(assign)),
+                (_, None) => (UNKNOWN, None),
+            };
             self.history.log(name).polls.push(Poll { from, after, messages });
         }
     }

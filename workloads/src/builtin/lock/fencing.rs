@@ -13,7 +13,10 @@ use std::collections::HashMap;
 pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViolation> {
     // The write of each value; `None` if the value was written more than once.
     let mut writes = HashMap::new();
-    for write in operations.iter().filter(|call| !failed(call.recorded) && !call.answered(false)) {
+    for write in operations
+        .iter()
+        .filter(|operation| !failed(operation.recorded) && !operation.answered(false))
+    {
         if let LockFunction::Write { token, value } = write.function {
             writes
                 .entry((write.lock(), value))
@@ -21,16 +24,22 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
                 .or_insert(Some((token, write)));
         }
     }
-    let mut states: Vec<_> = operations
+    // Each observation is a token in force, the guarded value under it, and the operation that showed
+    // both. They are popped in the order in which they ended.
+    let mut observations: Vec<_> = operations
         .iter()
-        .filter_map(|call| Some((call.token_in_force()?, value_after(call)?, call)))
+        .filter_map(|operation| {
+            Some((operation.token_in_force()?, value_after(operation)?, operation))
+        })
         .collect();
-    states.sort_by_key(|(.., call)| Reverse(call.recorded.end));
+    observations.sort_by_key(|(.., operation)| Reverse(operation.recorded.end));
     // For each lock, the two distinct values observed under the greatest tokens. Two are enough,
     // because at least one of them differs from whatever a read returns.
     let mut newest: HashMap<&str, Vec<_>> = HashMap::new();
-    for read in operations.iter().filter(|call| call.function == LockFunction::Read) {
-        while let Some(state) = states.pop_if(|(.., call)| precedes(call.recorded, read.recorded)) {
+    for read in operations.iter().filter(|operation| operation.function == LockFunction::Read) {
+        while let Some(state) =
+            observations.pop_if(|(.., operation)| precedes(operation.recorded, read.recorded))
+        {
             let (.., observer) = state;
             let seen = newest.entry(observer.lock()).or_default();
             seen.push(state);
@@ -38,11 +47,12 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
             seen.dedup_by_key(|(_, value, _)| *value);
             seen.truncate(2);
         }
+        // Only a read of a value with exactly one write can be traced to a token.
         let Some(Some(value)) = value_after(read) else { continue };
         let Some(Some((token, write))) = writes.get(&(read.lock(), value)) else { continue };
         let mut seen = newest.get(read.lock()).into_iter().flatten();
-        if let Some((.., newer)) =
-            seen.find(|(greater, other, _)| greater > token && *other != Some(value))
+        if let Some((.., newer)) = seen
+            .find(|(seen_token, seen_value, _)| seen_token > token && *seen_value != Some(value))
         {
             let sentences = vec![
                 format!(
@@ -88,7 +98,8 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
         let token = operation.token_in_force()?;
         let mut sources =
             [Some(token), None].into_iter().filter_map(|token| acquires.get(&(lock, token)));
-        sources.all(|acquire| precedes(operation.recorded, acquire)).then(|| {
+        let precedes_every_source = sources.all(|acquire| precedes(operation.recorded, acquire));
+        precedes_every_source.then(|| {
             let sentence =
                 format!("No acquire can have got token {token} before {} ended.", named(operation));
             let message =

@@ -115,11 +115,13 @@ impl Generator for LockGenerator {
         }
     }
 
+    /// Updates the lease and the lock that the client believes it holds.
     fn complete(&mut self, caller: &Caller, invocation: &Invocation, completion: &Completion) {
         let client = self.clients.entry(caller.worker).or_default();
         let lock = invocation.key_text();
-        let used = invocation.value["token"].as_u64().map(|token| (lock.to_owned(), token));
-        let is_current = used == client.held;
+        let used_lock_and_token =
+            invocation.value["token"].as_u64().map(|token| (lock.to_owned(), token));
+        let used_held_token = used_lock_and_token == client.held;
         match (invocation.f, completion) {
             ("grant", Completion::Ok(lease)) => {
                 client.lease = Some(lease.clone()).filter(is_lease_id)
@@ -129,11 +131,11 @@ impl Generator for LockGenerator {
                 client.awaits_expiry =
                     self.streams.of(caller.worker).below(HOLDERS_PER_EXPIRY) == 0;
             }
-            ("release", Completion::Ok(Value::Bool(true))) if is_current => client.lose_lock(),
+            ("release", Completion::Ok(Value::Bool(true))) if used_held_token => client.lose_lock(),
             ("write", Completion::Info { .. }) => self.keys.count_unknown(lock),
             // After an error, the lease may still hold a lock. Abandon the lease, because renewing it would block that
             // lock for all clients.
-            ("release", _) | ("write", Completion::Ok(Value::Bool(false))) if is_current => {
+            ("release", _) | ("write", Completion::Ok(Value::Bool(false))) if used_held_token => {
                 client.lose_lease()
             }
             ("acquire" | "revoke", _) | ("renew", Completion::Ok(Value::Bool(false))) => {

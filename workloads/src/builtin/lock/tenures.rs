@@ -109,8 +109,8 @@ struct LockHistory<'a> {
 }
 
 impl<'a> LockHistory<'a> {
-    /// Returns the tenures with their tokens and leases. Later tenures, ended leases and reads of a free lock are added
-    /// as evidence that a tenure was over.
+    /// Returns `(token, tenure, lease)` for each tenure, greatest token first. Later tenures, ended leases and
+    /// reads of a free lock are added as evidence that a tenure was over.
     fn resolve(
         &self,
         leases: &BTreeMap<String, Lifetime<'a>>,
@@ -127,9 +127,10 @@ impl<'a> LockHistory<'a> {
                 }
                 _ => Lifetime::default(),
             };
-            let acquired =
+            let acquire_end =
                 tenure.creation.and_then(|acquire| acquire.recorded.end).unwrap_or(u64::MAX);
-            let first_free_read = self.free.partition_point(|read| read.recorded.start <= acquired);
+            let first_free_read =
+                self.free.partition_point(|read| read.recorded.start <= acquire_end);
             for evidence in [successor, lease.first_over, self.free.get(first_free_read).copied()] {
                 tenure.record_over(evidence);
             }
@@ -219,6 +220,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     }
     for (id, lease) in &lifetimes.leases {
         let name = format!("lease {id}");
+        // Both checks take a lifetime and the lease that bounds it. Here, those are the same.
         violations
             .extend(revived(&name, lease, lease).or_else(|| ended_early(&name, lease, lease)));
     }
@@ -226,15 +228,17 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     let mut expired = 0;
     let mut overdue = None;
     for (key, lock) in &lifetimes.locks {
-        handovers +=
-            lock.tenures.values().filter(|tenure| tenure.creation.is_some()).skip(1).count();
+        let acquired = lock.tenures.values().filter(|tenure| tenure.creation.is_some()).count();
+        handovers += acquired.saturating_sub(1);
         for (token, tenure, lease) in lock.resolve(&lifetimes.leases) {
             let name = format!("token {token} of {}", lock_name(key));
             violations.extend(
                 revived(&name, &tenure, &lease).or_else(|| ended_early(&name, &tenure, &lease)),
             );
             expired += usize::from(expiry(&tenure, &lease).is_some());
-            overdue = overdue.or(is_overdue(&tenure, &lease).then_some(name));
+            if is_overdue(&tenure, &lease) {
+                overdue.get_or_insert(name);
+            }
         }
     }
     let first = violations.into_iter().min_by_key(|found| found.operations.iter().max().copied());
@@ -283,6 +287,8 @@ fn expiry<'a>(lifetime: &Lifetime<'a>, lease: &Lifetime<'a>) -> Evidence<'a> {
 }
 
 /// Checks rule 3: a tenure or lease does not expire before its TTL.
+///
+/// `lifetime` is the tenure or lease that `name` describes, and `lease` is the lease that keeps it alive.
 fn ended_early(
     name: &str,
     lifetime: &Lifetime<'_>,
@@ -291,12 +297,13 @@ fn ended_early(
     let over = expiry(lifetime, lease)?;
     let (renewal, ttl_ms) = lease.last_renewal()?;
     let Outcome::Ok { time, .. } = over.recorded.outcome else { return None };
-    let when =
-        match time.0.checked_sub(renewal.recorded.invoked.0).map(|nanos| nanos / NANOS_PER_MS) {
-            Some(ms) if ms >= ttl_ms.saturating_mul(CERTAIN_PERCENT) / 100 => return None,
-            Some(ms) => format!("only {ms} ms later"),
-            None => "even earlier".to_owned(),
-        };
+    let nanos_since_renewal = time.0.checked_sub(renewal.recorded.invoked.0);
+    let guaranteed_ms = ttl_ms.saturating_mul(CERTAIN_PERCENT) / 100;
+    let when = match nanos_since_renewal.map(|nanos| nanos / NANOS_PER_MS) {
+        Some(ms) if ms >= guaranteed_ms => return None,
+        Some(ms) => format!("only {ms} ms later"),
+        None => "even earlier".to_owned(),
+    };
     let sentences = vec![
         format!(
             "{} made the lease last for {ttl_ms} ms, and no client gave {name} up.",

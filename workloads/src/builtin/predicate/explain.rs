@@ -30,7 +30,8 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// Returns a reader and the key of a row that it missed, if the first case rests on that.
+    /// Returns a transaction and the key of a row that it did not find, if the proof of the first case contains
+    /// such a read. Of several in a cycle, returns the smallest pair.
     fn phantom(&self) -> Option<(usize, usize)> {
         let (txn, key) = match &self.cases[0].anomaly.proof {
             Proof::Cycle(steps) => steps
@@ -55,19 +56,7 @@ impl<'a> Explainer<'a> {
     /// Explains the counterexample. If the cases have different proofs, each proof is given with its assumptions.
     pub(super) fn explain(&self) -> (Violation, TransactionProof, AnomalySummary) {
         let proofs: Vec<Vec<String>> = self.cases.iter().map(|case| self.sentences(case)).collect();
-        let mut sentences = proofs[0].clone();
-        if proofs.iter().any(|proof| *proof != sentences) {
-            sentences = vec![
-                "A row that a read did not find was either not inserted yet or already deleted."
-                    .to_owned(),
-            ];
-            for (case, proof) in self.cases.iter().zip(&proofs) {
-                let choices: Vec<String> =
-                    case.choices.iter().map(|choice| self.choice(*choice)).collect();
-                sentences.push(format!("If {}: {}", choices.join(", and "), proof.join(" ")));
-            }
-        }
-        sentences.push(format!("For reference: this anomaly is known as {}.", self.name()));
+        let sentences = self.join_proofs(&proofs);
         let (rule, cycle) = match &self.cases[0].anomaly.proof {
             Proof::Cycle(steps) => (Rule::DependencyCycle, &steps[..]),
             _ => (Rule::ForbiddenRead, &[][..]),
@@ -77,7 +66,11 @@ impl<'a> Explainer<'a> {
                 let (row, writers) = self.table.rows[key];
                 let inserter =
                     writers.inserter.map_or("no transaction".to_owned(), |txn| self.txn(txn));
-                format!("A phantom: {}, which {inserter} inserted", self.access(txn, row, false))
+                let was_found = false;
+                format!(
+                    "A phantom: {}, which {inserter} inserted",
+                    self.access(txn, row, was_found)
+                )
             }
             None if cycle.is_empty() => proofs[0][0].trim_end_matches('.').to_owned(),
             None => format!(
@@ -109,6 +102,24 @@ impl<'a> Explainer<'a> {
                 sentences,
             },
         )
+    }
+
+    /// Joins the proofs, one for each case, and names the anomaly. A proof that all cases share is given once.
+    fn join_proofs(&self, proofs: &[Vec<String>]) -> Vec<String> {
+        let mut sentences = proofs[0].clone();
+        if proofs.iter().any(|proof| *proof != sentences) {
+            sentences = vec![
+                "A row that a read did not find was either not inserted yet or already deleted."
+                    .to_owned(),
+            ];
+            for (case, proof) in self.cases.iter().zip(proofs) {
+                let choices: Vec<String> =
+                    case.choices.iter().map(|choice| self.choice(*choice)).collect();
+                sentences.push(format!("If {}: {}", choices.join(", and "), proof.join(" ")));
+            }
+        }
+        sentences.push(format!("For reference: this anomaly is known as {}.", self.name()));
+        sentences
     }
 
     fn txn(&self, txn: usize) -> String {

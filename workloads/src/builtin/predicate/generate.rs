@@ -57,27 +57,30 @@ pub(super) fn is_recovery_row(row: Row) -> bool {
 }
 
 impl Generator for PredicateGenerator {
+    /// Generates two to four steps, starting with a read. A read covers a block or one half of it.
     fn next(&mut self, caller: &Caller) -> Invocation {
         // Two of the four kinds of step. The other two insert, as does a delete without a deletable row.
         const READ: u64 = 0;
         const DELETE: u64 = 1;
         let random = self.streams.of(caller.worker);
         let mut steps = Vec::new();
-        let mut place = 0;
+        let mut block_index = 0;
         let step_count = 2 + random.below(3);
         for _ in 0..step_count {
             let draws_block = random.below(3) == 0;
             if draws_block {
-                place = random.below(self.blocks.len() as u64) as usize;
+                block_index = random.below(self.blocks.len() as u64) as usize;
             }
-            let block = &mut self.blocks[place];
+            let block = &mut self.blocks[block_index];
             let kind = if caller.reads_only || steps.is_empty() { READ } else { random.below(4) };
             steps.push(if kind == READ {
                 let half = BLOCK_ROWS / 2;
                 let (from, to) =
                     [(0, BLOCK_ROWS), (0, half), (half, BLOCK_ROWS)][random.below(3) as usize];
                 Step::Read(block.first + from..=block.first + to - 1, None)
-            } else if let Some(row) = block.deletable.pop_if(|_| kind == DELETE) {
+            } else if kind == DELETE
+                && let Some(row) = block.deletable.pop()
+            {
                 Step::Delete(row)
             } else {
                 Step::Insert(

@@ -15,6 +15,8 @@ use checker::transactions::Level;
 use checker::{CheckResult, Halt, UnknownKey, Verdict};
 use history::History;
 
+/// Checks for impossible answers, then for lost changes, then for isolation anomalies. A loss is only a warning
+/// unless durability is promised. `lists_levels` asks for a verdict on every level.
 pub(super) fn judge(
     history: &History,
     lists_levels: bool,
@@ -50,8 +52,9 @@ pub(super) fn judge(
     Ok(found)
 }
 
-/// Judges the promise. If it demands more than replicas offer, their reads need only be read-atomic. Otherwise, with
-/// `lists_levels` and no stated promise, adds a verdict for every level.
+/// Judges the promise. With `lists_levels` and no stated promise, adds a verdict for every level. If there are
+/// reads on replicas and the promise demands more than replicas offer, those reads need only be read-atomic, and
+/// no levels are listed.
 fn judge_levels(
     decoded: &Decoded<'_>,
     to_check: &LevelsToCheck,
@@ -60,7 +63,7 @@ fn judge_levels(
 ) -> TransactionVerdict {
     let table = &decoded.table;
     let promise = &to_check.promise;
-    let prove = |table: &Table<'_>, promise: &Promise| {
+    let judge_and_shrink = |table: &Table<'_>, promise: &Promise| {
         let mut found = Counterexample::find(table, promise, options);
         if let Ok(Some(counterexample)) = &mut found {
             counterexample.shrink(promise, options);
@@ -69,9 +72,10 @@ fn judge_levels(
     };
     let is_on_replica = |txn| Marks::of(table.operation(txn)).is_on_replica;
     if is_beyond_replicas(to_check) && (0..table.transactions.len()).any(is_on_replica) {
-        let (mut found, _) = prove(&table.with_transactions(|txn| !is_on_replica(txn)), promise);
+        let (mut found, _) =
+            judge_and_shrink(&table.with_transactions(|txn| !is_on_replica(txn)), promise);
         if found.isolation.judgement.ruling == Verdict::Valid {
-            match prove(table, &Level::ReadAtomic.into()) {
+            match judge_and_shrink(table, &Level::ReadAtomic.into()) {
                 (_, None) => {
                     found.isolation.judgement.message += ", and reads on replicas are read-atomic"
                 }
@@ -80,15 +84,15 @@ fn judge_levels(
         }
         return found;
     }
-    let (mut found, reason) = prove(table, promise);
+    let (mut found, reason) = judge_and_shrink(table, promise);
     if !lists_levels || to_check.is_stated {
         return found;
     }
-    let mut holding: Vec<Level> = Vec::new();
+    let mut satisfied_levels: Vec<Level> = Vec::new();
     for level in STRONGEST_FIRST {
         let (outcome, reason) = if level.name() == promise.name {
             (found.isolation.judgement.ruling, reason.clone())
-        } else if holding.iter().any(|stronger| stronger.implies(level)) {
+        } else if satisfied_levels.iter().any(|stronger| stronger.implies(level)) {
             (Verdict::Valid, None)
         } else {
             let other = level.into();
@@ -98,7 +102,7 @@ fn judge_levels(
         };
         // Repeatable read allows phantoms that even read atomic forbids.
         if outcome == Verdict::Valid && level != Level::RepeatableRead {
-            holding.push(level);
+            satisfied_levels.push(level);
         }
         found.isolation.levels.push(LevelVerdict { level: level.name(), ruling: outcome, reason });
     }
@@ -112,6 +116,8 @@ fn verdict(promise: &Promise, judgement: impl Into<CheckResult>) -> TransactionV
 }
 
 /// Returns the verdict on one promise. Unless it holds, also returns the reason for the table of levels.
+///
+/// `found` is the result of the search: a counterexample, `None` if there is none, or why the search halted.
 fn conclude(
     found: Result<Option<Counterexample<'_>>, Halt>,
     whole: &Decoded<'_>,
@@ -164,6 +170,8 @@ fn conclude(
         explored: 0,
         reached,
     };
-    unknown.isolation.judgement.unknown.extend(halt.map(|_| limit));
+    if halt.is_some() {
+        unknown.isolation.judgement.unknown.push(limit);
+    }
     (unknown, Some(reason))
 }

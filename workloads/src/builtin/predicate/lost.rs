@@ -31,10 +31,11 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
     {
         let is_final = is_final(read.operation);
         for step in read.steps.iter().rev() {
-            let rows = last_reads[table.keys(step)]
-                .iter_mut()
-                .filter(|reads| is_final || reads.is_empty());
-            rows.for_each(|reads| reads.push((read.operation, step)));
+            for reads in &mut last_reads[table.keys(step)] {
+                if is_final || reads.is_empty() {
+                    reads.push((read.operation, step));
+                }
+            }
         }
     }
     let mut lost = Vec::new();
@@ -45,10 +46,11 @@ pub(super) fn changes(table: &Table<'_>) -> (Vec<PromiseViolation>, Option<Strin
             Some(deleter) => (table.operation(deleter), "deleted", "found"),
             None => (inserter, "inserted", "did not find"),
         };
-        let lacks = |(read, step): &(&Operation, &Step)| {
-            precedes(writer, read) && step.has(row) == writers.deleter.is_some()
+        let misses_change = |(read, step): &(&Operation, &Step)| {
+            let should_exist = writers.deleter.is_none();
+            precedes(writer, read) && step.has(row) != should_exist
         };
-        if reads.is_empty() || !reads.iter().all(lacks) {
+        if reads.is_empty() || !reads.iter().all(misses_change) {
             continue;
         }
         let fact = format!("{} {verb} row {row} and committed", process_and_node(writer));

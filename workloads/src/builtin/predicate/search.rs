@@ -42,12 +42,19 @@ struct Search<'a> {
     branches: u32,
 }
 
+/// What a check does with the absences whose version is not chosen yet.
+#[derive(Clone, Copy)]
+enum OpenAbsences {
+    Guess,
+    LeaveOut,
+}
+
 impl Search<'_> {
     /// Returns cases that cover every version of the absences that are not `chosen` yet, or no case if the promise
     /// holds with some of these versions.
     fn run(&mut self) -> Result<Vec<Case>, Halt> {
-        let Some(guessed) = self.check(true)? else { return Ok(Vec::new()) };
-        if let Some(certain) = self.check(false)? {
+        let Some(guessed) = self.check(OpenAbsences::Guess)? else { return Ok(Vec::new()) };
+        if let Some(certain) = self.check(OpenAbsences::LeaveOut)? {
             return Ok(vec![certain]);
         }
         self.branches += 1;
@@ -75,13 +82,17 @@ impl Search<'_> {
         Ok(all)
     }
 
-    /// Looks for a forbidden anomaly. Absences without a chosen version are guessed, or else left out.
-    fn check(&self, guesses: bool) -> Result<Option<Case>, Halt> {
+    /// Looks for a forbidden anomaly. Returns `None` if the promise holds, and a `Halt` if it is undecided.
+    fn check(&self, open_absences: OpenAbsences) -> Result<Option<Case>, Halt> {
         if (self.options.stop)() {
             return Err(Halt::Stopped);
         }
         let (history, witnesses) = self.versions.history(|absence, guess| {
-            self.chosen.get(&absence).copied().or(guesses.then_some(guess))
+            match (self.chosen.get(&absence), open_absences) {
+                (Some(version), _) => Some(*version),
+                (None, OpenAbsences::Guess) => Some(guess),
+                (None, OpenAbsences::LeaveOut) => None,
+            }
         });
         let (report, _) = self.promise.check(&history, &[self.promise.level], self.options);
         if report.levels[0].ruling == Verdict::Valid {
@@ -104,6 +115,7 @@ impl Search<'_> {
                 _ => Halt::Steps,
             });
         };
+        // A transaction of unknown outcome needs the chain of readers that proves its commit.
         let with_witnesses = |txn: &u32| {
             std::iter::successors(Some(*txn as usize), |txn| witnesses.get(txn).copied())
         };

@@ -41,6 +41,8 @@ pub(super) struct Decoded<'a> {
     pub(super) impossible: Option<(&'a Operation, String)>,
 }
 
+/// Builds the table, and notes the first impossible answer. Rows that were inserted twice or deleted twice are
+/// left out of the table, and listed as `repeated`.
 pub(super) fn decode(history: &History) -> Result<Decoded<'_>, DecodeError> {
     let mut transactions = Vec::new();
     let mut impossible = None;
@@ -51,10 +53,13 @@ pub(super) fn decode(history: &History) -> Result<Decoded<'_>, DecodeError> {
             step::decode(operation).map_err(|problem| DecodeError::new(operation, problem))?;
         impossible = impossible.or(why.map(|why| (operation, why)));
         for step in &steps {
-            if !failed(operation)
-                && let Step::Insert(row) | Step::Delete(row) = step
-                && !changes.insert((*row, matches!(step, Step::Insert(_))))
-            {
+            let (Step::Insert(row) | Step::Delete(row)) = step else { continue };
+            if failed(operation) {
+                continue;
+            }
+            let is_insert = matches!(step, Step::Insert(_));
+            let is_repeated = !changes.insert((*row, is_insert));
+            if is_repeated {
                 repeated.insert(*row);
             }
         }
@@ -81,6 +86,7 @@ impl<'a> Table<'a> {
             {
                 let Writers { inserter, deleter } = rows.entry(*row).or_default();
                 match step {
+                    // A failed insert counts only while the row has no other inserter.
                     Step::Insert(_) if inserter.is_none() || !failed(operation) => {
                         *inserter = Some(txn)
                     }

@@ -89,7 +89,7 @@ impl<'a> Versions<'a> {
     ) -> (History, HashMap<usize, usize>) {
         let table = self.table;
         let choose = &choose;
-        let chosen = |txn: usize| {
+        let accesses_of = |txn: usize| {
             self.accesses[txn].iter().filter_map(move |row_access| {
                 let access = if row_access.is_guess {
                     choose(row_access.absence(txn), row_access.access)?
@@ -100,10 +100,11 @@ impl<'a> Versions<'a> {
             })
         };
         let is_ok = |txn: &usize| answer(table.operation(*txn)).is_some();
+        // A writer has committed if a committed transaction saw its change. Follow that transitively.
         let mut witnesses = HashMap::new();
         let mut committed: Vec<usize> = (0..self.accesses.len()).filter(is_ok).collect();
         while let Some(txn) = committed.pop() {
-            let seen = chosen(txn).filter_map(|(key, access)| {
+            let seen_writers = accesses_of(txn).filter_map(|(key, access)| {
                 let (_, writers) = table.rows[key as usize];
                 match access {
                     Access::Found | Access::Delete => writers.inserter,
@@ -111,7 +112,7 @@ impl<'a> Versions<'a> {
                     Access::Insert | Access::NotYetInserted => None,
                 }
             });
-            for writer in seen.filter(|txn| !is_ok(txn) && !failed(table.operation(*txn))) {
+            for writer in seen_writers.filter(|txn| !is_ok(txn) && !failed(table.operation(*txn))) {
                 witnesses.entry(writer).or_insert_with(|| {
                     committed.push(writer);
                     txn
@@ -125,7 +126,7 @@ impl<'a> Versions<'a> {
                 false => Outcome::Info,
             };
             let mut lists = history.complete(txn as TxnId, outcome);
-            for (key, access) in chosen(txn) {
+            for (key, access) in accesses_of(txn) {
                 match access {
                     Access::Insert => lists.write(key, INSERTED),
                     Access::Delete => lists.read_list(key, &[INSERTED]).write(key, DELETED),
@@ -185,8 +186,10 @@ fn accesses(table: &Table<'_>, txn: usize, allows_phantoms: bool) -> Vec<KeyAcce
                 Step::Insert(_) if writers.inserter == Some(txn) => (Access::Insert, false),
                 Step::Delete(_) if writers.deleter == Some(txn) => (Access::Delete, false),
                 Step::Insert(_) | Step::Delete(_) => continue,
+                // The remaining steps are reads.
                 _ if step.has(row) => (Access::Found, false),
                 _ if steps[..at].contains(&Step::Delete(row)) => (Access::AlreadyDeleted, false),
+                // If phantoms are allowed, an absence counts only after an earlier step had the row.
                 _ if allows_phantoms && !steps[..at].iter().any(|step| step.has(row)) => continue,
                 _ => (Access::NotYetInserted, writers.deleter.is_some_and(|other| other != txn)),
             };

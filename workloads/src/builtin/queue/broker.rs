@@ -64,10 +64,11 @@ impl Broker {
         let mut result = judge_keys(history, options, |initial, operations| {
             let mut impossible = ImpossibleAnswers::default();
             let queue = QueueHistory::decode(initial, operations, &mut impossible)?;
-            let doubts = |counted: &MessageCounts| {
+            let undecided_messages = |counted: &MessageCounts| {
                 counted.ambiguous + if may_lose { 0 } else { counted.undrained }
             };
-            let earlier_doubts = doubts(&counts);
+            // `counts` covers all queues so far, so this queue is undecided if it raises the number.
+            let undecided_before = undecided_messages(&counts);
             let [lost, repeated, unexpected] = counts.add(&queue);
             // A counterexample omits most enqueues, so unexpected messages come last.
             let mut found = if may_lose { None } else { lost };
@@ -80,7 +81,7 @@ impl Broker {
             let found = found.or(unexpected);
             Ok(impossible.and(match found {
                 Some(found) => WorkloadVerdict::Invalid(vec![found]),
-                None if doubts(&counts) > earlier_doubts => {
+                None if undecided_messages(&counts) > undecided_before => {
                     WorkloadVerdict::Unknown(format!("{} is not shown", self.model()))
                 }
                 None => WorkloadVerdict::Valid(String::new()),

@@ -60,14 +60,15 @@ impl MessageCounts {
             return None;
         }
         self.lost += missing.len() - excused;
-        let mut found = loss(missing.get(excused)?, drain);
-        found.sentences.extend((excused > 0).then(|| {
+        let first_unexcused = missing.get(excused)?;
+        let mut found = loss(first_unexcused, drain);
+        if excused > 0 {
             let missing = missing.len();
             let dequeues = pluralized(excused, "dequeue");
-            format!(
+            found.sentences.push(format!(
                 "This queue lacks {missing} messages, and only {dequeues} of unknown outcome can have taken one."
-            )
-        }));
+            ));
+        }
         Some(found)
     }
 
@@ -84,8 +85,9 @@ impl MessageCounts {
         Some(PromiseViolation::new(Rule::MessageRepeated, &proof, sentence))
     }
 
+    /// Counts the messages that were delivered without an enqueue that can explain them, and proves the first.
     fn add_unexpected(&mut self, queue: &QueueHistory<'_>) -> Option<PromiseViolation> {
-        let (item, by) = queue.unexpected.first()?;
+        let (item, receiver) = queue.unexpected.first()?;
         self.unexpected +=
             queue.unexpected.iter().map(|(item, _)| item).collect::<HashSet<_>>().len();
         let mut enqueues =
@@ -98,12 +100,16 @@ impl MessageCounts {
             Some(false) => "which was enqueued only later",
         };
         // Without their enqueues, the other messages of a drain would be unexpected too.
-        let is_shown =
-            |message: &&Message<'_>| message.deliveries.iter().any(|to| to.by.index == by.index);
-        let others =
-            queue.messages.iter().filter(is_shown).flat_map(|message| message.enqueues.first());
-        let proof = Vec::from_iter(others.copied().chain(enqueue).chain([*by]));
-        let consumer = process_and_node(by);
+        let is_in_same_answer = |message: &&Message<'_>| {
+            message.deliveries.iter().any(|delivery| delivery.by.index == receiver.index)
+        };
+        let others = queue
+            .messages
+            .iter()
+            .filter(is_in_same_answer)
+            .flat_map(|message| message.enqueues.first());
+        let proof = Vec::from_iter(others.copied().chain(enqueue).chain([*receiver]));
+        let consumer = process_and_node(receiver);
         let item = truncated(item.to_string());
         let sentence = format!("{consumer} received message {item}, {why}.");
         let mut found = PromiseViolation::new(Rule::MessageUnexpected, &proof, sentence);

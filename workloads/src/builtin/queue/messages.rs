@@ -80,6 +80,8 @@ pub(super) struct QueueHistory<'a> {
 }
 
 impl<'a> QueueHistory<'a> {
+    /// Records the initial items, then all requests, then the deliveries. A drain with a malformed answer is
+    /// recorded in `impossible`, and counts as unanswered.
     pub(super) fn decode(
         initial: &Value,
         operations: Vec<&'a Operation>,
@@ -89,18 +91,22 @@ impl<'a> QueueHistory<'a> {
         for item in initial_items(initial).map_err(|why| DecodeError::of_initial(initial, why))? {
             queue.message(item).initial_copies += 1;
         }
-        for by in &operations {
-            queue.add_request(by).map_err(|problem| DecodeError::new(by, problem))?;
+        for operation in &operations {
+            queue.add_request(operation).map_err(|problem| DecodeError::new(operation, problem))?;
         }
-        for by in operations.iter().filter(|by| by.f != "enqueue" && !failed(by)) {
-            match answer(by) {
-                None => queue.unanswered.push(by),
-                Some(item) if by.f != "drain" => queue.deliver(Datum::from_json(item), by),
+        for operation in
+            operations.iter().filter(|operation| operation.f != "enqueue" && !failed(operation))
+        {
+            match answer(operation) {
+                None => queue.unanswered.push(operation),
+                Some(item) if operation.f != "drain" => {
+                    queue.deliver(Datum::from_json(item), operation)
+                }
                 Some(items) => match drained_items(items) {
-                    Ok(items) => queue.deliver(items, by),
+                    Ok(items) => queue.deliver(items, operation),
                     Err(why) => {
-                        impossible.record(by, why);
-                        queue.unanswered.push(by);
+                        impossible.record(operation, why);
+                        queue.unanswered.push(operation);
                     }
                 },
             }

@@ -112,9 +112,14 @@ impl Workload for Queues {
             Self::Ordered => {
                 let judged = QueueDecoder::judge(&Queue(items.into()), history, options)?;
                 let is_unstated = history.workload_assumed && history.header.consistency.is_none();
-                let certain = (is_unstated && judged.ruling == Verdict::Invalid)
-                    .then(|| broker::violations_beside_duplicates(history, options));
-                Ok(certain.flatten().unwrap_or(judged))
+                // If the file states no promise, prefer violations that do not rest on duplicates.
+                if is_unstated
+                    && judged.ruling == Verdict::Invalid
+                    && let Some(certain) = broker::violations_beside_duplicates(history, options)
+                {
+                    return Ok(certain);
+                }
+                Ok(judged)
             }
             Self::Unordered => {
                 let decoder = UnorderedQueueDecoder::of(&history.operations);

@@ -15,25 +15,31 @@ type Arrival<'a> = (&'a Operation, usize);
 /// Returns a violation of the order. If `may_lose` is true, messages that never came out are not overtaken.
 pub(super) fn overtaking(queue: &QueueHistory<'_>, may_lose: bool) -> Option<PromiseViolation> {
     let earliest = earliest_arrivals(queue);
+    // For each overtaken message: by when it had to come out, its position, and the arrival that overtook
+    // it.
     let mut overtaken = Vec::new();
     for (position, message) in queue.messages.iter().enumerate() {
         if message.copies() > 1 || may_lose && message.deliveries.is_empty() {
             continue;
         }
         let newer = first_newer(queue, position);
-        let Some(arrival @ (first, _)) = earliest[newer] else { continue };
+        let Some(arrival @ (overtaker, _)) = earliest[newer] else { continue };
         // A delivery is late if a newer message came out before it began, or earlier in the same drain.
-        let is_late =
-            |own: &Delivery<'_>| first.end < Some(own.by.start) || own.after >= Some(newer);
+        let is_late = |delivery: &Delivery<'_>| {
+            overtaker.end < Some(delivery.by.start) || delivery.after >= Some(newer)
+        };
         if message.deliveries.iter().all(is_late) {
-            let same_drain = message.deliveries.first().filter(|own| own.after >= Some(newer));
-            let shown = same_drain.and_then(|own| Some((own.by, own.after?)));
-            overtaken.push((first.end, position, shown.unwrap_or(arrival)));
+            let same_drain =
+                message.deliveries.first().filter(|delivery| delivery.after >= Some(newer));
+            let shown = same_drain.and_then(|delivery| Some((delivery.by, delivery.after?)));
+            overtaken.push((overtaker.end, position, shown.unwrap_or(arrival)));
         }
     }
     overtaken.sort_by_key(|(deadline, ..)| *deadline);
     for (excused, (deadline, position, arrival)) in overtaken.into_iter().enumerate() {
-        match queue.unanswered.get(excused).filter(|request| Some(request.start) <= deadline) {
+        // Each message so far has used up one request of unknown outcome.
+        let next_request = queue.unanswered.get(excused);
+        match next_request.filter(|request| Some(request.start) <= deadline) {
             // A drain may have received any number of messages.
             Some(request) if request.f == "drain" => return None,
             Some(_) => {}

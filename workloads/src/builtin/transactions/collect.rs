@@ -180,6 +180,8 @@ impl<'a> HistoryConverter<'a> {
         Ok(())
     }
 
+    /// Adds the outcome and the accesses of the operation at `place`. Also notes an impossible answer, a final
+    /// read and a read on a replica.
     fn complete(&mut self, place: usize) -> Result<(), DecodeError> {
         let operation = &self.history.operations[place];
         let Transaction { accesses, outcome, impossible } =
@@ -198,6 +200,8 @@ impl<'a> HistoryConverter<'a> {
         let Marks { is_final, is_on_replica } = Marks::of(operation);
         self.collected.finals.extend(is_final.then_some(place as TxnId));
         self.collected.has_replica_reads |= is_on_replica;
+        // For the order on the primary, a transaction on a replica keeps only its first read: a single read
+        // fits into any order.
         if is_on_replica && self.is_primary {
             accesses.truncate(1);
         }
@@ -242,10 +246,13 @@ impl<'a> HistoryConverter<'a> {
 
     /// Returns the id of the value that a register read returned: `Some(None)` for the initial
     /// value, and `None` if the result is unknown.
+    ///
+    /// If a transaction also wrote the initial value, `self.attribution` decides which of the two versions was
+    /// read.
     fn register(
         &mut self,
         place: usize,
-        id: KeyId,
+        key_id: KeyId,
         key: &str,
         read: Option<&Datum>,
     ) -> Option<Option<ValueId>> {
@@ -263,17 +270,18 @@ impl<'a> HistoryConverter<'a> {
         if !is_initial {
             return Some(Some(value));
         }
-        self.initial_reads.insert((id, value));
-        let Some(writer) = self.rewrites.get(&(id, value)) else { return Some(None) };
+        self.initial_reads.insert((key_id, value));
+        let Some(writer) = self.rewrites.get(&(key_id, value)) else { return Some(None) };
         let operations = &self.history.operations;
-        let is_written = match self.attribution {
+        let saw_rewrite = match self.attribution {
             Attribution::Unknown => return None,
-            _ if *writer == place => self.written.contains_key(&(id, value)),
+            // The writer itself sees its write once it has made it.
+            _ if *writer == place => self.written.contains_key(&(key_id, value)),
             Attribution::Initial => false,
             Attribution::WrittenOnceBegun => !precedes(&operations[place], &operations[*writer]),
             Attribution::WrittenOnceEnded => precedes(&operations[*writer], &operations[place]),
         };
-        Some(is_written.then_some(value))
+        Some(saw_rewrite.then_some(value))
     }
 
     fn finish(mut self) -> Collected {

@@ -29,7 +29,8 @@ pub(super) struct Divergence {
 }
 
 impl Convergence {
-    /// Compares the reads of `finals`, which must be in ascending order.
+    /// Compares the reads of the transactions `finals`, which must be in ascending order. Returns the first
+    /// divergence, or `Untested` if no key has two comparable reads.
     pub(super) fn of(history: &History, finals: &[TxnId]) -> Self {
         let reads = final_reads(history, finals);
         let mut writers = HashMap::<_, Vec<TxnId>>::new();
@@ -45,23 +46,24 @@ impl Convergence {
             reads.sort_by_key(|(reader, _)| *reader);
             let (first_reader, _) = reads[0];
             let writers = |value| writers.get(&(key, value)).into_iter().flatten().copied();
-            let is_settled =
+            let ended_before_reads =
                 |txn| history.first_after(txn).is_some_and(|first| first <= first_reader);
             // A write that had not ended before the final reads may show in only some of them.
             // Ignore such an element of a list, and the whole read of a register.
             reads.retain_mut(|(_, values)| {
                 let length = values.len();
-                values.retain(|value| writers(*value).all(is_settled));
+                values.retain(|value| writers(*value).all(ended_before_reads));
                 history.data_type() == DataType::List || values.len() == length
             });
             for ((reader_a, values_a), (reader_b, values_b)) in
                 reads.iter().zip(reads.iter().skip(1))
             {
                 if values_a != values_b {
-                    let same = values_a.iter().zip(values_b).take_while(|(a, b)| a == b).count();
+                    let common_length =
+                        values_a.iter().zip(values_b).take_while(|(a, b)| a == b).count();
                     let reads = [
-                        (*reader_a, values_a.get(same).copied()),
-                        (*reader_b, values_b.get(same).copied()),
+                        (*reader_a, values_a.get(common_length).copied()),
+                        (*reader_b, values_b.get(common_length).copied()),
                     ];
                     let mut involved = BTreeSet::from([*reader_a, *reader_b]);
                     involved.extend(reads.iter().filter_map(|(_, value)| *value).flat_map(writers));

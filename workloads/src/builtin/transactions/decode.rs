@@ -62,6 +62,7 @@ pub(super) fn transaction(
         Some(answer) => match answers(data_type, answer, &asked) {
             Ok(answers) => (Some(answers), None),
             Err(why) => {
+                // A misfit that the recorder caused is an error. Any other is an impossible answer.
                 check_spelling(answer, &asked)?;
                 check_results(answer, micros)?;
                 (None, Some(why))

@@ -14,6 +14,8 @@ use serde_json::Value;
 use std::collections::{BTreeSet, HashSet};
 
 /// Returns the operations with these indexes as a history of their own.
+///
+/// Their reads lose the values that only omitted operations wrote.
 pub(super) fn excerpt(
     data_type: DataType,
     history: &History,
@@ -22,16 +24,16 @@ pub(super) fn excerpt(
     let mut part = select(history, |operation| operations.contains(&operation.index));
     let read_by = |operations: &[Operation]| values(data_type, operations, false);
     let written_by = |operations: &[Operation]| values(data_type, operations, true);
-    let shown = read_by(&part.operations);
-    let own = written_by(&part.operations);
+    let read_in_part = read_by(&part.operations);
+    let written_in_part = written_by(&part.operations);
     let mut removed = HashSet::new();
     for operation in &history.operations {
         if !operations.contains(&operation.index) {
             let written = written_by(std::slice::from_ref(operation));
-            removed.extend(written.into_iter().filter(|value| shown.contains(value)));
+            removed.extend(written.into_iter().filter(|value| read_in_part.contains(value)));
         }
     }
-    removed.retain(|value| !own.contains(value));
+    removed.retain(|value| !written_in_part.contains(value));
     part.operations.retain_mut(|operation| keep(data_type, operation, &removed));
     Some(part)
 }

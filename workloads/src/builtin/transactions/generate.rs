@@ -91,6 +91,8 @@ fn skewed(random: &mut Random, count: usize) -> usize {
 }
 
 impl Generator for MixedTransactions {
+    /// Generates random steps on the active keys, with two special cases. A caller that only reads may read a key
+    /// that was just written. Under `Emphasis::Growth`, a few transactions fill a new key in bulk.
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
         if caller.reads_only
@@ -128,6 +130,7 @@ impl Generator for MixedTransactions {
             self.last_value += 1;
             steps.push(json!([self.write, key, self.last_value]));
             self.active[place] = (key, writes_left - 1);
+            // That was the last write of this key, so a new key replaces it.
             if writes_left == 1 {
                 let allowed_writes = 1 << random.below(MOST_WRITES_LOG2 + 1);
                 self.active[place] = (self.next_key, allowed_writes);

@@ -26,7 +26,8 @@ pub(super) fn judge(
     options: &JudgeOptions<'_>,
 ) -> Result<TransactionVerdict, DecodeError> {
     let collected = collect(workload.data_type(), history)?;
-    let reordered = (!collected.impossible.is_empty()).then(|| reordered(history)).flatten();
+    // An answer may look impossible only because it lists the steps in another order.
+    let reordered = if collected.impossible.is_empty() { None } else { reordered(history) };
     let Some(Reordered { as_answered, as_asked }) = reordered else {
         return judge_from_any_start(workload, history, collected, options);
     };
@@ -36,7 +37,8 @@ pub(super) fn judge(
     };
     let mut verdict = judge(&as_asked)?;
     if let Some(as_answered) = &as_answered {
-        let asked = std::mem::replace(&mut verdict, judge(as_answered)?);
+        let asked = verdict;
+        verdict = judge(as_answered)?;
         let answered = &verdict.isolation.judgement;
         let asked = &asked.isolation.judgement;
         if answered.ruling != asked.ruling {
@@ -55,6 +57,8 @@ pub(super) fn judge(
 
 /// Judges a history. If it is invalid and does not state its initial values, judges it again from those that its reads
 /// suggest.
+///
+/// An invalid excerpt is judged again with the writers that were cut from it.
 fn judge_from_any_start(
     workload: Transactions,
     history: &History,
@@ -68,7 +72,7 @@ fn judge_from_any_start(
     if as_written.isolation.judgement.ruling != Verdict::Invalid {
         return Ok(as_written);
     }
-    let start = may_start_otherwise.then(|| initial::start(data_type, history)).flatten();
+    let start = if may_start_otherwise { initial::start(data_type, history) } else { None };
     if let Some(whole) = cut::with_writers(data_type, history, start.as_ref()) {
         return judge_excerpt(workload, &whole, options);
     }

@@ -78,6 +78,9 @@ struct Unwritten {
 
 /// Finds the values that were read but never written. A value that was read before it was written also counts if it is
 /// 0, the most common initial value, or if other reads show that the keys did not start empty.
+///
+/// Also returns the keys that were read as `empty`, and the `early` values, which were read by a transaction that
+/// did not follow the first committed write of the key.
 fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
     let mut first_writes = HashMap::new();
     let mut reads = Vec::new();
@@ -97,10 +100,10 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
                 Access::Read(None) => {}
                 Access::Read(Some(mut value)) => match value.pop() {
                     Some(value) => {
-                        let is_late = first_commits.get(&key).is_some_and(|writer| {
+                        let follows_commit = first_commits.get(&key).is_some_and(|writer| {
                             writer.index == operation.index || precedes(writer, operation)
                         });
-                        reads.push(((key, value), operation, is_late));
+                        reads.push(((key, value), operation, follows_commit));
                     }
                     None => {
                         let (_, name) = key;
@@ -115,7 +118,7 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
     let mut early = HashSet::new();
     let starts_filled =
         empty.is_empty() && reads.iter().any(|(read, ..)| !first_writes.contains_key(read));
-    for (read, reader, is_late) in reads {
+    for (read, reader, follows_commit) in reads {
         let writer = first_writes.get(&read);
         let ((_, key), value) = read;
         let may_be_initial = writer
@@ -123,7 +126,7 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
         if !may_be_initial {
             continue;
         }
-        if !is_late {
+        if !follows_commit {
             early.insert((key.to_string(), value.clone()));
         }
         if seen.insert((key.clone(), value.clone())) {
@@ -155,10 +158,10 @@ fn of_registers(history: &History) -> Option<Start> {
     for (key, values) in &values {
         let value =
             values.iter().min_by_key(|value| (Reverse(keys_with[value]), **value != ZERO))?;
-        // A value that only one key shows is more likely an invention of the system, if other keys start empty or if it
-        // appears only after a write.
-        let is_first = empty.is_empty() && early.contains(&(key.clone(), value.clone()));
-        let is_plausible = is_first || *value == ZERO || keys_with[value] > 1;
+        // A value is plausible if it is 0 or several keys show it. Any other must have been read early, in a
+        // history where no key was read as empty. Otherwise the system more likely invented it.
+        let is_read_early = empty.is_empty() && early.contains(&(key.clone(), value.clone()));
+        let is_plausible = is_read_early || *value == ZERO || keys_with[value] > 1;
         if is_plausible && !empty.contains(key) && !history.header.initial_values.contains_key(key)
         {
             chosen.insert(key.clone(), to_json(value)?);
@@ -202,7 +205,8 @@ fn of_lists(history: &History) -> Option<Start> {
         Datum::from_json(element).is_some_and(|datum| !appended.contains(&datum))
     };
     let prefix: Vec<&Value> = prefix?.iter().take_while(is_unwritten).collect();
-    if prefix.is_empty() || keys.len() == 1 && prefix != [&json!(0)] {
+    let is_likely_invented = keys.len() == 1 && prefix != [&json!(0)];
+    if prefix.is_empty() || is_likely_invented {
         return None;
     }
     let mut stripped = history.clone();

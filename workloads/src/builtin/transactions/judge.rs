@@ -39,7 +39,7 @@ pub(super) fn judge_collected(
     let promise = &to_check.promise.clone();
     let operations = &history.operations;
     let rewritten = &Vec::from_iter(rewrites.keys().map(|(key, _)| *key));
-    let lost = Search { transactions, clock, finals, promise, operations, rewritten };
+    let loss_search = Search { transactions, clock, finals, promise, operations, rewritten };
     let mut convergence = Convergence::Untested;
     if let Criterion::Convergence { has_final_reads } = &mut to_check.promise.criterion {
         convergence = Convergence::of(transactions, finals);
@@ -47,11 +47,14 @@ pub(super) fn judge_collected(
     }
     // With reads on replicas, the whole history need only be read-atomic. If it is, the promised level is then checked
     // on the transactions as the primary ordered them.
-    let on_primary = spares_replicas
-        .then(|| std::mem::replace(&mut to_check, stated(Level::ReadAtomic, &history.header)));
+    let mut on_primary = None;
+    if spares_replicas {
+        on_primary = Some(to_check);
+        to_check = stated(Level::ReadAtomic, &history.header);
+    }
     let ((mut report, mut cases), losses) = match rewrites.is_empty() {
-        true => check_with_losses(&lost, &to_check, options),
-        false => (check_rewritten(history, rewrites, &to_check, options)?, lost.run()),
+        true => check_with_losses(&loss_search, &to_check, options),
+        false => (check_rewritten(history, rewrites, &to_check, options)?, loss_search.run()),
     };
     let is_primary_judged =
         on_primary.is_some() && rewrites.is_empty() && holds(&report, Level::ReadAtomic);
@@ -79,7 +82,8 @@ pub(super) fn judge_collected(
     let needs_search = data_type == DataType::List
         && promised == Level::StrictSerializable
         && (options.certify || is_ambiguous);
-    let searched = needs_search.then(|| search(history, options)).transpose()?;
+    // The search for a legal order can certify a history, and can decide one with repeated appends.
+    let searched = if needs_search { Some(search(history, options)?) } else { None };
     match searched.filter(|found| is_ambiguous || found.ruling != Verdict::Unknown) {
         Some(judgement) => judged.decide_strict(judgement),
         None => judged.add_impossible(&collected.impossible),
@@ -130,27 +134,29 @@ fn holds(report: &Report, level: Level) -> bool {
 }
 
 /// Checks the levels, and looks for lost writes.
+///
+/// If a level with fresh reads holds, nothing is lost and the search is skipped.
 pub(super) fn check_with_losses(
-    lost: &Search<'_>,
+    loss_search: &Search<'_>,
     to_check: &LevelsToCheck,
     options: &JudgeOptions<'_>,
 ) -> ((Report, Cases), Losses) {
     // At this level every read shows all that was acknowledged before it.
     const FRESH: Level = Level::StrongSnapshotIsolation;
     let levels = to_check.levels();
-    let check = || to_check.promise.check(lost.transactions, &levels, options);
+    let check = || to_check.promise.check(loss_search.transactions, &levels, options);
     // No level that is checked can rule out losses, so the search need not wait for the check.
     if options.threads > 1
-        && lost.transactions.len() >= MANY_TRANSACTIONS
+        && loss_search.transactions.len() >= MANY_TRANSACTIONS
         && !levels.iter().any(|level| level.implies(FRESH))
     {
         return std::thread::scope(|scope| {
-            let losses = scope.spawn(|| lost.run());
+            let losses = scope.spawn(|| loss_search.run());
             (check(), losses.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         });
     }
     let (report, cases) = check();
-    let losses = if holds(&report, FRESH) { Losses::default() } else { lost.run() };
+    let losses = if holds(&report, FRESH) { Losses::default() } else { loss_search.run() };
     ((report, cases), losses)
 }
 

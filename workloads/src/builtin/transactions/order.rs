@@ -38,11 +38,16 @@ type Places = Vec<usize>;
 
 impl Habit {
     /// Returns the habit that explains most of the answers that differ from their requests.
+    ///
+    /// If no fixed habit fits, returns `Shuffled`, unless some answer of several steps repeats the order of its
+    /// request.
     fn of(history: &History) -> Option<Self> {
         let support = |habit: Self| {
             let mut count = 0;
             for (asked, answered) in history.operations.iter().filter_map(exchange) {
-                match (repeats(asked, answered), habit.places(asked, answered).is_some()) {
+                let is_unchanged = repeats(asked, answered);
+                let fits_habit = habit.places(asked, answered).is_some();
+                match (is_unchanged, fits_habit) {
                     // The habit would have changed this answer, so the recorder does not have it.
                     (true, false) => return None,
                     (false, true) => count += 1,
@@ -89,7 +94,7 @@ pub(super) fn reordered(history: &History) -> Option<Reordered> {
     }
     let habit = Habit::of(history);
     let promise = history.header.consistency.as_deref().and_then(Header::consistency_model);
-    let orders_keys = promise.and_then(Model::from_name).is_some();
+    let order_across_keys_matters = promise.and_then(Model::from_name).is_some();
     let mut changes = Vec::new();
     let mut is_ambiguous = false;
     for (position, operation) in history.operations.iter().enumerate() {
@@ -101,8 +106,10 @@ pub(super) fn reordered(history: &History) -> Option<Reordered> {
         };
         let is_in_order = places.iter().copied().eq(0..asked.len());
         if !is_in_order {
+            let answers_every_step = places.len() == asked.len();
+            let reorders_within_key = by_key.as_ref() != Some(&places);
             is_ambiguous |=
-                places.len() == asked.len() && (orders_keys || by_key.as_ref() != Some(&places));
+                answers_every_step && (order_across_keys_matters || reorders_within_key);
             changes.push((position, places));
         }
     }

@@ -52,7 +52,8 @@ impl Promise {
         Self { name: name.to_owned(), level, criterion }
     }
 
-    /// Checks `levels`, which begin with the level of the promise. A promise that is no level is checked in its place.
+    /// Checks `levels`, which begin with the level of the promise. If the promise is a model, or convergence with
+    /// final reads, checks only that, and reports the result under `self.level`.
     pub(crate) fn check(
         &self,
         history: &History,
@@ -73,6 +74,7 @@ impl Promise {
                 let verdict = match levels[0].ruling {
                     _ if !anomalies.is_empty() => Verdict::Invalid,
                     Verdict::Unknown => Verdict::Unknown,
+                    // Any anomaly that was found is one that convergence allows.
                     Verdict::Valid | Verdict::Invalid => Verdict::Valid,
                 };
                 (verdict, levels[0].undecided, anomalies, cases)

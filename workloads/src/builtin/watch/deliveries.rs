@@ -167,7 +167,8 @@ impl<'a> WatchHistory<'a> {
         self.deliveries.iter().try_for_each(|delivery| self.check_sources(delivery))
     }
 
-    /// Returns the verdict of a history that breaks no rule.
+    /// Returns the verdict of a history that breaks no rule. It is unknown if nothing was delivered, if a node
+    /// did not deliver the last changes, or if most writes were compacted before a watch saw them.
     fn verdict(&self) -> WorkloadVerdict {
         let changes = || self.deliveries.iter().flat_map(|delivery| &delivery.changes);
         let delivered = changes().count();
@@ -175,25 +176,26 @@ impl<'a> WatchHistory<'a> {
             let why = "no watch delivered a change, so nothing was shown";
             return WorkloadVerdict::Unknown(why.to_owned());
         }
-        let shortened = || self.deliveries.iter().filter(|delivery| delivery.is_shortened);
-        let empty = shortened().find(|delivery| delivery.changes.is_empty());
+        let cut_by_compaction = || self.deliveries.iter().filter(|delivery| delivery.is_shortened);
+        let empty = cut_by_compaction().find(|delivery| delivery.changes.is_empty());
         let empty = empty.map(|delivery| process_and_node(delivery.watch));
         if let Some(nodes) = self.final_watches.unanswered().or(empty) {
             return WorkloadVerdict::Unknown(format!("{nodes} did not deliver the last changes"));
         }
         let valid =
             format!("{} delivered in order, without a gap", pluralized(delivered, "change"));
-        let Some(oldest) = shortened().map(|delivery| delivery.from).min() else {
+        let Some(oldest) = cut_by_compaction().map(|delivery| delivery.from).min() else {
             return WorkloadVerdict::Valid(valid);
         };
         let seen: HashSet<u64> = changes().map(|change| change.revision).collect();
         let is_unseen = |revision: &u64| *revision < oldest && !seen.contains(revision);
         let unseen = self.acknowledged.iter().map(|write| write.revision).filter(is_unseen).count();
-        let all = self.acknowledged.len();
-        let compacted = format!("{unseen} of {all} writes were compacted before a watch saw them");
+        let write_count = self.acknowledged.len();
+        let compacted =
+            format!("{unseen} of {write_count} writes were compacted before a watch saw them");
         match unseen {
             0 => WorkloadVerdict::Valid(valid),
-            _ if unseen * 2 > all => WorkloadVerdict::Unknown(compacted),
+            _ if unseen * 2 > write_count => WorkloadVerdict::Unknown(compacted),
             _ => WorkloadVerdict::Valid(format!("{valid}; {compacted}")),
         }
     }
@@ -226,11 +228,16 @@ impl<'a> WatchHistory<'a> {
     fn check_real_time(&self, log: &BTreeMap<u64, &Sighting<'a>>) -> Result<(), PromiseViolation> {
         // For each revision, the latest-starting write at or below that revision.
         let mut latest_up_to = HashMap::new();
-        let mut latest = None;
+        let mut latest: Option<(&Operation, &Sighting<'a>)> = None;
         for (revision, change) in log {
-            let write = self.writes.get(&change.write).map(|write| (*write, *change));
-            latest = latest.into_iter().chain(write).max_by_key(|(write, _)| write.start);
-            latest_up_to.extend(latest.map(|latest| (*revision, latest)));
+            if let Some(&write) = self.writes.get(&change.write)
+                && latest.is_none_or(|(other, _)| write.start >= other.start)
+            {
+                latest = Some((write, *change));
+            }
+            if let Some(latest) = latest {
+                latest_up_to.insert(*revision, latest);
+            }
         }
         for known in self.sightings() {
             if let Some((write, change)) = latest_up_to.get(&known.revision)

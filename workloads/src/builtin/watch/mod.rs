@@ -174,23 +174,25 @@ impl Generator for WatchGenerator {
     }
 }
 
+/// Performs a write or a watch. A watch with `until` waits for that revision. If its start was compacted, it
+/// starts again at the oldest revision, and names that in the answer.
 async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value, ClientError> {
     if invocation.f == "write" {
         let key = format!("{PREFIX}{}", invocation.key_text());
         let write = StoreStep::Write(key, invocation.value.to_string());
         return Ok(json!(store::commit(store, Vec::new(), vec![write]).await?.revision));
     }
-    let asked: u64 = store::argument(&invocation.value["from"])?;
+    let requested_from: u64 = store::argument(&invocation.value["from"])?;
     let until = invocation.value["until"].as_u64();
-    let mut from = asked;
+    let mut from = requested_from;
     // The store's deadline ends this loop.
     loop {
         // After a compaction, wait for the oldest revision even if it is beyond `until`. Otherwise a node could pass
         // without delivering anything.
-        let last = if from == asked { until } else { until.max(Some(from)) };
+        let last = if from == requested_from { until } else { until.max(Some(from)) };
         match changes_through(store, from, last.unwrap_or(0)).await {
             Ok(mut answer) => {
-                if from != asked {
+                if from != requested_from {
                     answer["from"] = json!(from);
                 }
                 return Ok(answer);

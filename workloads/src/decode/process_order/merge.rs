@@ -26,6 +26,7 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     let mut nodes = vec![MergeNode::default(); operations.len()];
     let mut ends = Vec::new();
     let mut places = Vec::new();
+    // Link each operation to the next one on its key.
     for order in orders {
         let mut before: Option<usize> = None;
         for index in &order.operations {
@@ -42,20 +43,21 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     }
     places.sort_unstable();
     ends.sort_unstable();
-    let mut last: HashMap<Process, usize> = HashMap::new();
+    // Link each operation to the next one of its process.
+    let mut last_of_process: HashMap<Process, usize> = HashMap::new();
     for &place in &places {
-        if let Some(before) = last.insert(operations[place].process, place) {
+        if let Some(before) = last_of_process.insert(operations[place].process, place) {
             nodes[before].next_of_process = Some(place);
             nodes[place].waits_for += 1;
         }
     }
-    let is_free = |place: &&usize| nodes[**place].waits_for == 0;
-    let free = places.iter().filter(is_free).map(|place| Reverse((nodes[*place].start, *place)));
-    let mut free: BinaryHeap<_> = free.collect();
+    let is_ready = |place: &&usize| nodes[**place].waits_for == 0;
+    let ready = places.iter().filter(is_ready).map(|place| Reverse((nodes[*place].start, *place)));
+    let mut ready: BinaryHeap<_> = ready.collect();
     let mut ends = ends.into_iter().peekable();
     let mut taken = 0;
-    while let Some(Reverse((start, place))) = free.pop() {
-        // This is the earliest free operation. If one that is not taken ended before it began, none can come next.
+    while let Some(Reverse((start, place))) = ready.pop() {
+        // This is the earliest ready operation. If one that is not taken ended before it began, none can come next.
         while ends.next_if(|(_, place)| nodes[*place].is_taken).is_some() {}
         if ends.peek().is_some_and(|(end, _)| *end < start) {
             return false;
@@ -65,7 +67,7 @@ pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
         for next in [nodes[place].next_on_key, nodes[place].next_of_process].into_iter().flatten() {
             nodes[next].waits_for -= 1;
             if nodes[next].waits_for == 0 {
-                free.push(Reverse((nodes[next].start, next)));
+                ready.push(Reverse((nodes[next].start, next)));
             }
         }
     }

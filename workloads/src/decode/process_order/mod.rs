@@ -87,10 +87,13 @@ pub(super) fn judge<D: Decode>(
 ) -> Result<CheckResult, DecodeError> {
     let steps = options.limits.steps.min(MAX_STEPS);
     let with_step_limit = JudgeOptions { limits: Limits { steps, ..options.limits }, ..*options };
+    // First judge each key with the refined positions. Only a valid result is conclusive.
     let judgement = keys.judge(parts.to_vec(), Some(spans), &with_step_limit)?;
     if judgement.ruling == Verdict::Valid {
         return Ok(judgement);
     }
+    // Then judge each key with its recorded times. If the legal orders of the keys cannot be merged,
+    // search all keys together.
     let certifying = JudgeOptions { certify: true, ..*options };
     let mut judgement = keys.judge(parts.to_vec(), None, &certifying)?;
     if judgement.ruling == Verdict::Valid && !merge::can_merge(&judgement.orders, keys.operations())

@@ -43,6 +43,8 @@ pub(super) fn number<T: Eq + Hash>(numbers: &mut HashMap<T, u32>, item: T) -> u3
 }
 
 impl<'a> Collected<'a> {
+    /// Numbers the keys, values and sessions. Leaves out operations that did not happen, reads without a known
+    /// result, and impossible answers, of which the first is noted. `scope` says whether a session spans nodes.
     pub(super) fn new(
         decoder: &RegisterDecoder,
         history: &'a History,
@@ -55,7 +57,7 @@ impl<'a> Collected<'a> {
         let mut impossible = None;
         let mut operations = Vec::with_capacity(history.operations.len());
         let mut recorded = Vec::with_capacity(history.operations.len());
-        let unsettled = unanswered_keys(history);
+        let keys_without_final_answer = unanswered_keys(history);
         for operation in &history.operations {
             let call = match call(decoder, operation)? {
                 Decoded::Call(call) => call,
@@ -79,17 +81,18 @@ impl<'a> Collected<'a> {
             let name = operation.key.as_deref();
             let key = number(&mut keys, name);
             initials.resize_with(keys.len(), || Datum::from_json(history.header.initial_of(name)));
-            let mut value = |value| match value == initials[key as usize] {
+            let mut value_id = |value| match value == initials[key as usize] {
                 true => Numbered::INITIAL,
                 false => Numbered::INITIAL + 1 + number(&mut values, value),
             };
             let node = if scope == Sessions::AtOneNode { operation.node } else { None };
             let mut numbered =
                 Numbered::new(number(&mut sessions, (call.process, node)), key, call.start, end);
-            numbered.read = read.map(&mut value);
-            numbered.write = write.map(&mut value);
+            numbered.read = read.map(&mut value_id);
+            numbered.write = write.map(&mut value_id);
+            // A refused compare-and-set shows only that the key did not hold the expected value.
             numbered.refused = if is_refused { numbered.read.take() } else { None };
-            numbered.is_final = is_marked(operation) && !unsettled.contains(&name);
+            numbered.is_final = is_marked(operation) && !keys_without_final_answer.contains(&name);
             operations.push(numbered);
             recorded.push(operation);
         }
@@ -99,9 +102,9 @@ impl<'a> Collected<'a> {
             recorded,
             keys: keys.len(),
             has_moves: processes.len() < sessions.len(),
-            has_marks: !unsettled.is_empty()
+            has_marks: !keys_without_final_answer.is_empty()
                 || operations.iter().any(|operation| operation.is_final),
-            lacks_final_answers: !unsettled.is_empty(),
+            lacks_final_answers: !keys_without_final_answer.is_empty(),
             operations,
             impossible,
         })

@@ -66,7 +66,9 @@ impl<'a> RegisterHistory<'a> {
         let mut rows = BTreeMap::<Model, (Verdict, Option<&str>)>::new();
         let mut weakest: Option<(Model, _)> = None;
         // If the strongest model holds, most others need no check. The others are checked from the weakest up.
-        for &model in Model::ALL[..1].iter().chain(Model::ALL.iter().rev()) {
+        let strongest = &Model::ALL[..1];
+        let weakest_first = Model::ALL.iter().rev();
+        for &model in strongest.iter().chain(weakest_first) {
             if rows.contains_key(&model) {
                 continue;
             }
@@ -85,12 +87,14 @@ impl<'a> RegisterHistory<'a> {
                     (Verdict::Invalid, Some(reason))
                 }
             };
-            let follows = |other: &&Model| match verdict {
+            let shares_verdict = |other: &&Model| match verdict {
                 Verdict::Valid => model.implies(**other),
                 Verdict::Invalid => other.implies(model),
                 Verdict::Unknown => **other == model,
             };
-            rows.extend(Model::ALL.iter().filter(follows).map(|other| (*other, (verdict, reason))));
+            rows.extend(
+                Model::ALL.iter().filter(shares_verdict).map(|other| (*other, (verdict, reason))),
+            );
         }
         let levels = rows.into_iter().map(|(model, (verdict, reason))| LevelVerdict {
             level: model.name(),
@@ -111,7 +115,8 @@ impl<'a> RegisterHistory<'a> {
         (levels.collect(), weakest)
     }
 
-    /// Measures how stale the reads were.
+    /// Measures how stale the reads were: in versions, and in the time from the acknowledgement of the missed
+    /// write to the invocation of the read.
     #[must_use]
     pub fn staleness(&self) -> Staleness {
         let Collected { operations, recorded, .. } = &self.0;
@@ -127,7 +132,7 @@ impl<'a> RegisterHistory<'a> {
         let (median_versions, worst_versions) = median_and_worst(versions.collect());
         let reads = operations
             .iter()
-            .filter(|operation| operation.write.or(operation.refused).is_none())
+            .filter(|operation| operation.write.is_none() && operation.refused.is_none())
             .count() as u64;
         Staleness {
             reads,

@@ -50,9 +50,9 @@ pub(super) fn violation(
             let is_source = |write: &&Operation| {
                 failed(write) && write.key == read.key && stored(write) == found(read)
             };
-            let refused = collected.history.operations.iter().find(is_source);
-            operations.extend(refused);
-            words.unwritten(read, refused)
+            let failed_write = collected.history.operations.iter().find(is_source);
+            operations.extend(failed_write);
+            words.unwritten(read, failed_write)
         }
         (None, _) => words.cycles(anomaly),
     };
@@ -73,11 +73,13 @@ pub(super) fn violation(
         ..direct_violation(rule(anomaly).code(), indexes, sentences.clone())
     };
     let rows = operations.iter().map(|operation| words.action(operation)).collect();
-    let has_ended = |operation: &&Operation| {
-        operation.end.zip(read).is_some_and(|(end, read)| end < read.start)
+    let culprit = read.map(|read| read.index);
+    let contradicted = match (read, other) {
+        (Some(read), Some(other)) if other.end.is_some_and(|end| end < read.start) => {
+            Some(other.index)
+        }
+        _ => None,
     };
-    let [culprit, contradicted] =
-        [read, other.filter(has_ended)].map(|role| role.map(|operation| operation.index));
     let summary = AnomalySummary {
         headline,
         culprit,
@@ -168,8 +170,10 @@ impl Words<'_> {
     }
 
     /// Tells how `read` contradicts the operation `other`, by the steps that order the two.
+    ///
+    /// Returns the headline, the short objection to the read, and the sentences of the proof.
     fn contradiction(&self, anomaly: &Anomaly, read: &Operation, other: &Operation) -> Story {
-        let did = reading(read);
+        let what_was_read = reading(read);
         let old = found_text(read);
         let name = self.name(other);
         let mut path = anomaly.cases.concat();
@@ -181,19 +185,19 @@ impl Words<'_> {
         path.retain(|step| told.insert((step.from, step.to)));
         let (headline, objection, conclusion) = match anomaly.kind {
             AnomalyKind::Premature => (
-                format!("{did} before that value was written"),
+                format!("{what_was_read} before that value was written"),
                 "the write had not begun",
                 "Check that all times come from one clock.".to_owned(),
             ),
             AnomalyKind::Diverged => (
-                format!("The final reads disagree: {did}, and {} read {new}", process_and_node(other)),
+                format!("The final reads disagree: {what_was_read}, and {} read {new}", process_and_node(other)),
                 "another final read differs",
                 "Both values had been written before either read began, and nodes must agree in the end.".to_owned(),
             ),
             AnomalyKind::Lost => (
                 match is_delete {
-                    true => format!("The acknowledged delete is missing at the end: {did}"),
-                    false => format!("The acknowledged write of {new} is missing at the end: {did}"),
+                    true => format!("The acknowledged delete is missing at the end: {what_was_read}"),
+                    false => format!("The acknowledged write of {new} is missing at the end: {what_was_read}"),
                 },
                 "an acknowledged write is missing",
                 match anomaly.cases.len() {
@@ -203,19 +207,20 @@ impl Words<'_> {
             ),
             _ => {
                 let is_own = other.process == read.process;
-                let after = match (is_own, written, path.last()) {
-                    (true, ..) if is_delete => "it had deleted the key itself".to_owned(),
-                    (_, _, Some(Step { link: Link::RealTime, .. })) if is_delete => "its deletion had been acknowledged".to_owned(),
-                    _ if is_delete => "it had seen an effect of its deletion".to_owned(),
-                    (true, Some(_), _) => format!("it had written {new} itself"),
-                    (true, None, _) if failed(other) => "a refusal had shown it a newer value".to_owned(),
-                    (true, None, _) => format!("it had read the newer {new}"),
-                    (_, _, Some(Step { link: Link::RealTime, .. })) => format!("{new} had been acknowledged"),
+                let is_by_real_time = matches!(path.last(), Some(Step { link: Link::RealTime, .. }));
+                let after = match written {
+                    Some(_) if is_delete && is_own => "it had deleted the key itself".to_owned(),
+                    Some(_) if is_delete && is_by_real_time => "its deletion had been acknowledged".to_owned(),
+                    Some(_) if is_delete => "it had seen an effect of its deletion".to_owned(),
+                    Some(_) if is_own => format!("it had written {new} itself"),
+                    None if is_own && failed(other) => "a refusal had shown it a newer value".to_owned(),
+                    None if is_own => format!("it had read the newer {new}"),
+                    _ if is_by_real_time => format!("{new} had been acknowledged"),
                     _ => format!("it had seen an effect of the newer {new}"),
                 };
                 let (change, state) = if is_delete { ("the delete", "no value") } else { (&*new, &*new) };
                 let conclusion = format!("So {old} is older than {change}, and {} had to find {state} or a newer value.", read.process);
-                (format!("{did} after {after}"), "this value had been replaced", conclusion)
+                (format!("{what_was_read} after {after}"), "this value had been replaced", conclusion)
             }
         };
         (headline, objection, path.iter().map(|step| self.step(step)).chain([conclusion]).collect())
@@ -268,10 +273,9 @@ impl Words<'_> {
             _ => "The remaining cases have cycles too.".to_owned(),
         });
         let count = anomaly.operations.len();
-        (
-            format!("No single order of these {count} operations explains what the clients read"),
-            "",
-            sentences,
-        )
+        let headline =
+            format!("No single order of these {count} operations explains what the clients read");
+        let no_objection = "";
+        (headline, no_objection, sentences)
     }
 }

@@ -41,8 +41,10 @@ pub(super) fn judge(
             let write = stored(operation).map(|value| json!(["w", key, encoded(value)]));
             Value::from_iter(read.into_iter().chain(write))
         };
+        // In the invocation, a read has `FINAL` or null in place of its result.
         let mark = json!(finals.contains(&operation.index).then_some(FINAL));
-        let input = steps(found(operation).and(Some(&mark)));
+        let has_read = found(operation).is_some();
+        let input = steps(has_read.then_some(&mark));
         let answer = steps(found(operation).map(encoded).as_ref());
         operation.f = "txn".into();
         operation.key = None;

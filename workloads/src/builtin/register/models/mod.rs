@@ -78,7 +78,7 @@ pub(crate) fn judge(
     history: &History,
     options: &JudgeOptions<'_>,
 ) -> Result<TransactionVerdict, DecodeError> {
-    let if_linearizable = || {
+    let valid_if_linearizable = || {
         let judged = decoder.judge(history, options).ok();
         judged
             .filter(|judged| judged.ruling == Verdict::Valid)
@@ -91,15 +91,17 @@ pub(crate) fn judge(
         return Ok(verdict(promise, CheckResult { violations: vec![violation], ..judged }));
     }
     let Some(model) = Model::from_name(promise) else {
-        return match if_linearizable() {
+        return match valid_if_linearizable() {
             Some(verdict) => Ok(verdict),
             None => judge_level(decoder, promise, &collected, options),
         };
     };
-    let short = with_short_search(options, history);
-    let mut outcome = decide(&collected, model, &short);
-    if (options.certify || matches!(outcome, ModelOutcome::Halted(_) | ModelOutcome::Unclear(_)))
-        && let Some(verdict) = if_linearizable()
+    // Try a short search, then linearizability, and only then the full search.
+    let short_search = with_short_search(options, history);
+    let mut outcome = decide(&collected, model, &short_search);
+    let is_undecided = matches!(outcome, ModelOutcome::Halted(_) | ModelOutcome::Unclear(_));
+    if (options.certify || is_undecided)
+        && let Some(verdict) = valid_if_linearizable()
     {
         return Ok(verdict);
     }
@@ -109,7 +111,7 @@ pub(crate) fn judge(
     // The model holds with one session per node. Clients changed nodes, so check their whole sessions too.
     if matches!(outcome, ModelOutcome::Holds(_)) && collected.has_moves {
         if model.has_sessions()
-            && let Some(verdict) = if_linearizable()
+            && let Some(verdict) = valid_if_linearizable()
         {
             return Ok(verdict);
         }
@@ -124,7 +126,7 @@ pub(crate) fn judge(
     let holds = matches!(outcome, ModelOutcome::Holds(_));
     let mut verdict = conclude(&collected, model.name(), outcome);
     if holds {
-        warn_of_last_reads(&mut verdict, &collected, &short);
+        warn_of_last_reads(&mut verdict, &collected, &short_search);
     }
     Ok(verdict)
 }
@@ -179,18 +181,20 @@ fn warn_of_last_reads(
         let (.., summary) = explain::violation(collected, anomaly);
         summary.headline
     };
-    let missing =
+    let find_missing_write =
         |all: &[Operation]| missing_write(all, options.limits, options.stop).ok().flatten();
-    let is_long = |anomaly: &Anomaly| {
-        let time = |place: Option<u32>| {
+    let exceeds_longest_lag = |anomaly: &Anomaly| {
+        let invoked_ns = |place: Option<u32>| {
             place.map_or(0, |place| collected.recorded[place as usize].invoked.0)
         };
-        let lag_ns = time(anomaly.read).saturating_sub(time(anomaly.other));
+        let lag_ns = invoked_ns(anomaly.read).saturating_sub(invoked_ns(anomaly.other));
         Duration::from_nanos(lag_ns) >= LONGEST_LAG
     };
-    let mut lost = if collected.has_marks { missing(&collected.operations) } else { None };
+    let mut lost =
+        if collected.has_marks { find_missing_write(&collected.operations) } else { None };
+    // A last read that is not marked as final may merely lag, so only a long absence counts.
     if lost.is_none() {
-        lost = missing(&collected.with_last_reads_final()).filter(is_long);
+        lost = find_missing_write(&collected.with_last_reads_final()).filter(exceeds_longest_lag);
     }
     if let Some(lost) = lost {
         judgement.message += "; an acknowledged write seems lost";
@@ -241,10 +245,10 @@ fn decide(collected: &Collected<'_>, model: Model, options: &JudgeOptions<'_>) -
 
 /// Counts the written keys whose final reads agree, in a history that does not violate `eventual`.
 fn converged_keys(operations: &[Operation]) -> ModelOutcome {
-    let mut values = HashMap::new();
+    let mut final_values = HashMap::new();
     let mut final_reads = operations.iter().filter(|operation| operation.is_final);
     let reads_disagree = final_reads.any(|operation| {
-        let first_value = *values.entry(operation.key).or_insert(operation.read);
+        let first_value = *final_values.entry(operation.key).or_insert(operation.read);
         first_value != operation.read
     });
     if reads_disagree {
@@ -252,12 +256,10 @@ fn converged_keys(operations: &[Operation]) -> ModelOutcome {
             "the last reads disagree, but a write may have arrived between them",
         );
     }
+    let writes = operations.iter().filter(|operation| operation.write.is_some());
     // Removing a key makes it count only once.
-    match operations
-        .iter()
-        .filter(|operation| operation.write.is_some() && values.remove(&operation.key).is_some())
-        .count()
-    {
+    let converged = writes.filter_map(|write| final_values.remove(&write.key)).count();
+    match converged {
         0 => ModelOutcome::Unclear("no key was read after its last write"),
         keys => ModelOutcome::Holds(keys),
     }
@@ -273,6 +275,7 @@ fn verdict(promise: &str, judgement: CheckResult) -> TransactionVerdict {
     .into()
 }
 
+/// Converts the outcome for the promise called `name` to a verdict, with the proof of a violation.
 fn conclude(collected: &Collected<'_>, name: &str, outcome: ModelOutcome) -> TransactionVerdict {
     let undecided =
         |why| collected.result(Verdict::Unknown, format!("{name} is not decided: {why}"));

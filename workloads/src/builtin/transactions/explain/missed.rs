@@ -45,8 +45,9 @@ impl Explainer<'_> {
         anomaly: &Anomaly,
         promises_fresh_reads: bool,
     ) -> Option<Summary> {
+        // Whether the cycle holds only under an assumed order of writes.
         let is_one_of_cases = self.cases.supposes(anomaly, self.data_type);
-        let is_simple = match &anomaly.proof {
+        let is_already_simple = match &anomaly.proof {
             Proof::Cycle(steps) => {
                 let misses =
                     steps.iter().filter(|step| matches!(step.reason, Reason::Overwrite { .. }));
@@ -68,9 +69,9 @@ impl Explainer<'_> {
                 && self.cases.keys(anomaly).contains(&miss.read.key)
         };
         // A weaker promise allows a stale read, so the headline must not blame one.
-        let is_wrong = promises_fresh_reads || is_partial_read || is_lost_write();
-        let adds_nothing = is_simple && later_misses == 0;
-        if !is_wrong || adds_nothing || self.is_ambiguous(&miss) {
+        let may_blame_read = promises_fresh_reads || is_partial_read || is_lost_write();
+        let adds_nothing = is_already_simple && later_misses == 0;
+        if !may_blame_read || adds_nothing || self.is_ambiguous(&miss) {
             return None;
         }
         let mut summary = self.story(anomaly, &miss, later_misses > 0);
@@ -138,34 +139,38 @@ impl Explainer<'_> {
             || miss.seen.is_some_and(|seen| is_repeated(seen.key, seen.value))
     }
 
-    /// Counts the reads of a list that began after the wrong read had ended. Returns 0 if any read that began
-    /// after the wrong read began has the element.
+    /// Counts the reads of the list that began after the wrong read had ended, and lack the element too. Returns
+    /// 0 if the reader or any later transaction saw the element, for registers, and if real time does not prove
+    /// the miss.
     fn later_misses(&self, miss: &Miss<'_>) -> usize {
         let history = self.transactions;
         let Write { key, value, .. } = miss.write;
-        let Some(first) = history.first_after(miss.read.txn) else { return 0 };
+        let Some(first_after_reader) = history.first_after(miss.read.txn) else { return 0 };
         if miss.seen.is_some() || self.data_type != DataType::List {
             return 0;
         }
         let place = history.longest_list(key).iter().position(|element| *element == value);
         let reader = miss.read.txn;
-        let later = (reader..history.len() as TxnId)
-            .flat_map(|txn| history.accesses(txn).map(move |(other, access)| (txn, other, access)));
-        let prefixes = later.filter_map(|(txn, other, access)| match access {
-            StoredAccess::ReadPrefix(length) if other == key => {
+        let later = (reader..history.len() as TxnId).flat_map(|txn| {
+            history.accesses(txn).map(move |(read_key, access)| (txn, read_key, access))
+        });
+        // A read is stored as a prefix of the longest list, unless it diverges from that list.
+        let prefixes = later.filter_map(|(txn, read_key, access)| match access {
+            StoredAccess::ReadPrefix(length) if read_key == key => {
                 Some((txn, place.is_some_and(|at| at < length)))
             }
             _ => None,
         });
-        let others =
-            history.diverging_reads().filter(|(txn, other, _)| *txn >= reader && *other == key);
-        let others = others.map(|(txn, _, list)| (txn, list.contains(&value)));
+        let diverging = history
+            .diverging_reads()
+            .filter(|(txn, read_key, _)| *txn >= reader && *read_key == key);
+        let diverging = diverging.map(|(txn, _, list)| (txn, list.contains(&value)));
         let mut misses = 0;
-        for (txn, shows_value) in prefixes.chain(others) {
+        for (txn, shows_value) in prefixes.chain(diverging) {
             if shows_value {
                 return 0;
             }
-            if txn >= first {
+            if txn >= first_after_reader {
                 misses += 1;
             }
         }
@@ -258,7 +263,8 @@ impl Explainer<'_> {
     }
 }
 
-/// Returns the first reads and writes of some transactions, which are in ascending order.
+/// Returns the reads and writes of `txns`, which are in ascending order. Looks at no more than `SEARCH_LIMIT`
+/// accesses and as many diverging reads.
 fn accesses(history: &History, txns: &[TxnId]) -> (Vec<Read>, Vec<Write>) {
     let diverging = history.diverging_reads().filter(|(txn, ..)| txns.binary_search(txn).is_ok());
     let mut reads: Vec<Read> = diverging

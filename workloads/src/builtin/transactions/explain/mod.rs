@@ -48,14 +48,15 @@ impl Explainer<'_> {
         promise: &Promise,
     ) -> (Violation, TransactionProof, AnomalySummary) {
         let mut anomaly = anomaly.clone();
+        // Start a cycle at its earliest transaction.
         if let Proof::Cycle(steps) = &mut anomaly.proof
             && let Some(first) = (0..steps.len()).min_by_key(|place| steps[*place].from)
         {
             steps.rotate_left(first);
         }
         let sentences = self.sentences(&anomaly, promise);
-        let supposes = self.cases.supposes(&anomaly, self.data_type);
-        let mut summary = Summarizer::run(self, &anomaly, supposes);
+        let is_one_of_cases = self.cases.supposes(&anomaly, self.data_type);
+        let mut summary = Summarizer::run(self, &anomaly, is_one_of_cases);
         let promises_fresh_reads = promise.criterion == Criterion::Level
             && promise.level.implies(Level::StrongSnapshotIsolation);
         if let Some(mut simpler) = self.missed_write(&anomaly, promises_fresh_reads) {
@@ -66,10 +67,10 @@ impl Explainer<'_> {
         }
         let Summary { headline, objection, contradicted, focus, reasons } = summary;
         let keys: BTreeSet<String> = focus.wrong.iter().map(|read| read.key.clone()).collect();
-        let (operations, marked) = self.descriptions(&anomaly.transactions, &focus);
+        let (operations, marked_reader) = self.descriptions(&anomaly.transactions, &focus);
         let summary = AnomalySummary {
             headline,
-            culprit: if objection.is_empty() { None } else { marked },
+            culprit: if objection.is_empty() { None } else { marked_reader },
             contradicted: contradicted.and_then(self.operation).map(|operation| operation.index),
             objection,
             reasons,
@@ -128,9 +129,10 @@ impl Explainer<'_> {
         }
         sentences.push(meaning::conclusion(anomaly));
         // If a value of a failed transaction was read, the transaction may have committed after all.
-        if let Proof::Access { other: Some(other), .. } = anomaly.proof {
-            sentences
-                .extend((self.operation)(other).is_some_and(failed).then(|| FAILED.to_owned()));
+        if let Proof::Access { other: Some(writer), .. } = anomaly.proof
+            && (self.operation)(writer).is_some_and(failed)
+        {
+            sentences.push(FAILED.to_owned());
         }
         sentences.extend(self.spelling(anomaly));
         let name = anomaly.name();

@@ -29,15 +29,16 @@ pub(super) struct Summarizer<'a, 'h> {
 }
 
 impl<'a, 'h> Summarizer<'a, 'h> {
+    /// Summarizes an anomaly by a headline and an objection, which is a short remark on the wrong read.
     /// `supposes` says whether the cycle of the anomaly is only one case of its proof.
     pub(super) fn run(
         explainer: &'a Explainer<'h>,
         anomaly: &'a Anomaly,
         supposes: bool,
     ) -> Summary {
-        let mut this = Self { explainer, anomaly, summary: Summary::default() };
+        let mut summarizer = Self { explainer, anomaly, summary: Summary::default() };
         let keys = explainer.cases.keys(anomaly).into_iter();
-        this.summary.focus.keys =
+        summarizer.summary.focus.keys =
             keys.map(|key| explainer.names.key_text(key).to_owned()).collect();
         let (headline, objection) = match &anomaly.proof {
             // None of the reads is known to be the wrong one.
@@ -48,16 +49,16 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                     String::new(),
                 )
             }
-            Proof::Cycle(steps) => this.cycle(steps),
+            Proof::Cycle(steps) => summarizer.cycle(steps),
             Proof::Access { txn, key, value: Some(value), other } => {
-                this.access(*txn, *key, *value, *other)
+                summarizer.access(*txn, *key, *value, *other)
             }
             Proof::Access { txn, key, other, .. } => {
-                this.lost_update(*txn, *key, other.unwrap_or(*txn))
+                summarizer.lost_update(*txn, *key, other.unwrap_or(*txn))
             }
-            Proof::Conflict { key, first, second } => this.conflict(*key, first, second),
+            Proof::Conflict { key, first, second } => summarizer.conflict(*key, first, second),
         };
-        Summary { headline, objection, ..this.summary }
+        Summary { headline, objection, ..summarizer.summary }
     }
 
     fn name(&self, txn: TxnId) -> String {
@@ -95,6 +96,9 @@ impl<'a, 'h> Summarizer<'a, 'h> {
     }
 
     /// Returns the headline and the objection for an anomaly about one value, and marks the read that shows it.
+    ///
+    /// Usually `txn` read the value `id`, and `other` wrote it. In a dirty update, `txn` appended after that
+    /// value. In an incompatible order, `txn` appended it and `other` read it.
     fn access(
         &mut self,
         txn: TxnId,
@@ -148,9 +152,9 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             ),
             _ => {
                 match self.only_key_of(id).filter(|other| *other != key).map(|key| self.key(key)) {
-                    Some(home) => (
-                        format!("{read}, a value that was {written} only to {home}"),
-                        format!("{value} belongs to {home}"),
+                    Some(written_key) => (
+                        format!("{read}, a value that was {written} only to {written_key}"),
+                        format!("{value} belongs to {written_key}"),
                     ),
                     None => (
                         format!("{read}, although no transaction {wrote} it there"),
@@ -201,7 +205,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
         let key_name = self.key(key);
         let read: &[ValueId] = if let Access::Read(read) = second_access { read } else { &[] };
         self.mark(Some(*second_txn), key, Which::Last(self.texts(read)));
-        let changed =
+        let changed_headline =
             format!("The value of {key_name} changed in the middle of transaction {first_name}");
         match first_access {
             Access::Write(value) if !read.contains(value) => {
@@ -209,24 +213,29 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                 let objection = format!("its own {} is missing", self.focus_value(key, *value));
                 (format!("Transaction {first_name} did not see its own {write}"), objection)
             }
-            Access::Write(value) => {
-                (changed, format!("this does not follow from its own {}", self.write(key, *value)))
-            }
+            Access::Write(value) => (
+                changed_headline,
+                format!("this does not follow from its own {}", self.write(key, *value)),
+            ),
             Access::Read(earlier) => {
-                let same = earlier.iter().zip(read).take_while(|(a, b)| a == b).count();
+                let common_length = earlier.iter().zip(read).take_while(|(a, b)| a == b).count();
+                // The first elements in which the two reads differ.
                 let [a, b] = [&earlier[..], read]
-                    .map(|list| list.get(same).map(|id| self.focus_value(key, *id)));
+                    .map(|list| list.get(common_length).map(|id| self.focus_value(key, *id)));
                 let (AnomalyKind::IncompatibleOrder, Some(a), Some(b)) = (self.anomaly.kind, a, b)
                 else {
-                    return (changed, "this does not agree with its earlier read".to_owned());
+                    return (
+                        changed_headline,
+                        "this does not agree with its earlier read".to_owned(),
+                    );
                 };
                 self.mark(Some(*first_txn), key, Which::First(self.texts(earlier)));
-                let at = same + 1;
+                let position = common_length + 1;
                 (
                     format!(
-                        "Two reads disagree on the order of the list in {key_name}: position {at} holds {a} for transaction {first_name}, but {b} for {second_name}"
+                        "Two reads disagree on the order of the list in {key_name}: position {position} holds {a} for transaction {first_name}, but {b} for {second_name}"
                     ),
-                    format!("only one of {a} and {b} can be at position {at}"),
+                    format!("only one of {a} and {b} can be at position {position}"),
                 )
             }
         }
@@ -240,13 +249,16 @@ impl<'a, 'h> Summarizer<'a, 'h> {
             self.focus_on(step, missed.is_empty());
         }
         let count = steps.len();
-        let back =
+        let reverse_of =
             |step: &Step| steps.iter().find(|other| (other.from, other.to) == (step.to, step.from));
         let blamed = match missed[..] {
-            [step] => self.missed_write(step, back(step)),
-            [] => steps.iter().find_map(|step| self.too_early(step, back(step)?)),
+            [step] => self.missed_write(step, reverse_of(step)),
+            [] => steps.iter().find_map(|step| self.too_early(step, reverse_of(step)?)),
             _ => None,
         };
+        if let Some(headline_and_objection) = blamed {
+            return headline_and_objection;
+        }
         let headline = match (missed.len(), self.anomaly.kind) {
             (2, _) if count == 2 => {
                 let [first, second] = [steps[0].from, steps[0].to].map(|txn| self.name(txn));
@@ -264,7 +276,7 @@ impl<'a, 'h> Summarizer<'a, 'h> {
                 "No order of {count} transactions explains which writes they saw and which they missed"
             ),
         };
-        blamed.unwrap_or((headline, String::new()))
+        (headline, String::new())
     }
 
     /// Keeps the values of a step in sight, and marks its read. If no read missed a write, the reads that show an

@@ -65,9 +65,9 @@ fn for_each_append(search: &Search<'_>, mut visit: impl FnMut(TxnId, KeyId, Valu
 
 /// Returns the keys whose last read lacks an append that was acknowledged before it.
 fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
-    let mut last: Vec<(TxnId, &[ValueId])> = vec![(0, &[]); search.transactions.key_count()];
+    let mut last_reads: Vec<(TxnId, &[ValueId])> = vec![(0, &[]); search.transactions.key_count()];
     for_each_read(search, |key, read| {
-        let (last_reader, last_list) = &mut last[key as usize];
+        let (last_reader, last_list) = &mut last_reads[key as usize];
         if read.txn >= *last_reader {
             *last_reader = read.txn;
             *last_list = read.list;
@@ -76,7 +76,7 @@ fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
     // The elements of all last reads, sorted within each key.
     let mut shown = Vec::new();
     let mut starts = vec![0];
-    for (_, list) in &last {
+    for (_, list) in &last_reads {
         let start = shown.len();
         shown.extend_from_slice(list);
         shown[start..].sort_unstable();
@@ -85,10 +85,9 @@ fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
     let mut suspects: BTreeMap<KeyId, Suspect<'_>> = BTreeMap::new();
     for_each_append(search, |txn, key, value| {
         let place = key as usize;
-        let (last_reader, _) = last[place];
-        if search.precedes(txn, last_reader)
-            && shown[starts[place]..starts[place + 1]].binary_search(&value).is_err()
-        {
+        let (last_reader, _) = last_reads[place];
+        let last_elements = || &shown[starts[place]..starts[place + 1]];
+        if search.precedes(txn, last_reader) && last_elements().binary_search(&value).is_err() {
             suspects.entry(key).or_default().missing.push((txn, value));
         }
     });
@@ -116,6 +115,8 @@ impl Suspect<'_> {
 
     /// Adds the missing appends to `losses`: as proven if the final reads lack them, or else if they were overtaken or
     /// have been missing for long.
+    ///
+    /// An append is overtaken if the last read shows another one that began after it had ended.
     fn judge(&self, search: &Search<'_>, key: KeyId, losses: &mut Losses) {
         let sightings = self.last_sightings();
         let mut readers: Vec<TxnId> = self.reads.iter().map(|read| read.txn).collect();
@@ -126,15 +127,18 @@ impl Suspect<'_> {
         let first_appends: HashMap<ValueId, TxnId> =
             self.appends.iter().rev().map(|(txn, value)| (*value, *txn)).collect();
         let last_list = self.reads.last().into_iter().flat_map(|read| read.list);
-        let newest = last_list.filter_map(|value| Some((*first_appends.get(value)?, *value))).max();
+        let newest_shown_append =
+            last_list.filter_map(|value| Some((*first_appends.get(value)?, *value))).max();
         for &(writer, value) in &self.missing {
             let loss = |evidence| Loss { writer, key, value, evidence };
             let shown_by = sightings.get(&value).copied();
-            match finals.first().filter(|first| search.precedes(writer, **first)) {
-                Some(first) if shown_by.is_some_and(|reader| reader >= *first) => {}
+            match finals.first().filter(|first_final| search.precedes(writer, **first_final)) {
+                // A final or later read still showed the value, so it is not lost.
+                Some(first_final) if shown_by.is_some_and(|reader| reader >= *first_final) => {}
                 Some(_) => losses.add_proven(loss(Evidence::FinalReads), || finals.clone()),
                 None => {
-                    let overtaken = newest.filter(|(later, _)| search.precedes(writer, *later));
+                    let overtaken =
+                        newest_shown_append.filter(|(later, _)| search.precedes(writer, *later));
                     let evidence = overtaken
                         .map(|(_, value)| Evidence::Overtaken(value))
                         .or_else(|| search.long_absence(writer, shown_by, &readers));

@@ -37,6 +37,7 @@ struct Register<'a> {
 
 /// Groups the accesses by register, and adds the missing writes of each register to `losses`.
 pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
+    // A visit is what one transaction did to a register: its read before any write, and its last write.
     let mut keys: Vec<Vec<Visit>> = vec![Vec::new(); search.transactions.key_count()];
     for txn in search.txns() {
         for (key, access) in search.transactions.accesses(txn) {
@@ -53,6 +54,7 @@ pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
             }
         }
     }
+    // Skip registers whose initial value was written again, because their reads are ambiguous.
     let keys = (0..).zip(&keys).filter(|(key, _)| search.rewritten.binary_search(key).is_err());
     let registers = keys.map(|(key, visits)| Register::new(search, key, visits));
     let promise = search.promise;
@@ -160,7 +162,7 @@ impl<'a> Register<'a> {
         let finals: Vec<usize> =
             read_places.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
         let is_lost = self.newer_than_all(&finals, causes);
-        let last_differing =
+        let last_read_of_other_version =
             read_places.rev().find(|place| self.reads[*place] != self.reads[last_read]);
         for place in places.filter(|place| surviving.binary_search(place).is_err()) {
             let Visit { txn: writer, written: Some(value), .. } = self.visits[place] else {
@@ -173,17 +175,22 @@ impl<'a> Register<'a> {
                 });
                 continue;
             }
+            // Without a proof, look for weaker evidence: a later surviving write that missed this one, a long
+            // absence, or final reads that all miss it.
             let began_after_write = |other: &usize| self.search.precedes(writer, self.txn(*other));
-            let next = surviving.get(surviving.partition_point(|other| !began_after_write(other)));
-            let overtaken = next.filter(|next| self.misses(**next, place));
-            let evidence = match overtaken.and_then(|next| self.visits[*next].written) {
-                Some(value) => Some(Evidence::Overtaken(value)),
-                None if self.misses(last_read, place) => {
-                    let shown_by = last_differing.map(|read| self.txn(read));
-                    self.search.long_absence(writer, shown_by, &readers)
-                }
-                None => None,
-            };
+            let next_survivor =
+                surviving.get(surviving.partition_point(|other| !began_after_write(other)));
+            let overtaken =
+                next_survivor.filter(|next_survivor| self.misses(**next_survivor, place));
+            let evidence =
+                match overtaken.and_then(|next_survivor| self.visits[*next_survivor].written) {
+                    Some(value) => Some(Evidence::Overtaken(value)),
+                    None if self.misses(last_read, place) => {
+                        let shown_by = last_read_of_other_version.map(|read| self.txn(read));
+                        self.search.long_absence(writer, shown_by, &readers)
+                    }
+                    None => None,
+                };
             let is_outlived =
                 !finals.is_empty() && finals.iter().all(|read| self.misses(*read, place));
             if let Some(evidence) = evidence {
@@ -205,11 +212,11 @@ impl<'a> Register<'a> {
         versions.dedup();
         let mut is_newer = vec![true; count];
         for version in versions {
+            // Nothing is certainly newer than a version that is not known.
             let Some(version) = version else { return vec![false; count] };
-            is_newer
-                .iter_mut()
-                .zip(self.newer_than(version, causes))
-                .for_each(|(all, newer)| *all &= newer);
+            for (than_all, than_this) in is_newer.iter_mut().zip(self.newer_than(version, causes)) {
+                *than_all &= than_this;
+            }
             if !is_newer.contains(&true) {
                 break;
             }

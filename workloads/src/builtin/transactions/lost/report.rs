@@ -44,6 +44,8 @@ impl LossReport<'_> {
             overtaken.is_some() && self.findings.data_type == DataType::List;
     }
 
+    /// Converts a proven loss to a violation. `transactions` are its proof, and the read of the last one is
+    /// marked as wrong.
     fn explain(
         &self,
         loss: &Loss,

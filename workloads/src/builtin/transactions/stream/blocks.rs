@@ -105,6 +105,8 @@ fn is_same_moment(format: Format, previous: &EventLine<'_>, next: &EventLine<'_>
 }
 
 impl Block {
+    /// Parses each line of the block into `self.events`, skipping blank ones. Returns `None` if a line is not
+    /// supported.
     fn parse(&mut self, format: Format) -> Option<()> {
         let parse = if format == Format::Jsonl { events::jsonl } else { events::edn };
         self.events.clear();

@@ -72,7 +72,8 @@ impl StreamedTransactions {
         Self::read_any(&mut input, format, workload, consistency)
     }
 
-    /// This function is not generic, so it is optimized like this crate instead of like the caller's.
+    /// Reads a whole history. `workload` and `consistency` override its header. This function is not generic, so
+    /// it is optimized like this crate instead of like the caller's.
     #[inline(never)]
     fn read_any(
         input: &mut (dyn Read + Send),
@@ -116,19 +117,22 @@ impl StreamedTransactions {
     }
 
     /// Like [`Self::judge`], but also returns the warnings.
+    ///
+    /// `reopen` opens the input a second time, to fetch the operations of the anomalies. The returned history
+    /// holds only those. Returns `None` if the general reader must judge the file.
     #[must_use]
     pub fn verdict<R: Read + Send>(
         &self,
-        again: impl FnOnce() -> Option<R>,
+        reopen: impl FnOnce() -> Option<R>,
         options: &JudgeOptions<'_>,
     ) -> Option<(TransactionVerdict, History)> {
         let to_check = LevelsToCheck::new(self.workload().default_promise(), &self.header);
         let Self { transactions, clock, .. } = self;
         // The fast reader declines marked reads.
         let promise = &to_check.promise;
-        let lost =
+        let loss_search =
             Search { transactions, clock, finals: &[], promise, operations: &[], rewritten: &[] };
-        let ((report, cases), losses) = check_with_losses(&lost, &to_check, options);
+        let ((report, cases), losses) = check_with_losses(&loss_search, &to_check, options);
         // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
         if is_ambiguous(&report, to_check.promise.level)
             || may_start_otherwise(transactions, &report)
@@ -142,7 +146,7 @@ impl StreamedTransactions {
             .collect();
         let history = match proof.is_empty() {
             true => History::from_events(self.header.clone(), Vec::new(), Order::Time).ok()?,
-            false => self.select(again()?, &proof)?,
+            false => self.select(reopen()?, &proof)?,
         };
         let places: HashMap<TxnId, usize> = proof.iter().copied().zip(0..).collect();
         let findings = Findings {
@@ -276,7 +280,8 @@ impl Reading {
         for (event, _) in group {
             self.check_order(event)?;
         }
-        let mut next = self.recorder.transactions.len() as TxnId;
+        let mut next_txn = self.recorder.transactions.len() as TxnId;
+        // First begin the transactions in the checker's history, then record the events in file order.
         if let [(event, _)] = group {
             if event.kind == Kind::Invoke {
                 self.recorder.transactions.invoke(event.process?);
@@ -286,8 +291,8 @@ impl Reading {
         }
         for (event, _) in group {
             if event.kind == Kind::Invoke {
-                self.recorder.invoke(self.position, event, next)?;
-                next += 1;
+                self.recorder.invoke(self.position, event, next_txn)?;
+                next_txn += 1;
             } else {
                 self.recorder.complete(event)?;
             }
@@ -331,6 +336,9 @@ impl Selection {
     }
 
     /// Parses the lines that were kept as a history.
+    ///
+    /// `has_indexes` says whether the lines state their indexes. Otherwise an index is a position in the whole
+    /// file.
     fn history(self, header: &Header, has_indexes: bool) -> Option<History> {
         if self.format == Format::Jsonl {
             let first = serde_json::to_string(header).ok()?;

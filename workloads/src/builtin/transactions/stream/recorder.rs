@@ -108,6 +108,9 @@ impl Recorder {
     }
 
     /// Adds the operations of a transaction that has ended. The answer must repeat the request.
+    ///
+    /// Walks both texts side by side. Without an answer, only the writes are added. Returns `None` if the texts
+    /// differ or are not supported.
     fn add(
         &mut self,
         txn: TxnId,
@@ -206,7 +209,7 @@ fn skip_argument(asked: &mut Cursor<'_>) -> Option<()> {
     if Marks::may_be_in(argument) { None } else { Some(()) }
 }
 
-/// Adds what a read returned.
+/// Adds what a read returned. Returns `None` if its text is not supported.
 #[inline]
 fn read(
     data_type: DataType,
@@ -231,6 +234,7 @@ fn read(
     }
     let list = flat_list(answered)?;
     let mut is_understood = true;
+    // The closure parses the next element, and returns its id and the number of bytes consumed.
     operations.read_text(key, list.as_bytes(), |rest| {
         let blanks = rest.iter().take_while(|byte| b" ,\t".contains(byte)).count();
         let rest = &rest[blanks..];
