@@ -271,11 +271,13 @@ impl<'k> SharedState<'_, 'k> {
             let decision = decide(&mut history, options, &mut budget);
             let is_halted = matches!(decision, Decision::Unknown(UnknownKey { halt: Some(_), .. }));
             let is_hard = is_halted && limits.steps < options.limits.steps;
-            (decision, is_hard.then(|| (history.into_calls(), reservation)))
+            let kept_for_retry = is_hard.then(|| (history.into_calls(), reservation));
+            (decision, kept_for_retry)
         }));
         let decision = match decided {
             Ok((_, Some((calls, reservation)))) => {
-                return lock_ignoring_poison(&self.hard).push((key, calls, reservation));
+                lock_ignoring_poison(&self.hard).push((key, calls, reservation));
+                return;
             }
             Ok((decision, None)) => decision,
             Err(panic) => panicked(key.clone(), &*panic),

@@ -94,12 +94,14 @@ pub(crate) fn from_specialised(
 ) -> Decision {
     let mut exact = find_earliest_conflict(history, &mut conflict, |horizon| {
         let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
-        history.calls.subset(&started, horizon).specialised(false, budget).ok()
+        let certify = false;
+        history.calls.subset(&started, horizon).specialised(certify, budget).ok()
     });
     let (by, places) = conflict;
     let key = history.key.clone();
     if let Some(excerpt) = excerpt(&*history.calls, &places) {
-        return confirm_all(KeyHistory::new(key, excerpt), by, true, options);
+        let exact = true;
+        return confirm_all(KeyHistory::new(key, excerpt), by, exact, options);
     }
     // The algorithm treats touching calls as concurrent, so it may have missed an earlier conflict.
     if exact && history.has_touching_calls() && history.compute_effects(budget).is_ok() {
@@ -152,26 +154,32 @@ pub(crate) fn from_register_algorithm(
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
+    // Cutting the history leaves calls unanswered, so their effects must be known.
     let can_cut = history.compute_open_effects(budget).is_ok();
     let earliest = can_cut
         && find_earliest_conflict(history, &mut conflict, |horizon| {
-            blocks::decide_with(policy, history, horizon, false, budget).ok()
+            let certify = false;
+            blocks::decide_with(policy, history, horizon, certify, budget).ok()
         });
     let (by, conflicting) = conflict;
     let end = history.last_end(&conflicting);
-    let before = match earliest && history.has_touching_calls() {
-        true => search_before(history, end, budget),
-        false => SearchOutcome::Legal(Vec::new()),
+    // The algorithm treats touching calls as concurrent, so it may have missed an earlier conflict.
+    let earlier_search = if earliest && history.has_touching_calls() {
+        Some(search_before(history, end, budget))
+    } else {
+        None
     };
-    let start = match can_cut {
+    let start = match earlier_search {
+        Some(SearchOutcome::Illegal) => Start::Searched(None),
+        Some(SearchOutcome::Halted(_)) => {
+            Start::Conflict { conflicting, horizon: end, earliest: false }
+        }
+        None if !can_cut => Start::Conflict { conflicting, horizon: u64::MAX, earliest: false },
         // If the algorithm declined, the search can still decide the history before the conflict.
-        true if !earliest && history.calls.len() <= SEARCH_UP_TO_CALLS => Start::Searched(None),
-        true if before == SearchOutcome::Illegal => Start::Searched(None),
-        true => {
-            let earliest = earliest && matches!(before, SearchOutcome::Legal(_));
+        None if !earliest && history.calls.len() <= SEARCH_UP_TO_CALLS => Start::Searched(None),
+        Some(SearchOutcome::Legal(_)) | None => {
             Start::Conflict { conflicting, horizon: end, earliest }
         }
-        false => Start::Conflict { conflicting, horizon: u64::MAX, earliest: false },
     };
     let counterexample = shrink(history, start, budget.spent(), options);
     confirm(history, by, &counterexample, options)

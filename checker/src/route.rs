@@ -146,8 +146,9 @@ fn try_registers(
         Finding::Declined(why) => {
             // If both algorithms declined, keep the specialised algorithm's reason, which is more
             // useful.
-            attempts.declined =
-                attempts.declined.filter(|reason| *reason != NO_ALGORITHM).or(Some(why));
+            if attempts.declined.is_none_or(|reason| reason == NO_ALGORITHM) {
+                attempts.declined = Some(why);
+            }
             None
         }
         Finding::Legal { by, order } => Some(legal(history, by, &order, options)),
@@ -258,6 +259,8 @@ fn search_refined(
 /// search was blocked. This is enough for most illegal histories. For example, the last few calls
 /// prove that a read is stale, but the full search would first have to exhaust every order before
 /// the read.
+///
+/// Returns the last outcome, the farthest progress, and the counterexample that such a check found.
 fn search_fully(
     history: &mut KeyHistory<'_>,
     mut coarse: Option<&mut CoarseTimes>,
@@ -271,11 +274,11 @@ fn search_fully(
         Some(_) => vec![(true, options.limits.steps / 4), (false, short_limit), (false, u64::MAX)],
         None => vec![(false, u64::MAX)],
     };
-    let (mut found, mut last) = first_search;
-    let mut farthest = last;
+    let (mut found, mut last_progress) = first_search;
+    let mut farthest = last_progress;
     let mut counterexample = None;
-    for (is_refined, most) in searches {
-        if let Some(stuck) = last.stuck.take() {
+    for (is_refined, step_limit) in searches {
+        if let Some(stuck) = last_progress.stuck.take() {
             counterexample =
                 match guess_counterexample(history, stuck, short_limit, options, budget) {
                     Ok(counterexample) => counterexample,
@@ -293,12 +296,13 @@ fn search_fully(
             continue;
         }
         let refined = if is_refined { coarse.as_deref_mut() } else { None };
-        (found, last) = match search_refined(history, refined, most, budget) {
+        (found, last_progress) = match search_refined(history, refined, step_limit, budget) {
             Ok(searched) => searched,
             Err(halt) => return (SearchOutcome::Halted(halt), farthest, None),
         };
-        let explored = farthest.explored + last.explored;
-        let farther = if last.returns < farthest.returns { farthest } else { last };
+        let explored = farthest.explored + last_progress.explored;
+        let farther =
+            if last_progress.returns < farthest.returns { farthest } else { last_progress };
         farthest = Progress { explored, ..farther };
         let is_decided = match found {
             SearchOutcome::Legal(_) => true,

@@ -98,8 +98,12 @@ impl<'a> OrderSearch<'a> {
         }
     }
 
-    /// Extends an order in every possible way. The recursion depth is the number of calls, which is
-    /// small.
+    /// Extends `order` in every legal way, and records the best orders in `self.best`. The best
+    /// order has the most answered calls, and then the fewest calls in total.
+    ///
+    /// `done` has one bit for each of `self.calls`, set if the call is in `order`. `states` holds
+    /// the initial state and the state after each call. The recursion depth is the number of calls,
+    /// which is small.
     fn extend(&mut self, done: u32, states: &mut Vec<StateId>, order: &mut Vec<u32>) {
         let state = states[states.len() - 1];
         if self.seen.len() >= MOST_VISITS || self.seen.insert((done, state), ()).is_some() {
@@ -122,7 +126,10 @@ impl<'a> OrderSearch<'a> {
             if is_done || awaits_predecessor {
                 continue;
             }
-            for after in self.space.successors(state, place, true).0 {
+            let use_answer = true;
+            let (successors, _) = self.space.successors(state, place, use_answer);
+            for after in successors {
+                // A call of unknown outcome is needed only if it changes the state.
                 if after == state && self.history.span(place).end.is_none() {
                     continue;
                 }

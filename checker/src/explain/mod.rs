@@ -19,7 +19,9 @@ use sentences::DeadEnd;
 /// summarised.
 const MOST_EXPLAINED: usize = 60;
 
-/// Turns a counterexample into a violation.
+/// Turns a counterexample into a violation: a longest legal order, the operations that cannot
+/// follow it, and sentences that say so. A large counterexample gets only a summary. `by` names the
+/// algorithm that found the history illegal.
 pub(crate) fn explain(
     history: &KeyHistory<'_>,
     by: &'static str,
@@ -105,8 +107,9 @@ fn blocked(
         .collect()
 }
 
-/// Explains why an operation cannot extend a longest legal order that ends in `state`. Returns
-/// `None` if the operation is possible in this state.
+/// Explains why an operation cannot extend a longest legal order that ends in `state`. An operation
+/// of unknown outcome is always possible, so its text says why it does not help. Returns `None` for
+/// an answered operation that is possible in this state.
 fn why(
     history: &KeyHistory<'_>,
     space: &mut dyn StateSpace,
@@ -114,9 +117,10 @@ fn why(
     state: StateId,
 ) -> Option<String> {
     let finds = space.describe(state);
-    let (next, _) = space.successors(state, place, true);
+    let use_answer = true;
+    let (successors, _) = space.successors(state, place, use_answer);
     if history.span(place).end.is_none() {
-        return Some(match next.into_iter().find(|next| *next != state) {
+        return Some(match successors.into_iter().find(|next| *next != state) {
             None => format!("may have happened, and changes nothing where it finds {finds}"),
             Some(next) => format!(
                 "may have happened here and left {}, which lets no other operation follow",
@@ -124,7 +128,7 @@ fn why(
             ),
         });
     }
-    if !next.is_empty() {
+    if !successors.is_empty() {
         return None;
     }
     let needs = history.effects[place as usize].needs();

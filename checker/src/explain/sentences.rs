@@ -222,6 +222,9 @@ impl SentenceWriter<'_> {
     /// Explains why no remaining operation can restore the state that a blocked operation needs.
     /// Returns `None` if the effect of some operation depends on the state, or if earlier
     /// operations are left out.
+    ///
+    /// Also returns `None` if the operation needs no particular state, or if a remaining operation
+    /// does leave that state.
     fn no_way_back(&self, place: u32) -> Option<String> {
         let needed = needed_state(self.history, place)?;
         let is_unclear = |effect: &Effect| effect.leaves() == Postcondition::Unclear;
@@ -229,17 +232,17 @@ impl SentenceWriter<'_> {
             return None;
         }
         let leaves_needed = |other: &&u32| resulting_state(self.history, **other) == Some(needed);
-        let (done, to_come): (Vec<u32>, Vec<u32>) = self
+        let (ordered_writers, remaining_writers): (Vec<u32>, Vec<u32>) = self
             .counterexample
             .calls
             .iter()
             .filter(leaves_needed)
             .partition(|other| self.found.order.contains(other));
-        if !to_come.is_empty() {
+        if !remaining_writers.is_empty() {
             return None;
         }
         let state = self.history.calls.describe_state(needed);
-        Some(match &done[..] {
+        Some(match &ordered_writers[..] {
             // State 0 is the initial state.
             [] if needed == 0 => {
                 format!("The state was {state} at the start, and nothing restores it.")

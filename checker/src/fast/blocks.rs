@@ -108,7 +108,9 @@ pub(crate) fn decide(
     decide_with(AmbiguityPolicy::Decline, key_history, horizon, certify, budget)
 }
 
-/// Like [`decide`], with the given policy.
+/// Checks the history of a register up to the time `horizon`, like [`decide`]. `policy` says
+/// whether to guess or to decline if a call may have seen several writes. `certify` asks for a
+/// legal order even if that takes extra work.
 pub(crate) fn decide_with(
     policy: AmbiguityPolicy,
     key_history: &KeyHistory<'_>,
@@ -116,26 +118,25 @@ pub(crate) fn decide_with(
     certify: bool,
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
-    let by = |has_cas| if has_cas { BLOCKS } else { ZONES };
     budget.hold(BYTES_PER_CALL * key_history.calls.len() as u64)?;
     let mut has_cas = false;
     let mut sources = Sources::new(policy);
     let settled = RegisterHistory::new(key_history, horizon, budget).and_then(|history| {
         has_cas = history.has_cas;
-        put_in_order(&history, &mut sources, certify, budget).map_err(|error| match error {
-            NoOrder::Illegal(mut calls) => {
-                sources.complete(&history, &mut calls);
-                NoOrder::Illegal(calls)
-            }
-            other => other,
-        })
+        let mut outcome = put_in_order(&history, &mut sources, certify, budget);
+        if let Err(NoOrder::Illegal(calls)) = &mut outcome {
+            // The proof also needs the writes that the conflicting calls saw.
+            sources.complete(&history, calls);
+        }
+        outcome
     });
+    let by = if has_cas { BLOCKS } else { ZONES };
     match settled {
-        Ok(order) => Ok(Finding::Legal { by: by(has_cas), order }),
+        Ok(order) => Ok(Finding::Legal { by, order }),
         Err(NoOrder::Illegal(mut calls)) => {
             calls.sort_unstable();
             calls.dedup();
-            Ok(Finding::Illegal { by: by(has_cas), calls })
+            Ok(Finding::Illegal { by, calls })
         }
         Err(NoOrder::Declined(why)) => Ok(Finding::Declined(why)),
         Err(NoOrder::Halted(halt)) => Err(halt),

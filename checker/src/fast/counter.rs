@@ -127,6 +127,10 @@ pub(crate) fn counter(
 }
 
 /// Returns the reads of a conflict and the adds that prove it.
+///
+/// The value of a read is a number of adds. Either the late read missed adds that certainly came
+/// between the early read (or the beginning) and itself, or a single read counted too many. All
+/// adds that the early read may have counted are included, to explain its value.
 fn proof(adds: &[Add], reads: &[Read], conflict: Conflict) -> Vec<u32> {
     let first = reads[conflict.first as usize];
     let (early, late) = match conflict.second.map(|second| reads[second as usize]) {
@@ -165,14 +169,15 @@ fn order(
     reads.sort_unstable_by_key(|read| (read.value, read.start));
     let mut reads = reads.iter().peekable();
     let mut order = Vec::with_capacity(adds.len() + reads.len());
-    let steps = assignment.instants.iter().map(|(_, add)| adds[*add as usize].place);
-    for (value, add) in (0_u64..).zip(steps.map(Some).chain([None])) {
+    let mut steps = assignment.instants.iter().map(|(_, add)| adds[*add as usize].place);
+    // A value is a number of adds. No add follows the reads of the last value.
+    for value in 0..=assignment.instants.len() as u64 {
         while let Some(read) = reads.next_if(|read| read.value == value) {
             budget.spend(1)?;
             order.push(read.place);
         }
         budget.spend(1)?;
-        order.extend(add);
+        order.extend(steps.next());
     }
     Ok(order)
 }

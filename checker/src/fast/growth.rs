@@ -99,6 +99,8 @@ struct Conflict {
 }
 
 impl AppendOnlyHistory {
+    /// Sorts the starts and ends of the calls for the sweep. `shown` holds the elements of the
+    /// longest read, as numbers.
     pub(crate) fn new(
         shown: Vec<u32>,
         appends: Vec<Append>,
@@ -119,8 +121,8 @@ impl AppendOnlyHistory {
             events.push((span.end, Event::ReadEnds(place)));
         }
         events.sort_unstable();
-        let named = appends.iter().map(|append| append.element).chain(shown.iter().copied());
-        let elements = named.max().map_or(0, |greatest| greatest as usize + 1);
+        let all_elements = appends.iter().map(|append| append.element).chain(shown.iter().copied());
+        let elements = all_elements.max().map_or(0, |greatest| greatest as usize + 1);
         Ok(Self { shown, appends, reads, events, elements })
     }
 
@@ -137,6 +139,9 @@ impl AppendOnlyHistory {
 
     /// Looks for a legal order, ignoring the reads that `is_kept` rejects. Returns the appends that
     /// happened, in order.
+    ///
+    /// The inner error is the conflict that rules out every order. The outer error means that the
+    /// budget is spent.
     fn sweep(
         &self,
         is_kept: impl Fn(u32) -> bool,
@@ -155,11 +160,11 @@ impl AppendOnlyHistory {
         };
         for &(_, event) in &self.events {
             budget.spend(1)?;
-            let done = match event {
+            let outcome = match event {
                 Event::ReadStarts(read) | Event::ReadEnds(read) if !is_kept(read) => Ok(()),
                 event => sweep.process(event),
             };
-            if let Err(conflict) = done {
+            if let Err(conflict) = outcome {
                 return Ok(Err(conflict));
             }
         }
@@ -187,24 +192,26 @@ impl AppendOnlyHistory {
     /// Returns a small part of an illegal history that is illegal on its own.
     fn proof(&self, budget: &mut Budget<'_>) -> Result<Vec<Span>, Halt> {
         let mut chosen: Vec<u32> = Vec::new();
-        // Invariant: the chosen reads and the first `others` reads are illegal together.
-        let mut others = self.reads.len() as u32;
+        // Invariant: the chosen reads and the first `prefix_len` reads are illegal together.
+        let mut prefix_len = self.reads.len() as u32;
         loop {
             if let Err(conflict) = self.sweep(|read| chosen.contains(&read), budget)? {
                 return Ok(self.calls(&chosen, conflict));
             }
+            // Find the shortest prefix that is illegal with the chosen reads. Its last read is
+            // needed, so it is chosen next.
             let mut legal = 0;
-            let mut illegal = others;
+            let mut illegal = prefix_len;
             while legal + 1 < illegal {
-                let half = legal.midpoint(illegal);
-                let is_kept = |read| read < half || chosen.contains(&read);
+                let middle = legal.midpoint(illegal);
+                let is_kept = |read| read < middle || chosen.contains(&read);
                 match self.sweep(is_kept, budget)? {
-                    Ok(_) => legal = half,
-                    Err(_) => illegal = half,
+                    Ok(_) => legal = middle,
+                    Err(_) => illegal = middle,
                 }
             }
-            others = illegal.saturating_sub(1);
-            chosen.push(others);
+            prefix_len = illegal.saturating_sub(1);
+            chosen.push(prefix_len);
         }
     }
 

@@ -61,6 +61,9 @@ pub(crate) enum LayerOrderResult {
 
 /// Sorts calls by layer, and checks that this order respects real time. If there are several
 /// conflicts, returns the one whose `early` call started first.
+///
+/// `early` and `late` refer to the layers: in a conflict, `late` has the higher layer although it
+/// ended before `early` started.
 pub(crate) fn arrange(
     mut placed: Vec<LayeredCall>,
     budget: &mut Budget<'_>,

@@ -42,6 +42,8 @@ pub(crate) fn list<T: Ord>(
     let mut initial_elements: Vec<&T> = initial.iter().collect();
     initial_elements.sort_unstable();
     sort::by_key(&mut reads, |(span, _)| span.end);
+    // An error here holds reads that fit no common list. Their proof depends on whether elements
+    // repeat, so it is built further down.
     let longest = longest_read(initial, &reads, budget)?;
     let appends = match AddLookup::new(appends, |element| {
         initial_elements.binary_search(&element).is_ok()

@@ -114,6 +114,8 @@ fn pair_holds(calls: &[OwnerCall], holds: &mut Vec<Hold>) -> Result<(), Finding>
 }
 
 /// Checks holds with fencing tokens. The tokens determine the order of the holds.
+///
+/// `token` is the last token issued before the history. Every hold must have a greater one.
 fn check_with_tokens(
     token: Option<i64>,
     mut holds: Vec<Hold>,
@@ -131,9 +133,11 @@ fn check_with_tokens(
         return Ok(illegal(NAME, pair.iter().flat_map(|hold| hold.spans())));
     }
     let mut placed = Vec::with_capacity(2 * holds.len());
-    for (layer, hold) in (0..).zip(&holds) {
-        let spans = hold.spans().zip([2 * layer, 2 * layer + 1]);
-        placed.extend(spans.map(|(span, layer)| LayeredCall { layer, span }));
+    // Hold n has its acquire in layer 2n and its release in layer 2n + 1.
+    for (number, hold) in (0..).zip(&holds) {
+        for (span, layer) in hold.spans().zip([2 * number, 2 * number + 1]) {
+            placed.push(LayeredCall { layer, span });
+        }
     }
     Ok(match layers::arrange(placed, budget)? {
         LayerOrderResult::Order(order) => Finding::Legal { by: NAME, order },

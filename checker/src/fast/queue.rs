@@ -153,26 +153,30 @@ pub(crate) fn queue<T: Value>(
 }
 
 /// Checks a history in which no item is enqueued twice. The queue must be empty initially.
+///
+/// Looks for four kinds of violation, and reports the one that was evident first. If there is none,
+/// the history is legal provided that each null answer has an instant at which the queue was empty.
+/// The legal order is built only if `certify` is true.
 fn different_items<T: Value>(
     calls: &[Call<Queue<T>>],
     certify: bool,
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
     budget.hold(calls.len() as u64 * BYTES_PER_CALL)?;
-    let (mut history, misread) = match reading::read(calls, budget)? {
+    let (mut history, item_violation) = match reading::read(calls, budget)? {
         Ok(read) => read,
         Err(reason) => return Ok(Finding::Declined(reason)),
     };
-    let (taken, lost) = match losses::assign_lost_items(&history, budget)? {
-        Ok(taken) => (taken, None),
+    let (taken_by_unknown, lost) = match losses::assign_lost_items(&history, budget)? {
+        Ok(taken_by_unknown) => (taken_by_unknown, None),
         Err(lost) => (Vec::new(), Some(lost)),
     };
     let overtaken = overtaking::find(&history, budget)?;
     // An item that no known dequeue took stays at least until an unknown dequeue starts.
-    let certain = history.unknown.first().map_or(NEVER, |dequeue| dequeue.start);
-    let never_empty =
-        OccupiedTimes::new(&history, certain, budget)?.find_never_empty(&history, budget)?;
-    let contradictions = [misread, lost, overtaken, never_empty].into_iter().flatten();
+    let first_unknown_start = history.unknown.first().map_or(NEVER, |dequeue| dequeue.start);
+    let never_empty = OccupiedTimes::new(&history, first_unknown_start, budget)?
+        .find_never_empty(&history, budget)?;
+    let contradictions = [item_violation, lost, overtaken, never_empty].into_iter().flatten();
     if let Some(mut first) = contradictions.min_by_key(|found| found.end) {
         first.calls.sort_unstable();
         first.calls.dedup();
@@ -182,7 +186,7 @@ fn different_items<T: Value>(
     if history.unknown.is_empty() && !certify {
         return Ok(Finding::Legal { by: NAME, order: Vec::new() });
     }
-    for (item, dequeue) in taken {
+    for (item, dequeue) in taken_by_unknown {
         history.items[item as usize].dequeue = Some(dequeue);
     }
     let Some(instants) =
@@ -202,6 +206,9 @@ fn different_items<T: Value>(
 }
 
 /// Checks a history in which items may be enqueued more than once or drained.
+///
+/// Counting can prove the history illegal. Otherwise two heuristics look for an order, which is
+/// replayed before it is trusted. If both fail, the history is declined.
 fn equal_items<T: Value>(
     initial: &Queue<T>,
     calls: &[Call<Queue<T>>],

@@ -73,14 +73,15 @@ pub(crate) fn set<T: Ord>(
         LayerOrderResult::Order(order) => Ok(Finding::Legal { by: NAME, order }),
         LayerOrderResult::Conflict { early, late } => {
             let pair = [early.span, late.span];
-            let among = |(span, _): &&Read<'_, T>| pair.contains(span);
-            let mut shown: Vec<Read<'_, T>> = history.reads.iter().filter(among).copied().collect();
-            if shown.is_empty() {
+            let is_in_conflict = |(span, _): &&Read<'_, T>| pair.contains(span);
+            let mut proving_reads: Vec<Read<'_, T>> =
+                history.reads.iter().filter(is_in_conflict).copied().collect();
+            if proving_reads.is_empty() {
                 // If both calls are adds, a read proves their order: it shows `early`, but not
                 // `late`.
-                shown.extend(chain.values().nth((early.layer / 2) as usize));
+                proving_reads.extend(chain.values().nth((early.layer / 2) as usize));
             }
-            Ok(history.proof(&shown, &pair))
+            Ok(history.proof(&proving_reads, &pair))
         }
     }
 }
@@ -99,11 +100,12 @@ pub(crate) fn mixed<T: Value + Ord>(
     calls: &[Call<Set<T>>],
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
-    let shown = |call: &Call<Set<T>>| match call.answer.as_ref().map(|answer| &answer.ret) {
+    let elements_shown = |call: &Call<Set<T>>| match call.answer.as_ref().map(|answer| &answer.ret)
+    {
         Some(Ret::Items(items)) => items.len() as u64,
         _ => 0,
     };
-    let shown: u64 = calls.iter().map(shown).sum();
+    let shown: u64 = calls.iter().map(elements_shown).sum();
     budget.hold(MIXED_BYTES_PER_CALL * calls.len() as u64 + size_of::<u32>() as u64 * shown)?;
     let history = match SetHistory::new(initial, calls, budget)? {
         Ok(history) => history,
@@ -111,10 +113,14 @@ pub(crate) fn mixed<T: Value + Ord>(
     };
     let found = match budget.at_most(MOST_STEPS, |budget| fit(&history, budget)) {
         // If only this search reached its limit, the general search uses the remaining budget.
-        Err(Halt::Steps) => budget.spend(0).map(|()| FitResult::Nothing),
-        found => found,
+        Err(Halt::Steps) => {
+            // Fails if the whole budget is spent.
+            budget.spend(0)?;
+            FitResult::Nothing
+        }
+        found => found?,
     };
-    Ok(match found? {
+    Ok(match found {
         FitResult::Order(order) if is_legal(initial, calls, &order, budget)? => {
             Finding::Legal { by: NAME, order }
         }
@@ -137,11 +143,11 @@ fn is_legal<T: Value + Ord>(
     for &place in order {
         let call = &calls[place as usize];
         let end = call.answer.as_ref().map_or(u64::MAX, |answer| answer.end);
-        let again = std::mem::replace(&mut done[place as usize], true);
-        let right = match &call.answer {
+        let is_repeated = std::mem::replace(&mut done[place as usize], true);
+        let matches_answer = match &call.answer {
             Some(answer) => {
-                let read = matches!(call.op, Op::Read);
-                budget.spend(1 + if read { set.0.len() as u64 / 4 } else { 0 })?;
+                let is_read = matches!(call.op, Op::Read);
+                budget.spend(1 + if is_read { set.0.len() as u64 / 4 } else { 0 })?;
                 set.is_valid_step(&call.op, &answer.ret)
             }
             None => {
@@ -149,7 +155,7 @@ fn is_legal<T: Value + Ord>(
                 true
             }
         };
-        if again || latest_start > end || !right {
+        if is_repeated || latest_start > end || !matches_answer {
             return Ok(false);
         }
         latest_start = latest_start.max(call.start);

@@ -137,6 +137,9 @@ fn decide(calls: &[Call<Text>], certify: bool, budget: &mut Budget<'_>) -> Resul
 }
 
 /// Checks a history without writes.
+///
+/// `is_nested` says that some text is a prefix of another. A string can then be split in several
+/// ways, and the order that `split` finds is replayed before it is trusted.
 fn only_appended(
     calls: &[Call<Text>],
     texts: &Texts<'_>,
@@ -195,6 +198,9 @@ fn is_legal(calls: &[Call<Text>], order: &[u32], budget: &mut Budget<'_>) -> Res
 }
 
 /// Converts the calls to calls of a register. Each value of the string becomes a number.
+///
+/// An append whose result some read shows becomes a cas from the previous state. Any other append
+/// becomes a write of a fresh state.
 fn as_register(
     observed: &ObservedStates<'_>,
     origins: &StateOrigins,
@@ -202,7 +208,7 @@ fn as_register(
 ) -> Result<Vec<Call<Register<StringId>>>, Halt> {
     let mut calls = Vec::with_capacity(observed.calls.len());
     // States that no read shows are numbered after those that some read shows.
-    let mut unseen = observed.states()..;
+    let mut fresh_states = observed.states()..;
     for (place, call) in (0..).zip(observed.calls) {
         budget.spend(1)?;
         let (op, ret) = match &call.op {
@@ -215,7 +221,7 @@ fn as_register(
             Op::Write(text) if text.is_empty() => (register::Op::Write(EMPTY), register::Ret::Done),
             Op::Write(text) => {
                 let state = observed.state(EMPTY, observed.texts.number(text));
-                let state = state.or_else(|| unseen.next()).unwrap_or_default();
+                let state = state.or_else(|| fresh_states.next()).unwrap_or_default();
                 (register::Op::Write(state), register::Ret::Done)
             }
             Op::Append(_) => match origins.by.get(&place) {
@@ -224,7 +230,7 @@ fn as_register(
                     (register::Op::Cas(before, state), register::Ret::Swapped)
                 }
                 None => {
-                    let state = unseen.next().unwrap_or_default();
+                    let state = fresh_states.next().unwrap_or_default();
                     (register::Op::Write(state), register::Ret::Done)
                 }
             },
@@ -244,6 +250,7 @@ fn proof(
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
     let mut chosen: BTreeSet<u32> = BTreeSet::new();
+    // The texts that the chosen reads show.
     let mut shown: BTreeSet<u32> = BTreeSet::new();
     // `new` holds the calls that still have to be added to the proof. `appends` holds appends that
     // are in the proof but may still need a read that shows them.
@@ -261,6 +268,7 @@ fn proof(
             let Some(string) = observed.answer(place) else { continue };
             let (parts, _) = observed.parts(string);
             budget.spend(parts.len() as u64)?;
+            // If the string may consist of appends alone, it may follow a write of the empty text.
             let may_begin_empty =
                 parts.first().is_none_or(|first| !observed.texts.appends(*first).is_empty());
             if may_begin_empty {
@@ -272,6 +280,7 @@ fn proof(
             }
         }
         let Some((place, text)) = appends.pop() else { break };
+        // Add the shortest read that shows the result of this append.
         if !shown.contains(&text) {
             let state = origins.by.get(&place).and_then(|state| observed.get(*state));
             new.extend(state.map(|entry| entry.least));

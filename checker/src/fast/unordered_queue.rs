@@ -184,6 +184,9 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
 
     /// Finds the enqueue of each taken item. Also returns the first item that has no enqueue left,
     /// if there is one.
+    ///
+    /// Puts and takes are sorted by item and then by time, so one pass merges them. Answered puts
+    /// are used first, and those left over go to `unused`. A take without a put gets `u32::MAX`.
     fn match_takes(&self, budget: &mut Budget<'_>) -> Result<(Matching, Option<Excess>), Halt> {
         let mut matching =
             Matching { of_take: Vec::with_capacity(self.takes.len()), unused: Vec::new() };
@@ -310,7 +313,10 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
             let takes = self.takes_of(item);
             budget.spend(1 + (puts.len() + takes.len()) as u64)?;
             proof.extend(puts.iter().filter_map(|put| put.place));
-            for take in takes.iter().filter(|take| proof.insert(take.place)) {
+            for take in takes {
+                if !proof.insert(take.place) {
+                    continue;
+                }
                 let shown = self.shown(take.place);
                 budget.spend(shown.len() as u64)?;
                 items.extend(shown.iter().filter(|other| known.insert(other)));
@@ -329,7 +335,10 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
             let put = &self.puts[*put as usize];
             let moment = &mut moments[take.place as usize];
             *moment = put.start.max(*moment);
-            put.place.into_iter().for_each(|place| happened[place as usize] = true);
+            // Initial items have no call.
+            if let Some(place) = put.place {
+                happened[place as usize] = true;
+            }
         }
         // At the same moment, enqueues come before dequeues.
         let rank = |place: u32| match self.calls[place as usize].op {

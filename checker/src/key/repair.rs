@@ -34,19 +34,20 @@ pub(super) fn repair<S: Spec>(
     mut order: Vec<u32>,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
+    // Windows that cannot be repaired are tried again with the next margin.
     for margin in MARGINS {
-        let wrong = windows(successors, &order, margin);
-        if wrong.is_empty() {
+        let wrong_windows = windows(successors, &order, margin);
+        if wrong_windows.is_empty() {
             return Ok(Some(order));
         }
         budget.spend(2 * order.len() as u64)?;
         let mut state = initial.clone();
-        let mut next = 0;
-        for (start, end) in wrong {
+        let mut replayed = 0;
+        for (start, end) in wrong_windows {
             let replay = |state: &mut S, part: &[u32]| {
                 part.iter().all(|place| step(state, &calls[*place as usize]))
             };
-            if !replay(&mut state, &order[next..start]) {
+            if !replay(&mut state, &order[replayed..start]) {
                 return Ok(None);
             }
             let before = state.clone();
@@ -57,7 +58,7 @@ pub(super) fn repair<S: Spec>(
                 let window = &mut order[start..end];
                 rearrange(before, calls, successors, window, &state, budget)?;
             }
-            next = end;
+            replayed = end;
         }
     }
     Ok(windows(successors, &order, 0).is_empty().then_some(order))
@@ -80,6 +81,8 @@ fn step<S: Spec>(state: &mut S, call: &Call<S>) -> bool {
 
 /// Returns the ranges of `order` that violate process order, each extended by `margin` calls on
 /// both sides.
+///
+/// Overlapping ranges are merged.
 fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usize)> {
     let mut positions = vec![NONE; successors.len()];
     for (position, place) in (0_u32..).zip(order) {
@@ -87,11 +90,12 @@ fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usiz
     }
     let mut wrong: Vec<(usize, usize)> = Vec::new();
     for (place, successor) in successors.iter().enumerate() {
-        let Some(second) = positions.get(*successor as usize) else { continue };
-        let first = positions[place];
-        if *second < first && first != NONE {
-            let start = (*second as usize).saturating_sub(margin);
-            wrong.push((start, (first as usize + 1 + margin).min(order.len())));
+        // A call without a successor has `NONE`, which is out of range.
+        let Some(successor_position) = positions.get(*successor as usize) else { continue };
+        let own_position = positions[place];
+        if *successor_position < own_position && own_position != NONE {
+            let start = (*successor_position as usize).saturating_sub(margin);
+            wrong.push((start, (own_position as usize + 1 + margin).min(order.len())));
         }
     }
     wrong.sort_unstable();

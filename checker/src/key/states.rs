@@ -149,25 +149,25 @@ impl<S: Spec> StateSpace for TypedStates<'_, S> {
     fn successors(&mut self, state: StateId, place: u32, use_answer: bool) -> (Vec<StateId>, u64) {
         let call = &self.calls[place as usize];
         let mut state = self.known.states[state as usize].clone();
-        let mut copied = state.heap_bytes();
+        let mut copied_bytes = state.heap_bytes();
         let mut numbers = Vec::new();
-        let mut add = |after: S| {
-            copied += after.heap_bytes();
+        let mut record = |after: S| {
+            copied_bytes += after.heap_bytes();
             numbers.push(self.known.intern(after));
         };
         match &call.answer {
             Some(answer) if use_answer => {
                 if state.is_valid_step(&call.op, &answer.ret) {
-                    add(state);
+                    record(state);
                 }
             }
             _ => {
                 for after in state.successors(&call.op) {
-                    add(after);
+                    record(after);
                 }
             }
         }
-        (numbers, copied)
+        (numbers, copied_bytes)
     }
 
     fn apply(&mut self, state: StateId, place: u32) -> StateId {

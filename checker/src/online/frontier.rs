@@ -111,6 +111,9 @@ impl<S: Clone + PartialEq> Frontier<S> {
 
     /// Adds a configuration unless an existing one covers it. Removes the configurations at index
     /// `from` or later that the new one covers. Returns the number of comparisons.
+    ///
+    /// `masks` holds the done, hidden and used calls of the configuration. `pure` is the set of
+    /// open calls that change no state.
     pub(super) fn add(&mut self, state: S, masks: &[u64], pure: &[u64], from: usize) -> u64 {
         let mut place = 0;
         let mut compared = 1;
@@ -180,34 +183,35 @@ impl<S: Clone + PartialEq> Frontier<S> {
     /// Frees the bits of the calls of unknown outcome that are used in every configuration, and
     /// returns these bits. `unknown` is the number of open calls of unknown outcome.
     pub(super) fn forget_used(&mut self, unknown: usize) -> Vec<u64> {
-        let start = 2 * self.words;
+        // The masks of a configuration are its done, hidden and used calls, in this order.
+        let used_offset = 2 * self.words;
         let width = self.width();
-        let mut everywhere = vec![u64::MAX; self.used];
+        let mut used_everywhere = vec![u64::MAX; self.used];
         for masks in self.masks.chunks_exact(width) {
-            for (all, used) in everywhere.iter_mut().zip(&masks[start..]) {
+            for (all, used) in used_everywhere.iter_mut().zip(&masks[used_offset..]) {
                 *all &= used;
             }
         }
-        if self.states.is_empty() || everywhere.iter().all(|word| *word == 0) {
+        if self.states.is_empty() || used_everywhere.iter().all(|word| *word == 0) {
             return Vec::new();
         }
         // Renumber the remaining calls, so that their bits have no gaps.
-        let kept = (0..unknown as u32).filter(|bit| !has(&everywhere, *bit)).count();
-        let mut masks = Vec::with_capacity(self.states.len() * (start + words(kept)));
+        let kept = (0..unknown as u32).filter(|bit| !has(&used_everywhere, *bit)).count();
+        let mut masks = Vec::with_capacity(self.states.len() * (used_offset + words(kept)));
         for old in self.masks.chunks_exact(width) {
-            masks.extend_from_slice(&old[..start]);
+            masks.extend_from_slice(&old[..used_offset]);
             let at = masks.len();
             masks.resize(at + words(kept), 0);
-            let left = (0..unknown as u32).filter(|bit| !has(&everywhere, *bit));
-            for (new, bit) in (0..).zip(left) {
-                if has(&old[start..], bit) {
+            let kept_bits = (0..unknown as u32).filter(|bit| !has(&used_everywhere, *bit));
+            for (new, bit) in (0..).zip(kept_bits) {
+                if has(&old[used_offset..], bit) {
                     super::masks::set(&mut masks[at..], new);
                 }
             }
         }
         self.used = words(kept);
         self.masks = masks;
-        everywhere
+        used_everywhere
     }
 
     /// Returns the memory use in bytes, without the heap memory of states.

@@ -56,6 +56,7 @@ pub(super) fn linearize_returned<S: Spec>(
         frontier.forget(bit);
         return Ok(true);
     }
+    // `work` queues the configurations that lack the call, and `passed` collects those with it.
     scratch.work.restart(frontier);
     scratch.passed.restart(frontier);
     let mut linearizer =
@@ -134,13 +135,16 @@ impl<S: Spec> Linearizer<'_, S> {
         Ok(())
     }
 
-    /// Linearizes an answered call.
+    /// Adds the configurations in which the answered call `bit` takes effect next, starting from
+    /// `state` and the masks `before`. A blind call overwrites any state, so it can hide other open
+    /// blind calls.
     fn linearize(&mut self, state: &S, before: &[u64], bit: u32) -> Result<(), Halt> {
         let (done, hidden, used) = self.split_masks(before);
         let Some(call) = self.open_calls.answered_at(bit) else { return Ok(()) };
         if has(done, bit) {
             return Ok(());
         }
+        // The previous call of the process must come first. If it is hidden, it now counts as done.
         let Some(revealed) = resolve_previous(call.previous, done, hidden) else { return Ok(()) };
         if call.kind == CallKind::Pure && revealed.is_none() {
             return Ok(()); // `settle` linearized all pure calls that are possible
@@ -169,13 +173,15 @@ impl<S: Spec> Linearizer<'_, S> {
         Ok(())
     }
 
-    /// Linearizes a call of unknown outcome.
+    /// Adds the configurations in which the call of unknown outcome with the bit `unknown` takes
+    /// effect next, starting from `state` and the masks `before`.
     fn use_unknown(&mut self, state: &S, before: &[u64], unknown: u32) -> Result<(), Halt> {
         let (done, hidden, used) = self.split_masks(before);
         if has(used, unknown) || self.open_calls.has_unused_predecessor(unknown, done, used) {
             return Ok(());
         }
         let call = &self.open_calls.unknown[unknown as usize];
+        // The previous call of the process must come first. If it is hidden, it now counts as done.
         let Some(revealed) = resolve_previous(call.previous, done, hidden) else { return Ok(()) };
         self.allowance.spend(1)?;
         let mut successors = std::mem::take(&mut self.scratch.successors);

@@ -355,15 +355,15 @@ impl<S: Spec> Checker<S> {
         let Some(entry) = &mut self.entries[place as usize] else { return };
         let Some(key) = &mut entry.key else { return };
         let Limits { steps, bytes } = self.limits;
-        let free = bytes.saturating_sub(self.bytes);
+        let free_bytes = bytes.saturating_sub(self.bytes);
         let scratch = &mut self.scratch;
-        let result = catch_unwind(AssertUnwindSafe(|| key.advance(scratch, steps, free)));
+        let result = catch_unwind(AssertUnwindSafe(|| key.advance(scratch, steps, free_bytes)));
         let key_bytes = key.bytes();
-        let sum = self.bytes - entry.bytes + key_bytes;
+        let total_bytes = self.bytes - entry.bytes + key_bytes;
         // From the outside in: a panic, a spent limit, and the operation that is illegal.
-        let reason = match result {
-            Ok(Ok(None)) if sum <= bytes => {
-                self.bytes = sum;
+        let undecided_reason = match result {
+            Ok(Ok(None)) if total_bytes <= bytes => {
+                self.bytes = total_bytes;
                 entry.bytes = key_bytes;
                 return;
             }
@@ -378,7 +378,7 @@ impl<S: Spec> Checker<S> {
             }
             Err(_) => Some("the spec panicked".to_owned()),
         };
-        if let Some(reason) = reason {
+        if let Some(reason) = undecided_reason {
             self.summary.undecided.push(Undecided { key: entry.name.clone(), reason });
         }
         self.bytes -= entry.bytes;

@@ -188,22 +188,24 @@ impl<S: Spec> OpenCalls<S> {
 
     /// Linearizes every pure call that is possible in this state. A call with a `previous` call
     /// waits until that predecessor is linearized.
+    ///
+    /// A pure call changes no state, so linearizing it only sets its bit in `done`.
     pub(super) fn settle(&self, state: &S, done: &mut [u64]) {
-        let mut again = true;
-        while again {
-            again = false;
+        let mut needs_another_pass = true;
+        while needs_another_pass {
+            needs_another_pass = false;
             for word in 0..self.pure.len() {
-                let mut left = self.pure[word] & !done[word];
-                while left != 0 {
-                    let bit = 64 * word as u32 + left.trailing_zeros();
-                    left &= left - 1;
+                let mut pending_bits = self.pure[word] & !done[word];
+                while pending_bits != 0 {
+                    let bit = 64 * word as u32 + pending_bits.trailing_zeros();
+                    pending_bits &= pending_bits - 1;
                     let Some(call) = &self.answered[bit as usize] else { continue };
                     if call.previous.is_none_or(|previous| has(done, previous))
                         && call.is_possible(state) == Some(true)
                     {
                         set(done, bit);
                         // Its successor may have been passed over already.
-                        again |= call.followed;
+                        needs_another_pass |= call.followed;
                     }
                 }
             }

@@ -126,6 +126,8 @@ impl<S: SequentialSpec> Timeline<S> {
     }
 
     /// Removes and returns the next event before the watermark.
+    ///
+    /// Skips the invocations of failed calls, which never took effect.
     pub(super) fn pop(&mut self) -> Option<NextEvent<S>> {
         while let Some(event) = self.events.front().copied() {
             let id = match event {

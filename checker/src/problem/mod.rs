@@ -186,6 +186,9 @@ impl Problem {
     }
 
     /// Builds the problem for `subset`, cut at `horizon`, in the allocations of this one.
+    ///
+    /// `knowledge` says whether the preconditions and postconditions of the calls are used, and
+    /// whether calls of unknown outcome are resolved in advance.
     fn rebuild(
         self,
         history: &KeyHistory<'_>,
@@ -229,6 +232,7 @@ impl Problem {
                 returned: NONE,
             });
         }
+        // The problem is shaped if preconditions and postconditions describe every call completely.
         let shaped = rows.iter().all(|row| {
             row.is_pure()
                 || matches!(row.needs, Precondition::Nothing | Precondition::Exactly(_))
@@ -321,6 +325,7 @@ impl Problem {
     fn order_events(&mut self, history: &KeyHistory<'_>) {
         let Scratch { ends, deadlines, .. } = &mut self.scratch;
         ends.clear();
+        // A resolved call of unknown outcome ends at its deadline. The deadlines are in row order.
         let mut deadlines = deadlines.iter();
         for (place, row) in (0_u32..).zip(&self.rows) {
             let end = if row.inferred || row.optional {
@@ -372,6 +377,9 @@ impl Problem {
     }
 
     /// Groups interchangeable rows into classes; see [`CallRow::class`].
+    ///
+    /// Answered rows and rows of unknown outcome are numbered separately. Each lookup returns the
+    /// class of an equal row, or else `new_class`.
     fn assign_classes(&mut self, history: &KeyHistory<'_>) {
         let Scratch { answered, unknown, operations, classes, .. } = &mut self.scratch;
         answered.renew(self.states);
@@ -380,27 +388,27 @@ impl Problem {
         for place in 0..self.rows.len() {
             let row = &mut self.rows[place];
             if row.answered {
-                let next = self.classes as u32;
+                let new_class = self.classes as u32;
                 // Answered calls can only be compared by shape. Without shapes, each row gets its
                 // own class.
                 row.class = match self.shaped && !row.optional {
-                    true => answered.number(row.needs, row.leaves, next),
-                    false => next,
+                    true => answered.number(row.needs, row.leaves, new_class),
+                    false => new_class,
                 };
-                self.classes += usize::from(row.class == next);
+                self.classes += usize::from(row.class == new_class);
             } else {
-                let next = self.unknown.len() as u32;
+                let new_class = self.unknown.len() as u32;
                 row.class = if row.previous != NONE {
                     // The calls of a class are used in order, but this call must also wait for its
                     // predecessor. So it gets a class of its own.
-                    next
+                    new_class
                 } else if self.shaped {
-                    unknown.number(row.needs, row.leaves, next)
+                    unknown.number(row.needs, row.leaves, new_class)
                 } else {
                     let operation = history.operation_numbers()[row.call as usize];
-                    *operations.entry((row.needs, row.leaves, operation)).or_insert(next)
+                    *operations.entry((row.needs, row.leaves, operation)).or_insert(new_class)
                 };
-                if row.class == next {
+                if row.class == new_class {
                     let mut class = classes.pop().unwrap_or_default();
                     class.clear();
                     self.unknown.push(class);

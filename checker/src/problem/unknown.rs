@@ -111,15 +111,16 @@ impl Problem {
         self.scratch.uses = uses;
     }
 
-    /// Finds the calls that must have taken effect.
+    /// Marks the calls of unknown outcome that must have taken effect as answered and inferred.
+    /// Such a call is the only writer of a state that must have occurred by the time `needed`.
     fn find_happened(&mut self, history: &KeyHistory<'_>, uses: &mut [StateUse]) {
-        let mut changed: Vec<StateId> = Vec::new();
+        let mut states_to_check: Vec<StateId> = Vec::new();
         for row in self.rows.iter().filter(|row| !row.answered) {
             if let Postcondition::Always(state) = row.leaves {
-                changed.push(state);
+                states_to_check.push(state);
             }
         }
-        while let Some(state) = changed.pop() {
+        while let Some(state) = states_to_check.pop() {
             let StateUse { writers, last_writer, needed, .. } = uses[state as usize];
             let needs_its_only_writer = writers == 1 && needed != NEVER && state != self.initial;
             if !needs_its_only_writer {
@@ -139,33 +140,39 @@ impl Problem {
                 before_it.helps = true;
                 if needed < before_it.needed {
                     before_it.needed = needed;
-                    changed.push(before);
+                    states_to_check.push(before);
                 }
             }
         }
     }
 
     /// Marks the states that are needed by a helpful call of unknown outcome.
+    ///
+    /// A call is helpful if it leads to a marked state, or replaces a state that some call avoids.
     fn find_helpful(&self, uses: &mut [StateUse]) {
-        let open = || self.rows.iter().filter(|row| !row.answered);
+        let unknown_rows = || self.rows.iter().filter(|row| !row.answered);
         for _ in 0..MOST_PASSES {
             let mut changed = false;
             // Iterate backwards, because the state that a call needs usually comes from an earlier
             // call.
-            for row in open().rev() {
+            for row in unknown_rows().rev() {
                 if let (Precondition::Exactly(before), Postcondition::Always(after)) =
                     (row.needs, row.leaves)
                 {
                     let helps =
                         uses[after as usize].helps || uses[before as usize].avoided.is_some();
-                    changed |= helps && !std::mem::replace(&mut uses[before as usize].helps, true);
+                    if helps && !uses[before as usize].helps {
+                        uses[before as usize].helps = true;
+                        changed = true;
+                    }
                 }
             }
             if !changed {
                 return;
             }
         }
-        for row in open() {
+        // The marks have not settled, so assume that every such call helps.
+        for row in unknown_rows() {
             if let Precondition::Exactly(before) = row.needs {
                 uses[before as usize].helps = true;
             }

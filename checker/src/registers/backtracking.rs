@@ -79,22 +79,33 @@ pub(super) fn search(
             // The source of this read changes, so the exclusions that assumed it no longer hold.
             exclusions.retain(|exclusion| !exclusion.others.contains(&read));
             exclusions.push(Exclusion { read, source, is_too_old, others, anomaly });
-            let own: Vec<&Exclusion> =
+            let read_exclusions: Vec<&Exclusion> =
                 exclusions.iter().filter(|exclusion| exclusion.read == read).collect();
+            // Continue with the first candidate that is not excluded.
             for write in candidates.of(read) {
-                let Some(at) =
-                    own.iter().position(|exclusion| exclusion.covers(write, operations, model))
+                let Some(at) = read_exclusions
+                    .iter()
+                    .position(|exclusion| exclusion.covers(write, operations, model))
                 else {
                     sources[read as usize] = write;
                     continue 'guess;
                 };
                 budget.spend(1 + at as u64)?;
             }
-            others = own.iter().flat_map(|exclusion| &exclusion.others).copied().collect();
-            let operations =
-                own.iter().flat_map(|exclusion| &exclusion.anomaly.operations).copied().collect();
-            let all = Anomaly { operations, has_other_sources: true, ..own[0].anomaly.clone() };
-            anomaly = with_causes(all, &[]);
+            // All candidates are excluded. Merge their anomalies, and blame the guesses in those.
+            others =
+                read_exclusions.iter().flat_map(|exclusion| &exclusion.others).copied().collect();
+            let operations = read_exclusions
+                .iter()
+                .flat_map(|exclusion| &exclusion.anomaly.operations)
+                .copied()
+                .collect();
+            let combined = Anomaly {
+                operations,
+                has_other_sources: true,
+                ..read_exclusions[0].anomaly.clone()
+            };
+            anomaly = with_causes(combined, &[]);
         }
         return Ok(Some(anomaly));
     }

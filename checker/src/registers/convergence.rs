@@ -52,6 +52,7 @@ fn disagreement(execution: &Execution<'_>, reads: &[u32]) -> Option<Anomaly> {
     let mut periods: Vec<_> = reads.iter().filter_map(period).collect();
     periods.sort_unstable();
     let value = |read| execution.operation(execution.at(read)).read;
+    // `other` is the read whose period ends last so far, at `until`.
     let (_, mut until, mut other) = *periods.first()?;
     for (written, start, read) in periods {
         if written < Some(until) && value(read) != value(other) {
@@ -90,18 +91,20 @@ pub(super) fn lost_write(
         reads.sort_by_key(|read| (value(*read), execution.at(*read).operation));
         reads.dedup_by_key(|read| value(*read));
         sort::by_key(&mut reads, |read| execution.at(*read).operation.into());
-        let Some(&first) = reads.first() else { continue };
-        let newer = |read: &u32| Successors::new(execution, *read, &accesses, order, budget);
-        let all: Vec<Successors> = reads.iter().map(newer).collect::<Result<_, _>>()?;
+        let Some(&first_read) = reads.first() else { continue };
+        let newer_than = |read: &u32| Successors::new(execution, *read, &accesses, order, budget);
+        let newer_by_read: Vec<Successors> =
+            reads.iter().map(newer_than).collect::<Result<_, _>>()?;
         let is_lost = |write: &&u32| {
-            execution.at(**write).end < execution.at(first).start
-                && all.iter().all(|successors| successors.writes.contains_key(write))
+            execution.at(**write).end < execution.at(first_read).start
+                && newer_by_read.iter().all(|successors| successors.writes.contains_key(write))
         };
-        if let Some(&write) = all[0].writes.keys().find(is_lost) {
-            let mut paths =
-                Anomaly::of_cycles(all.iter().map(|successors| successors.path(write)).collect());
+        if let Some(&write) = newer_by_read[0].writes.keys().find(is_lost) {
+            let mut paths = Anomaly::of_cycles(
+                newer_by_read.iter().map(|successors| successors.path(write)).collect(),
+            );
             paths.operations.extend(reads.into_iter().chain([write]));
-            let read = Some(first);
+            let read = Some(first_read);
             let other = Some(write);
             return Ok(Some(Anomaly { kind: AnomalyKind::Lost, read, other, ..paths }));
         }
@@ -154,6 +157,8 @@ impl Successors {
                 found.steps.insert(to, Step { from, to, link });
             }
         }
+        // A write is newer if an access to its value follows the source. Every write is newer than
+        // the initial value.
         for (write, place) in versions {
             if order.has_real_time && write == place && source < INITIAL {
                 found.steps.extend(execution.precedence(source, write).map(|step| (write, step)));

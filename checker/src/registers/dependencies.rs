@@ -43,6 +43,8 @@ pub(super) struct Dependencies {
 }
 
 impl Dependencies {
+    /// Builds the graph. The model decides whether a write depends on the previous write of its
+    /// chain, and on the previous read of its session. `NONE` stands for an absent edge.
     pub(super) fn new(execution: &Execution<'_>, model: Model) -> Self {
         let follows_reads = model.implies(Model::WritesFollowReads);
         let spans_keys = model.implies(Model::MonotonicWrites);
@@ -59,11 +61,11 @@ impl Dependencies {
             }
             if access.is_write {
                 let chain = (access.session, if spans_keys { 0 } else { access.key });
-                let write = writes.insert(chain, write_vertex(place));
-                let write =
-                    if model == Model::WritesFollowReads { NONE } else { write.unwrap_or(NONE) };
-                edges[write_vertex(place) as usize] =
-                    [write, if follows_reads { *read } else { NONE }];
+                let previous_write = writes.insert(chain, write_vertex(place)).unwrap_or(NONE);
+                let write_edge =
+                    if model == Model::WritesFollowReads { NONE } else { previous_write };
+                let read_edge = if follows_reads { *read } else { NONE };
+                edges[write_vertex(place) as usize] = [write_edge, read_edge];
             }
         }
         Self { reached: vec![(0, 0); edges.len()], edges, search: 0 }
@@ -84,17 +86,18 @@ impl Dependencies {
         last: impl IntoIterator<Item = u32>,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<Step>>, Halt> {
+        // The search runs backwards from `last`. Its number marks the vertices that it has visited.
         self.search += 1;
         let target = write_vertex(first);
         let mut queue: VecDeque<_> =
             last.into_iter().map(|write| (write_vertex(write), NONE)).collect();
-        while let Some((vertex, next)) = queue.pop_front() {
+        while let Some((vertex, reached_from)) = queue.pop_front() {
             budget.spend(1)?;
             let (last_search, _) = self.reached[vertex as usize];
             if last_search == self.search {
                 continue;
             }
-            self.reached[vertex as usize] = (self.search, next);
+            self.reached[vertex as usize] = (self.search, reached_from);
             if vertex == target {
                 return Ok(Some(self.steps_from(target)));
             }

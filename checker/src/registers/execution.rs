@@ -96,11 +96,11 @@ impl<'a> Execution<'a> {
     /// an anomaly if a read has an unwritten value, or if the causes form a cycle.
     fn sort(&mut self) -> Option<Anomaly> {
         let operations = self.operations;
-        let mut last = vec![NONE; self.sessions];
+        let mut last_of_session = vec![NONE; self.sessions];
         let mut previous: Vec<u32> = Vec::with_capacity(operations.len());
         for (index, operation) in (0..).zip(operations) {
-            previous.push(last[operation.session as usize]);
-            last[operation.session as usize] = index;
+            previous.push(last_of_session[operation.session as usize]);
+            last_of_session[operation.session as usize] = index;
         }
         let mut places = vec![NONE; operations.len()];
         let mut stack: Vec<Step> = Vec::new();
@@ -120,6 +120,8 @@ impl<'a> Execution<'a> {
                 let causes = [(previous, Link::Session), (source, Link::ReadFrom)];
                 let Some((from, link)) = causes.into_iter().find(|(from, _)| is_missing(*from))
                 else {
+                    // Both causes are placed. Markers such as `NONE` are out of range, and stay as
+                    // they are.
                     let place = |index: u32| places.get(index as usize).copied().unwrap_or(index);
                     places[to as usize] = self.push(to, place(source), place(previous));
                     stack.pop();

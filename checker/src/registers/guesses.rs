@@ -45,7 +45,7 @@ pub(super) fn search(
     let is_regular = model == Model::ReadAfterWrite;
     let mut guess = if is_regular { candidates.freshest() } else { candidates.latest() };
     // Copies `guess`, but leaves the ambiguous reads that `is_kept` rejects without a source.
-    let keeping = |is_kept: &dyn Fn(u32) -> bool| {
+    let guess_only = |is_kept: &dyn Fn(u32) -> bool| {
         let source =
             |(read, source): (u32, &u32)| match is_kept(read) || !candidates.is_ambiguous(read) {
                 true => *source,
@@ -53,7 +53,7 @@ pub(super) fn search(
             };
         Vec::from_iter((0..).zip(&guess).map(source))
     };
-    let certain = keeping(&|_| false);
+    let certain = guess_only(&|_| false);
     let mut found = judge(candidates.operations, &certain, model, budget)?;
     let suits_walk = model.has_sessions() && guess.len() > SHORT;
     if found.is_none() && certain != guess && suits_walk {
@@ -66,9 +66,9 @@ pub(super) fn search(
             moves: Vec::new(),
         };
         // The strongest model implies the others, and shows a wrong guess in the smallest window.
-        let in_log =
+        let repair_as_ordered =
             |budget: &mut Budget<'_>| new_walk(Model::OrderedSequential).repair_all(budget);
-        if budget.at_most(LOG_STEPS * first.len() as u64, in_log) == Ok(true) {
+        if budget.at_most(LOG_STEPS * first.len() as u64, repair_as_ordered) == Ok(true) {
             return Ok(None);
         }
         let mut walk = new_walk(model);
@@ -77,7 +77,8 @@ pub(super) fn search(
                 return Ok(None);
             }
             // The reads that stopped the walk may violate the model without the other guesses.
-            let suspects = keeping(&|read| walk.moves[read as usize] >= MAX_MOVES >> attempt);
+            // Each attempt halves the number of moves that makes a read a suspect.
+            let suspects = guess_only(&|read| walk.moves[read as usize] >= MAX_MOVES >> attempt);
             found = backtracking::search(candidates, suspects, model, budget)?;
             if found.is_some() {
                 break;
@@ -85,6 +86,7 @@ pub(super) fn search(
         }
         guess = walk.sources;
     }
+    // Without ambiguous reads, the first verdict is final.
     if found.is_some() || certain == guess {
         return Ok(found.map(|anomaly| with_causes(anomaly, &[&guess])));
     }
@@ -108,27 +110,32 @@ fn next_certain_sources(operations: &[Operation], certain: &[u32]) -> Vec<u32> {
 
 /// Guesses for each read the oldest candidate that a log in real-time order allows, unless the
 /// session certainly reads an even older one afterwards.
+///
+/// `certain` holds the sources of the unambiguous reads. The *floor* of a session is the position
+/// in the history up to which it has seen the log. A source is *current* unless a write up to the
+/// floor had certainly replaced it.
 fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
     let at = |index: u32| &candidates.operations[index as usize];
-    let next = next_certain_sources(candidates.operations, certain);
+    let next_certain = next_certain_sources(candidates.operations, certain);
     // The write that each session last saw or made on each key.
     let mut versions = Table::<(u32, u32), u32>::default();
     let mut sources = candidates.latest();
     // The acknowledged writes of each key, and the last write that each session has seen.
     let mut logs = Table::<u32, Vec<u32>>::default();
     let mut floors = Table::<u32, u32>::default();
-    for (((read, operation), source), next) in
-        (0..).zip(candidates.operations).zip(&mut sources).zip(next)
+    for (((position, operation), source), next_certain) in
+        (0..).zip(candidates.operations).zip(&mut sources).zip(next_certain)
     {
         let log = logs.entry(operation.key).or_default();
         let floor = floors.entry(operation.session).or_default();
         let version = versions.entry((operation.session, operation.key)).or_insert(INITIAL);
         if operation.write.is_some() || operation.is_final {
-            *floor = read;
+            *floor = position;
         }
-        if candidates.is_ambiguous(read) {
+        if candidates.is_ambiguous(position) {
             let mut seen = log[..log.partition_point(|write| write <= floor)].iter().copied();
-            let last = seen.rfind(|write| write == floor || at(*write).end < at(*floor).start);
+            let last_seen_write =
+                seen.rfind(|write| write == floor || at(*write).end < at(*floor).start);
             // A write of unknown outcome probably took effect within the next two writes.
             let end = |write: u32| {
                 if !at(write).is_unknown {
@@ -138,29 +145,33 @@ fn oldest(candidates: &Candidates<'_>, certain: &[u32]) -> Vec<u32> {
                 log.get(following + 1).map_or(u64::MAX, |later| at(*later).end)
             };
             let is_current = |source: &u32| {
-                last.is_none_or(|last| *source != INITIAL && end(*source) >= at(last).start)
+                last_seen_write
+                    .is_none_or(|last| *source != INITIAL && end(*source) >= at(last).start)
             };
-            let may_be_unchanged = fits(candidates, read, *version) && is_current(version);
-            let same = may_be_unchanged.then_some(*version);
-            let likely = || {
-                let (early, late) = candidates.around(read, *floor + 1);
-                same.into_iter().chain(early.take(CONCURRENT_WRITES).filter(is_current)).chain(late)
+            let may_be_unchanged = fits(candidates, position, *version) && is_current(version);
+            let unchanged = may_be_unchanged.then_some(*version);
+            let likely_sources = || {
+                let (early, late) = candidates.around(position, *floor + 1);
+                unchanged
+                    .into_iter()
+                    .chain(early.take(CONCURRENT_WRITES).filter(is_current))
+                    .chain(late)
             };
             // A write that a fault delays usually takes effect just before it ends.
             let has_ended = |source: &u32| *source == INITIAL || end(*source) <= operation.end;
-            let found = likely().find(has_ended).or_else(|| likely().max());
+            let found = likely_sources().find(has_ended).or_else(|| likely_sources().max());
             *source = found.unwrap_or(*source);
-            if after(next) < after(*source) && fits(candidates, read, next) {
-                *source = next;
+            if after(next_certain) < after(*source) && fits(candidates, position, next_certain) {
+                *source = next_certain;
             }
         }
         if *source < UNWRITTEN {
             *floor = (*floor).max(*source);
         }
         let is_write = operation.write.is_some();
-        *version = if is_write { read } else { *source };
+        *version = if is_write { position } else { *source };
         if is_write && !operation.is_unknown {
-            log.push(read);
+            log.push(position);
         }
     }
     sources
@@ -220,6 +231,9 @@ impl Walk<'_> {
     }
 
     /// Judges the operations of a window together with their sources.
+    ///
+    /// The window reaches `radius` operations to each side of `middle`. Sources outside it count
+    /// only as writes. The anomaly names positions in the whole history.
     fn judge_window(
         &self,
         middle: u32,
@@ -230,15 +244,15 @@ impl Walk<'_> {
             ..middle.saturating_add(radius).min(self.sources.len() as u32);
         let source =
             |index: u32| if window.contains(&index) { self.sources[index as usize] } else { NONE };
-        let outside = window
+        let outside_sources = window
             .clone()
             .map(source)
             .filter(|write| *write < UNWRITTEN && !window.contains(write));
-        let mut kept = Vec::from_iter(outside.chain(window.clone()));
+        let mut kept = Vec::from_iter(outside_sources.chain(window.clone()));
         kept.sort_unstable();
         kept.dedup();
         // Sessions and keys index arrays, so the window numbers them anew from 0.
-        let number = |numbers: &mut Table<u32, u32>, old| {
+        let renumber = |numbers: &mut Table<u32, u32>, old| {
             let next = numbers.len() as u32;
             *numbers.entry(old).or_insert(next)
         };
@@ -246,8 +260,8 @@ impl Walk<'_> {
         let mut keys = Table::default();
         let part = Vec::from_iter(kept.iter().map(|index| {
             let operation = self.candidates.operations[*index as usize];
-            let session = number(&mut sessions, operation.session);
-            let key = number(&mut keys, operation.key);
+            let session = renumber(&mut sessions, operation.session);
+            let key = renumber(&mut keys, operation.key);
             Operation { session, key, is_final: false, ..operation }
         }));
         let place = |index: u32| kept.binary_search(&index).map_or(index, |place| place as u32);
@@ -259,6 +273,8 @@ impl Walk<'_> {
     /// Moves one read of an anomaly, and returns it. The read goes back to its first guess, to a write
     /// that the anomaly names, to a slow write that was still open, or to a nearby candidate: an older
     /// one if the read only passed on what it saw. The odds were tuned on the stores of the tests.
+    ///
+    /// Returns `None` if the anomaly has no ambiguous read, or if the read has used up its moves.
     fn move_read(&mut self, anomaly: &Anomaly, mut seed: u64) -> Option<u32> {
         let mut random_below = |bound: u32| {
             seed = hash(seed, &[1, 2]);

@@ -42,13 +42,7 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         }
     }
     for writes in &mut ended {
-        writes.sort_unstable();
-        for at in 1..writes.len() {
-            let start = |write: &u32| execution.at(*write).start;
-            let (_, latest_so_far) = writes[at - 1];
-            let (end, write) = writes[at];
-            writes[at] = (end, std::cmp::max_by_key(latest_so_far, write, start));
-        }
+        keep_latest_started(execution, writes);
     }
     for (read, access) in execution.places() {
         let source = match access.source {
@@ -61,10 +55,13 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         }
         let writes = &ended[access.key as usize];
         let latest = writes[..writes.partition_point(|(end, _)| *end < access.start)].last();
-        let next = source.map_or(NONE, |source| own_write_after[source as usize]);
-        let between =
-            [latest.map_or(NONE, |(_, write)| *write), own_write_before[read as usize], next];
-        for write in between.into_iter().filter(|write| *write != NONE) {
+        let write_after_source = source.map_or(NONE, |source| own_write_after[source as usize]);
+        let possible_overwrites = [
+            latest.map_or(NONE, |(_, write)| *write),
+            own_write_before[read as usize],
+            write_after_source,
+        ];
+        for write in possible_overwrites.into_iter().filter(|write| *write != NONE) {
             // The read is stale if the write came after the source and before the read.
             let Some(to_read) = execution.precedence(write, read) else { continue };
             let path = match source {
@@ -78,6 +75,17 @@ pub(super) fn check(execution: &Execution<'_>) -> Option<Anomaly> {
         }
     }
     None
+}
+
+/// Sorts `(end, write)` pairs, and replaces each write by the one that began last up to that end.
+fn keep_latest_started(execution: &Execution<'_>, writes: &mut [(u64, u32)]) {
+    writes.sort_unstable();
+    for at in 1..writes.len() {
+        let start = |write: &u32| execution.at(*write).start;
+        let (_, latest_so_far) = writes[at - 1];
+        let (end, write) = writes[at];
+        writes[at] = (end, std::cmp::max_by_key(latest_so_far, write, start));
+    }
 }
 
 /// The acknowledged writes of a key that have begun.
@@ -104,12 +112,14 @@ pub(super) fn stale_reads(operations: &[Operation], sources: &[u32]) -> Vec<Stal
         if operation.write.is_some() {
             all.push(place);
             open.push(place);
+            // `earliest` keeps only the writes that no later write ended before.
             earliest.truncate(earliest.partition_point(|write| at(write).end <= operation.end));
             earliest.push(place);
         } else if operation.read.is_some() && (source == INITIAL || source < UNWRITTEN) {
             let is_old = |write: &u32| source != INITIAL && at(write).start <= at(&source).end;
-            let newer = |writes: &[u32]| writes.len() - writes.partition_point(is_old);
-            let versions = (newer(all) - newer(open)) as u32;
+            let count_newer = |writes: &[u32]| writes.len() - writes.partition_point(is_old);
+            // Writes that were still open when the read began do not count as missed.
+            let versions = (count_newer(all) - count_newer(open)) as u32;
             if versions > 0 {
                 let missed = earliest[earliest.partition_point(is_old)];
                 stale.push(StaleRead { read: place, missed, versions });

@@ -44,8 +44,9 @@ fn decide(
     // Most stores order their writes in real time, and that leaves the search few choices. Such an
     // order settles all models of sessions, however stale the reads are.
     let steps = QUICK_STEPS * execution.accesses.len() as u64;
-    let mut finds_order_quickly = |is_ordered| {
-        budget.at_most(steps, |budget| sequential::check(execution, is_ordered, budget)) == Ok(None)
+    let mut finds_order_quickly = |in_real_time| {
+        budget.at_most(steps, |budget| sequential::check(execution, in_real_time, budget))
+            == Ok(None)
     };
     match model {
         Model::ReadAfterWrite => Ok(regular::check(execution)),
@@ -53,6 +54,7 @@ fn decide(
         _ if execution.accesses.len() < FEW_OPERATIONS && !model.implies(Model::Sequential) => {
             sessions::check(execution, model, budget)
         }
+        // Try writes in real-time order first. Sequential consistency also gets a try without it.
         _ if finds_order_quickly(true)
             || model == Model::Sequential && finds_order_quickly(false) =>
         {

@@ -57,6 +57,8 @@ struct Search<'a> {
 }
 
 /// Returns the cycles that rule out every order, or `None` if some order is legal.
+///
+/// With `is_ordered`, each write must follow the operations that ended before it began.
 pub(super) fn check(
     execution: &Execution<'_>,
     is_ordered: bool,
@@ -64,13 +66,14 @@ pub(super) fn check(
 ) -> Result<Option<Anomaly>, Halt> {
     let mut search = Search::new(execution, is_ordered);
     let mut furthest = 0;
+    // The number of cycles since the search last placed more reads than ever before.
     let mut stalls = 0;
     while let Some(root) = search.next_read().or_else(|| search.next_access()) {
         let Some(cycle) = search.append(root, budget)? else { continue };
         stalls = if search.reads_done > furthest { 1 } else { stalls + 1 };
         furthest = furthest.max(search.reads_done);
         // The order of two writes that a step assumes, if any.
-        let guess = |step: &Step| match step.link {
+        let assumed_order = |step: &Step| match step.link {
             Link::Assumed => Some((step.from, step.to)),
             Link::AssumedOverwrite => Some((execution.at(step.from).source, step.to)),
             _ => None,
@@ -80,7 +83,7 @@ pub(super) fn check(
         sort::by_key(&mut steps, |step| {
             execution.at(step.from).start.saturating_sub(execution.at(step.to).start)
         });
-        let guesses: Vec<(u32, u32)> = steps.iter().filter_map(guess).collect();
+        let guesses: Vec<(u32, u32)> = steps.iter().filter_map(assumed_order).collect();
         match search.orders.reverse_one(cycle, &guesses, stalls, budget)? {
             Some(postponed) => search.take_back(postponed),
             None => return Ok(Some(Anomaly::of_cycles(search.orders.proof()))),
@@ -90,13 +93,17 @@ pub(super) fn check(
 }
 
 impl<'a> Search<'a> {
+    /// Prepares a search with an empty order. The readers of each value form a linked list, sorted
+    /// by end. It starts at `first_reader`, or at the register for an initial value, and continues
+    /// in `next_reader`.
     fn new(execution: &'a Execution<'a>, is_ordered: bool) -> Self {
         let count = execution.accesses.len();
         let mut by_end: Vec<u32> = (0..count as u32).collect();
         sort::by_key(&mut by_end, |place| execution.at(*place).end);
         let mut registers = vec![Register { write: INITIAL, reader: NONE }; execution.keys];
-        let [mut first_reader, mut next_reader, mut end_ranks] =
-            [(); 3].map(|()| vec![NONE; count]);
+        let mut first_reader = vec![NONE; count];
+        let mut next_reader = vec![NONE; count];
+        let mut end_ranks = vec![NONE; count];
         let mut last_seen = Vec::from_iter(execution.accesses.iter().map(|access| access.start));
         for (rank, place) in by_end.iter().enumerate().rev() {
             end_ranks[*place as usize] = rank as u32;
@@ -104,12 +111,12 @@ impl<'a> Search<'a> {
             if let Some(seen) = last_seen.get_mut(access.source as usize) {
                 *seen = access.start.max(*seen);
             }
-            let first = match access.source {
+            let list_head = match access.source {
                 NONE => continue,
                 INITIAL => &mut registers[access.key as usize].reader,
                 source => &mut first_reader[source as usize],
             };
-            next_reader[*place as usize] = std::mem::replace(first, *place);
+            next_reader[*place as usize] = std::mem::replace(list_head, *place);
         }
         Self {
             execution,
@@ -149,6 +156,8 @@ impl<'a> Search<'a> {
     }
 
     /// Appends `root` after all that it waits for, unless a guess is changed or a cycle is found first.
+    ///
+    /// Returns the cycle, if any. `waits` is the stack of a depth-first search.
     fn append(&mut self, root: u32, budget: &mut Budget<'_>) -> Result<Option<Vec<Step>>, Halt> {
         while self.is_missing(root) {
             budget.spend(1)?;
@@ -177,6 +186,7 @@ impl<'a> Search<'a> {
             if access.is_write {
                 register = Register { write: to, reader: self.first_reader[to as usize] };
             }
+            // Skip the readers that are in the order already.
             while register.reader != NONE && !self.is_missing(register.reader) {
                 register.reader = self.next_reader[register.reader as usize];
             }
@@ -197,6 +207,8 @@ impl<'a> Search<'a> {
     }
 
     /// Returns a missing access that must come before the one at `place`, and why.
+    ///
+    /// An access is *missing* until it is in the order.
     fn awaited(&mut self, place: u32) -> Option<(u32, Link)> {
         let execution = self.execution;
         let access = self.execution.at(place);
@@ -219,11 +231,11 @@ impl<'a> Search<'a> {
         let next = |reader: &u32| self.next_reader.get(*reader as usize).copied();
         let mut readers = std::iter::successors(Some(reader), next);
         let reader = readers.find(|reader| *reader != place && self.is_missing(*reader))?;
-        let is_known = |step: Step| self.is_ordered || step.link == Link::Session;
-        let is_older = write == INITIAL
+        let is_binding = |step: Step| self.is_ordered || step.link == Link::Session;
+        let is_certainly_older = write == INITIAL
             || write == access.source
-            || execution.precedence(write, place).is_some_and(is_known);
-        Some((reader, if is_older { Link::Overwrite } else { Link::AssumedOverwrite }))
+            || execution.precedence(write, place).is_some_and(is_binding);
+        Some((reader, if is_certainly_older { Link::Overwrite } else { Link::AssumedOverwrite }))
     }
 
     /// Removes `write` and everything after it from the order, and ends all waits.

@@ -159,11 +159,15 @@ impl Checker<'_> {
     fn see(&mut self, vertex: u32, budget: &mut Budget<'_>) -> Result<u32, Halt> {
         let event = self.events.len() as u32;
         self.events.push(vertex);
+        // The write whose value this event found or stored.
         let (_, root) = self.event(event);
-        self.stack.extend((root != INITIAL).then(|| write_vertex(root)));
+        if root != INITIAL {
+            self.stack.push(write_vertex(root));
+        }
         let mut steps = 1;
         while let Some(vertex) = self.stack.pop() {
             let place = access_of(vertex);
+            // Events before `began` belong to earlier sessions.
             let is_new = self.seen[vertex as usize] < self.began;
             if is_write(vertex) {
                 let view = self.view(place);
@@ -181,7 +185,8 @@ impl Checker<'_> {
                 steps += 1;
             }
         }
-        budget.spend(steps).map(|()| event)
+        budget.spend(steps)?;
+        Ok(event)
     }
 
     /// Returns the path by which the session saw `write` at `event`, continued to its access `to`.
@@ -207,23 +212,25 @@ impl Checker<'_> {
     fn went_back(&mut self, read: u32, budget: &mut Budget<'_>) -> Result<Option<Anomaly>, Halt> {
         let source = self.execution.at(read).source;
         let Some(last) = self.view(read).last else { return Ok(None) };
-        let (other, version) = self.event(last);
+        let (last_access, last_version) = self.event(last);
+        if source == last_version {
+            return Ok(None);
+        }
         let mut path = match source {
-            _ if source == version => return Ok(None),
             INITIAL => Vec::new(),
             // A quorum store may show a write that is still open, and order it after a later one.
             _ if self.binds_only_own_writes()
-                && self.execution.precedence(source, other).is_none() =>
+                && self.execution.precedence(source, last_access).is_none() =>
             {
                 return Ok(None);
             }
             _ => match self.first_seen(source).filter(|event| *event <= last) {
-                Some(event) => self.sight(source, event, other, budget)?,
+                Some(event) => self.sight(source, event, last_access, budget)?,
                 None => return Ok(None),
             },
         };
-        path.push(Step { from: other, to: read, link: Link::Session });
-        Ok(Some(Anomaly::of_read(AnomalyKind::Stale, read, Some(other), path)))
+        path.push(Step { from: last_access, to: read, link: Link::Session });
+        Ok(Some(Anomaly::of_read(AnomalyKind::Stale, read, Some(last_access), path)))
     }
 
     /// Checks whether the session has seen a write that replaced the source of the read at `event`.
@@ -236,9 +243,11 @@ impl Checker<'_> {
         let source = self.execution.at(read).source;
         let view = *self.view(read);
         self.view(read).confirmed = Some(source);
+        // `newer` is the replacing write, with the event at which the session saw it.
         let (mut path, newer) = if source == INITIAL {
             (Vec::new(), view.dependency)
         } else if view.confirmed == Some(source) || self.first_seen(source) == Some(event) {
+            // The source was checked already, or the session sees it for the first time.
             return Ok(None);
         } else {
             // Look for a write to the key that the session has seen and that depends on the source.
@@ -246,7 +255,9 @@ impl Checker<'_> {
             let mut write = view.newest;
             while write > source {
                 budget.spend(1)?;
-                later.extend(self.first_seen(write).map(|_| write));
+                if self.first_seen(write).is_some() {
+                    later.push(write);
+                }
                 write = self.earlier[write as usize];
             }
             let path =

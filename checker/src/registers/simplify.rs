@@ -32,20 +32,24 @@ pub(super) fn simplest(
         return best;
     }
     let mut rest = Vec::from_iter(candidates.operations.iter().map(unmarked));
-    let mut last = best.operations.clone();
+    let mut last_proof = best.operations.clone();
     budget.at_most(COMPARING_STEPS, |budget| {
-        while size(&best) > SIMPLE_ENOUGH
-            && let Some(read) = last.iter().rfind(|index| rest[**index as usize].write.is_none())
-            && rest[*read as usize].read.take().is_some()
-            && let Ok(Some(next)) = search(&Candidates::new(&rest), model, budget)
-        {
+        while size(&best) > SIMPLE_ENOUGH {
+            let is_plain_read = |index: &&u32| rest[**index as usize].write.is_none();
+            let Some(&read) = last_proof.iter().rfind(is_plain_read) else { break };
+            // A read without a value is ignored.
+            let erased_value = rest[read as usize].read.take();
+            if erased_value.is_none() {
+                break;
+            }
+            let Ok(Some(next)) = search(&Candidates::new(&rest), model, budget) else { break };
             let next = shrink(next, candidates, model, budget);
-            last.clone_from(&next.operations);
+            last_proof.clone_from(&next.operations);
             // An ignored read can still order other operations, but the proof would lack its source.
             let is_judged = |index: &u32| {
                 rest[*index as usize].read == candidates.operations[*index as usize].read
             };
-            if size(&next) < size(&best) && last.iter().all(is_judged) {
+            if size(&next) < size(&best) && last_proof.iter().all(is_judged) {
                 best = next;
             }
         }

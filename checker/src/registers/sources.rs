@@ -38,6 +38,8 @@ fn sorted_uses(operations: &[Operation], value_of: fn(&Operation) -> Option<u32>
 }
 
 impl<'a> Candidates<'a> {
+    /// Sorts the writes by key and value, and gives each read the range of them that holds its
+    /// candidates. A write is *timely* if it began by the end of the read.
     pub(super) fn new(operations: &'a [Operation]) -> Self {
         let writes = sorted_uses(operations, |operation| operation.write);
         let reads = sorted_uses(operations, |operation| operation.read);
@@ -75,10 +77,11 @@ impl<'a> Candidates<'a> {
     fn add_refusals(&mut self) {
         let operations = self.operations;
         let offset = self.writes.len();
-        let rank =
+        let key_and_start =
             |write: &u32| (operations[*write as usize].key, operations[*write as usize].start);
+        // These ranges point into a second copy of the writes, sorted by key and start.
         self.writes.extend_from_within(..);
-        self.writes[offset..].sort_unstable_by_key(|write| (rank(write), *write));
+        self.writes[offset..].sort_unstable_by_key(|write| (key_and_start(write), *write));
         for (read, refusal) in
             operations.iter().enumerate().filter(|(_, operation)| operation.refused.is_some())
         {
@@ -86,8 +89,8 @@ impl<'a> Candidates<'a> {
             let first = offset
                 + writes.partition_point(|write| operations[*write as usize].key < refusal.key);
             for until in [refusal.end, u64::MAX] {
-                let end =
-                    offset + writes.partition_point(|write| rank(write) <= (refusal.key, until));
+                let end = offset
+                    + writes.partition_point(|write| key_and_start(write) <= (refusal.key, until));
                 self.ranges[read] = first as u32..end as u32;
                 if self.of(read as u32).next().is_some() {
                     break;
@@ -145,22 +148,22 @@ impl<'a> Candidates<'a> {
             writer if writer.is_unknown && writer.read.is_some() => writer.start,
             writer => writer.end,
         };
-        let mut is_first = vec![false; self.writes.len() + 1];
+        let mut starts_range = vec![false; self.writes.len() + 1];
         for range in &self.ranges {
-            is_first[range.start as usize] = true;
+            starts_range[range.start as usize] = true;
         }
         // For each end of a range: its freshest write, and the freshest one with another value.
         let mut best: Vec<(u32, Option<u32>)> = Vec::with_capacity(self.writes.len());
-        for (&write, is_first) in self.writes.iter().zip(is_first) {
-            let (old, other) = match best.last() {
-                Some(&previous) if !is_first => previous,
+        for (&write, starts_range) in self.writes.iter().zip(starts_range) {
+            let (newest_before, newest_other) = match best.last() {
+                Some(&previous) if !starts_range => previous,
                 _ => (write, None),
             };
-            let first = std::cmp::max_by_key(old, write, end);
-            let all = other.into_iter().chain([old, write]);
+            let newest = std::cmp::max_by_key(newest_before, write, end);
+            let all = newest_other.into_iter().chain([newest_before, write]);
             best.push((
-                first,
-                all.filter(|candidate| at(*candidate).write != at(first).write).max_by_key(end),
+                newest,
+                all.filter(|candidate| at(*candidate).write != at(newest).write).max_by_key(end),
             ));
         }
         let mut sources = self.latest();
@@ -168,11 +171,12 @@ impl<'a> Candidates<'a> {
             // A compare-and-set that writes the value it read could be chosen as its own source.
             let is_in_own_range = reader.write.is_some() && reader.write == reader.read;
             if !range.is_empty() && !is_in_own_range {
-                let (first, other) = best[range.end as usize - 1];
-                *source = if at(first).write == reader.refused {
-                    other.unwrap_or(*source)
+                let (newest, newest_other) = best[range.end as usize - 1];
+                // A refused compare-and-set cannot have seen the value that it expected.
+                *source = if at(newest).write == reader.refused {
+                    newest_other.unwrap_or(*source)
                 } else {
-                    first
+                    newest
                 };
             }
         }

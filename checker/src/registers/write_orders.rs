@@ -68,6 +68,7 @@ impl WriteOrders {
         budget: &mut Budget<'_>,
     ) -> Result<Option<u32>, Halt> {
         let pairs: Box<[u32]> = orders.iter().map(|order| self.find_or_guess(*order)).collect();
+        // A pair with a cycle was deduced, and stands for the guesses that it rests on.
         let mut guesses = Vec::new();
         for number in &pairs {
             match &self.pairs[*number as usize] {
@@ -95,6 +96,7 @@ impl WriteOrders {
             let second = self.pairs[number as usize].second;
             self.holding.entry(second).or_default().retain(|pair| *pair != number);
         }
+        // The reversed order is a deduction from the remaining guesses.
         let reversed = self.pairs.len() as u32;
         guesses.iter().for_each(|guess| self.pairs[*guess as usize].related.push(reversed));
         let Pair { first, second, .. } = self.pairs[wrong as usize];

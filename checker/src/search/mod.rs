@@ -116,7 +116,8 @@ impl Rules {
     };
 }
 
-/// Searches a problem for a legal order.
+/// Searches a problem for a legal order. Also reports how far the search got, and at which
+/// answered call it was stuck.
 pub(crate) fn search(
     history: &KeyHistory<'_>,
     problem: &Problem,
@@ -130,17 +131,17 @@ pub(crate) fn search(
         Err(halt) => SearchOutcome::Halted(halt),
     };
     // Calls of unknown outcome do not count as answered, even if they have a return.
-    let answered = |event: &Event| match *event {
+    let answered_call = |event: &Event| match *event {
         Event::Return(place) => {
             let row = &problem.rows[place as usize];
             (!row.inferred && !row.optional).then_some(row.call)
         }
         Event::Invoke(_) => None,
     };
-    let (passed, left) = problem.events.split_at(search.farthest);
-    let returns = passed.iter().filter_map(answered).count();
-    let blocked = matches!(left.first(), Some(Event::Return(_)));
-    let stuck = if blocked { left.iter().find_map(answered) } else { None };
+    let (passed, remaining) = problem.events.split_at(search.farthest);
+    let returns = passed.iter().filter_map(answered_call).count();
+    let blocked = matches!(remaining.first(), Some(Event::Return(_)));
+    let stuck = if blocked { remaining.iter().find_map(answered_call) } else { None };
     let progress = Progress { explored: search.memo.len() as u64, returns, stuck };
     history.search_buffers.set(search.into_buffers());
     (found, progress)
@@ -267,6 +268,7 @@ impl<'a> Search<'a> {
         while !self.frames.is_empty() {
             let found = self.search_depth_first(budget)? || self.sweep(budget)?;
             if found {
+                // After a sweep, the path to this configuration has to be rebuilt.
                 if self.sweeps.has_swept {
                     self.retrace()?;
                 }
@@ -372,6 +374,7 @@ impl<'a> Search<'a> {
             return true;
         }
         let row = self.row(chosen.row);
+        // The call is done, so it no longer counts as needing or leaving a state.
         self.state_uses.count(row, u32::wrapping_sub, 1);
         if chosen.absorbed {
             // No call sees the state of an absorbed call, so that state may now be lost.
@@ -419,14 +422,16 @@ impl<'a> Search<'a> {
         budget.hold(tables + self.bytes())?;
         let node = self.origins.len() as u32;
         self.origins.push(self.last);
-        let next = self.moves.len();
+        let first_move = self.moves.len();
         self.list_moves();
         // Charge for the classes of unknown outcome that `list_moves` scanned.
-        let looked_at = self.problem.unknown.len().saturating_sub(CLASSES_A_STEP) as u64;
+        let classes_scanned = self.problem.unknown.len().saturating_sub(CLASSES_A_STEP) as u64;
         budget.spend(
-            (self.moves.len() - next) as u64 + looked_at + self.transitions.take_uncharged_steps(),
+            (self.moves.len() - first_move) as u64
+                + classes_scanned
+                + self.transitions.take_uncharged_steps(),
         )?;
-        self.push_frame(node, next);
+        self.push_frame(node, first_move);
         Ok(())
     }
 

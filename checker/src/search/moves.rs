@@ -35,7 +35,7 @@ impl Search<'_> {
         }
         let open_needs = self.collect_needs();
         self.list_blocked(blocked);
-        let others = self.moves.len();
+        let first_other_move = self.moves.len();
         for number in 0..self.candidates.len() {
             let place = self.candidates[number];
             if place != blocked && !self.row(place).optional && self.may_follow(place) {
@@ -45,7 +45,7 @@ impl Search<'_> {
         }
         // Calls that lead to the state that the blocked call needs come first.
         if let Precondition::Exactly(needed) = self.row(blocked).needs {
-            self.moves[others..].sort_by_key(|chosen| chosen.state != needed);
+            self.moves[first_other_move..].sort_by_key(|chosen| chosen.state != needed);
         }
         for place in 0..self.unused.len() {
             self.list_unknown(self.unused[place], open_needs);
@@ -55,6 +55,7 @@ impl Search<'_> {
     /// Records the states that the open calls need, the first call to return in each answered
     /// class, and the next unused call in each class of unknown outcome.
     fn collect_needs(&mut self) -> OpenNeeds {
+        // Only entries with the new stamp are valid, so the tables need no clearing.
         self.stamp += 1;
         let stamp = self.stamp;
         let mut avoid_present = false;

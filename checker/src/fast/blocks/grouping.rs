@@ -146,6 +146,10 @@ impl Blocks {
 
     /// Builds the block that begins with the write `head`. Fails if the order of its calls
     /// contradicts real time.
+    ///
+    /// A block is a sequence of layers: the write, its readers, the cas that replaced its state,
+    /// the readers of that cas, and so on. `cas_left` counts the cas calls that are in no block
+    /// yet.
     fn build_block(
         &mut self,
         history: &RegisterHistory,
@@ -153,6 +157,7 @@ impl Blocks {
         cas_left: &mut usize,
     ) -> Result<(), NoOrder> {
         let mut bounds = TimeBounds::NOTHING;
+        // The latest start in the layers so far, and the call that started then.
         let mut latest = (BEFORE, NONE);
         let mut source = head;
         loop {
@@ -196,16 +201,18 @@ impl Blocks {
                 source = self.replaced_by[source as usize];
             }
         }
-        let is_stray = |place: &u32| {
+        let is_cas_outside_blocks = |place: &u32| {
             sources.of[*place as usize] != NONE
                 && sources.happened[*place as usize]
                 && history.calls[*place as usize].leaves().is_some()
                 && !reached[*place as usize]
         };
-        let first = (0..history.calls.len() as u32).find(is_stray);
+        let first = (0..history.calls.len() as u32).find(is_cas_outside_blocks);
+        // Follow the sources backwards until a call repeats.
         let mut cycle: Vec<u32> = Vec::new();
         let mut place = first.unwrap_or(NONE);
-        while place != NONE && !std::mem::replace(&mut reached[place as usize], true) {
+        while place != NONE && !reached[place as usize] {
+            reached[place as usize] = true;
             cycle.push(place);
             place = sources.of[place as usize];
         }

@@ -32,15 +32,18 @@ const MOST_FAILURES: usize = 100;
 const MOVES_BEFORE_RETRY: usize = 10;
 
 /// Chooses a write for each read that may have seen several. Returns true if no conflict is left.
+///
+/// The choices are recorded in `sources`. Gives up and returns false if the source of a cas is
+/// unclear as well.
 pub(super) fn choose_sources(
     history: &RegisterHistory,
     sources: &mut Sources,
     budget: &mut Budget<'_>,
 ) -> Result<bool, Halt> {
     let mut reads = std::mem::take(&mut sources.unclear);
-    let changes = |place: &u32| history.calls[*place as usize].leaves().is_some();
+    let is_cas = |place: &u32| history.calls[*place as usize].leaves().is_some();
     let Some(candidates) = sources.candidates.take() else { return Ok(false) };
-    if reads.iter().any(changes) {
+    if reads.iter().any(is_cas) {
         return Ok(false);
     }
     budget.spend(8 * history.calls.len() as u64)?;
@@ -101,6 +104,8 @@ struct GuessedBlocks {
 }
 
 impl GuessedBlocks {
+    /// Builds the blocks from the calls whose source is known. The tables have an entry for each
+    /// call, and a last entry for the initial state.
     fn new(history: &RegisterHistory, sources: &Sources) -> Self {
         let initial = history.initial();
         let mut fixed: Vec<Zone> = Vec::with_capacity(history.calls.len() + 1);
@@ -117,6 +122,7 @@ impl GuessedBlocks {
             forward: BTreeMap::new(),
             others: BTreeMap::new(),
         };
+        // Merge the block of each call into the block of the write that it saw.
         for (place, call) in (0_u32..).zip(&history.calls) {
             let source = sources.of[place as usize];
             if source != NONE && sources.happened[place as usize] {
@@ -131,6 +137,7 @@ impl GuessedBlocks {
             }
         }
         blocks.zones = blocks.fixed.clone();
+        // Index each block once, under the write or initial state that identifies it.
         for place in 0..=initial {
             let is_mutator =
                 history.calls.get(place as usize).is_none_or(|call| call.leaves().is_some());
@@ -263,7 +270,7 @@ impl GuessedBlocks {
         }
         // The tabu list: for each `(read, write)` pair, the move in which the read last left the
         // write.
-        let mut left: Table<(u32, u32), usize> = Table::default();
+        let mut tabu: Table<(u32, u32), usize> = Table::default();
         let mut moves = 0;
         let mut failures = 0;
         while let Some(block) = waiting.pop_front() {
@@ -280,17 +287,21 @@ impl GuessedBlocks {
             if moves > LEAST_MOVES + self.reads.len() {
                 return Ok(false);
             }
+            // The hash picks a rival pseudo-randomly, but the same one in every run.
             let rival = rivals[hash(moves as u64, &[]) as usize % rivals.len()];
             waiting.push_back(block);
-            if let Some((read, chosen)) = self.best_move([block, rival], moves, &left, budget)? {
+            if let Some((read, chosen)) = self.best_move([block, rival], moves, &tabu, budget)? {
                 let Read { ref sources, chosen: before, .. } = self.reads[read as usize];
-                let (from, to) = (sources[before], sources[chosen]);
-                left.insert((read, from), moves);
+                let old_write = sources[before];
+                let new_write = sources[chosen];
+                tabu.insert((read, old_write), moves);
                 self.reads[read as usize].chosen = chosen;
-                let (from, to) = (self.block_of(from), self.block_of(to));
-                self.change(from, read, false);
-                self.change(to, read, true);
-                waiting.extend([rival, from, to]);
+                let old_block = self.block_of(old_write);
+                let new_block = self.block_of(new_write);
+                // The read leaves the old block and joins the new one.
+                self.change(old_block, read, false);
+                self.change(new_block, read, true);
+                waiting.extend([rival, old_block, new_block]);
             } else {
                 failures += 1;
                 if failures > MOST_FAILURES {

@@ -78,6 +78,9 @@ pub(super) struct RegisterHistory {
 }
 
 impl RegisterHistory {
+    /// Collects the calls that started by `horizon`. All times are shifted up by one, so that the
+    /// initial state can end before every call. Declines calls with an unclear effect, and times
+    /// that would collide with `NEVER`.
     pub(super) fn new(
         key_history: &KeyHistory<'_>,
         horizon: u64,

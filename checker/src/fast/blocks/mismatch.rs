@@ -90,8 +90,11 @@ fn certain_intervals(
     for &head in &blocks.heads {
         let mut source = head;
         while source != NONE {
+            // The state holds from the first end among the write and its readers, to the last start
+            // among the readers and the cas that replaced it.
             let TimeBounds { mut first_end, mut last_start } =
                 blocks.readers[source as usize].bounds(history);
+            // `None` if the source is the initial state, which is state 0.
             let call = history.calls.get(source as usize);
             first_end = first_end.min((call.map_or(BEFORE, |call| call.end), source));
             let next = blocks.replaced_by[source as usize];
@@ -130,7 +133,9 @@ fn is_absent(
         // The outcome of this write is unknown and no call saw it. So the order does not contain
         // the write, and the register never has its state.
         Some(_) if !sources.happened[writer as usize] => true,
-        Some(made) => call.start <= made.start || overwrites.after(made.end) <= call.end,
+        // The call was open before the write began, or after it was certainly overwritten.
+        Some(write) => call.start <= write.start || overwrites.after(write.end) <= call.end,
+        // `state` is the initial state.
         None => overwrites.after(BEFORE) <= call.end,
     }
 }

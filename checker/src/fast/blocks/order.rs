@@ -48,28 +48,34 @@ pub(super) fn order(
         // The call is inserted into `base` before the position `at`, and takes effect at `moment`.
         let mut at = base.partition_point(|placed| placed.moment < call.start);
         let mut moment = call.start;
-        let state = |at: usize| at.checked_sub(1).map_or(0, |before| base[before].state);
-        while avoided == Some(state(at)) {
+        let state_before = |at: usize| if at == 0 { 0 } else { base[at - 1].state };
+        while avoided == Some(state_before(at)) {
             budget.spend(1)?;
-            match base.get(at).filter(|placed| placed.moment <= call.end) {
-                Some(placed) => moment = moment.max(placed.moment),
-                None => return Err(NoOrder::Declined(SEVERAL_ORDERS)),
+            match base.get(at) {
+                Some(placed) if placed.moment <= call.end => moment = moment.max(placed.moment),
+                _ => return Err(NoOrder::Declined(SEVERAL_ORDERS)),
             }
             at += 1;
         }
         inserted.push((at, moment, place));
     }
+    Ok(merge_insertions(&base, inserted))
+}
+
+/// Lists the calls of `base` and of `inserted`. An insertion is `(position, moment, call)`, and
+/// goes before that position of `base`.
+fn merge_insertions(base: &[PlacedCall], mut inserted: Vec<(usize, u64, u32)>) -> Vec<u32> {
     inserted.sort_unstable();
     let mut order = Vec::with_capacity(base.len() + inserted.len());
-    let mut next = inserted.into_iter().peekable();
+    let mut insertions = inserted.into_iter().peekable();
     for (at, placed) in base.iter().enumerate() {
-        while let Some((.., call)) = next.next_if(|(before, ..)| *before <= at) {
+        while let Some((.., call)) = insertions.next_if(|(before, ..)| *before <= at) {
             order.push(call);
         }
         order.push(placed.call);
     }
-    order.extend(next.map(|(.., call)| call));
-    Ok(order)
+    order.extend(insertions.map(|(.., call)| call));
+    order
 }
 
 /// Lists the calls of the `arranged` blocks: each write, then its readers, then the cas that

@@ -95,13 +95,15 @@ pub(super) fn find_sources(
     sources.happened = history.calls.iter().map(RegisterCall::is_answered).collect();
     sources.of = vec![NONE; history.calls.len()];
     let mut finder = SourceFinder { history, sources, candidates: None };
-    let mut seen: Vec<u32> = Vec::new();
+    // Writes of unknown outcome that turned out to have happened. A cas among them needs a source
+    // too.
+    let mut newly_seen: Vec<u32> = Vec::new();
     for place in 0..history.calls.len() as u32 {
         if history.calls[place as usize].is_answered() {
-            finder.find(place, &mut seen, budget)?;
+            finder.find(place, &mut newly_seen, budget)?;
         }
-        while let Some(place) = seen.pop() {
-            finder.find(place, &mut seen, budget)?;
+        while let Some(place) = newly_seen.pop() {
+            finder.find(place, &mut newly_seen, budget)?;
         }
     }
     sources.candidates = finder.candidates;
@@ -187,6 +189,8 @@ fn end_of(history: &RegisterHistory, writer: u32) -> u64 {
 }
 
 impl Candidates {
+    /// Indexes the writes in two ways: by state, for the states that several writes leave, and by
+    /// end.
     fn new(
         history: &RegisterHistory,
         sources: &Sources,
@@ -213,6 +217,7 @@ impl Candidates {
                 });
             }
         }
+        // Each entry gets the write that started last among those that had ended by then.
         ends.sort_unstable();
         for place in 1..ends.len() {
             let previous = ends[place - 1];

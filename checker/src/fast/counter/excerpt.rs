@@ -72,10 +72,10 @@ pub(crate) fn excerpt(
         .collect();
     let ended = adds.iter().filter(|add| add.end < late.start);
     let value = i128::from(initial.0) + ended.map(|add| add.amount).sum::<i128>();
-    let began = KnownValuePoint { place: None, start: late.start, end: late.start, value };
+    let start_of_late = KnownValuePoint { place: None, start: late.start, end: late.start, value };
     let reads = (0..calls.len() as u32).filter_map(|place| read(calls, place));
     let points: Vec<KnownValuePoint> =
-        reads.filter(|read| read.end < late.start).chain([began]).collect();
+        reads.filter(|read| read.end < late.start).chain([start_of_late]).collect();
     // The late read may be too low (sign 1) or too high (sign -1).
     let bounds = [1, -1].map(|sign| Bound::new(&adds, late, sign));
     let cheapest = points
@@ -85,16 +85,18 @@ pub(crate) fn excerpt(
         .min_by_key(|(cost, point, _)| {
             // Prefer a short proof that starts with a read: an observed value is more convincing
             // than a sum of omitted adds.
-            let is_few = point.place.is_some() && *cost <= FEW_ADDS;
-            (!is_few, *cost, Reverse(point.end))
+            let is_short_from_read = point.place.is_some() && *cost <= FEW_ADDS;
+            (!is_short_from_read, *cost, Reverse(point.end))
         });
     let (point, chosen) = match cheapest {
         Some((_, point, bound)) => (*point, bound.choose(point)),
-        None => (began, indivisible(&adds, late, value)?),
+        // The read is neither too low nor too high, so only divisibility can refute it.
+        None => (start_of_late, indivisible(&adds, late, value)?),
     };
     let mut places: Vec<u32> =
         chosen.iter().map(|add| add.place).chain(point.place).chain(late.place).collect();
     places.sort_unstable();
+    // Count the adds that the starting value replaces. Only a point that is a read has a `place`.
     let is_earlier = |add: &&Add| match point.place {
         Some(_) => add.start <= point.end,
         None => add.end < point.start,

@@ -63,16 +63,16 @@ pub(super) fn read(
         Op::Add(amount) => Some(i128::from(amount)),
         Op::Read => None,
     });
-    let number = amounts.clone().count();
+    let add_count = amounts.clone().count();
     let amount = amounts.clone().next().unwrap_or(1);
     budget.spend(calls.len() as u64)?;
     if amount == 0 || amounts.clone().any(|other| other != amount) {
         return read_weighted(initial, calls, budget);
     }
-    if i64::try_from(initial + amount * number as i128).is_err() {
+    if i64::try_from(initial + amount * add_count as i128).is_err() {
         return Ok(Adds::Unclear("the sum may overflow 64 bits"));
     }
-    let mut counts = Counts { adds: Vec::with_capacity(number), reads: Vec::new() };
+    let mut counts = Counts { adds: Vec::with_capacity(add_count), reads: Vec::new() };
     for (place, call) in calls.iter().enumerate() {
         budget.spend(1)?;
         let place = place as u32;
@@ -85,9 +85,12 @@ pub(super) fn read(
             (Op::Add(_), None | Some(Ret::Done)) => counts.adds.push(Add { place, start, end }),
             (Op::Read, None) => {}
             (Op::Read, Some(Ret::Value(value))) => {
-                let above = i128::from(value) - initial;
-                let adds = if above % amount == 0 { above / amount } else { -1 };
-                let value = u64::try_from(adds).unwrap_or(IMPOSSIBLE);
+                let change = i128::from(value) - initial;
+                let value = if change % amount == 0 {
+                    u64::try_from(change / amount).unwrap_or(IMPOSSIBLE)
+                } else {
+                    IMPOSSIBLE
+                };
                 counts.reads.push(Read { place, start, end, value });
             }
             _ => return Ok(Adds::Misanswered(place)),
@@ -101,6 +104,9 @@ pub(super) fn read(
 const MOST: i128 = i64::MAX as i128 / 16;
 
 /// Prepares a history with adds of different amounts.
+///
+/// Each time becomes its rank among all times, and each value becomes its difference from
+/// `initial`.
 fn read_weighted(
     initial: i128,
     calls: &[Call<Counter>],
@@ -127,10 +133,10 @@ fn read_weighted(
     let mut history = History::default();
     for (place, call) in calls.iter().enumerate() {
         budget.spend(u64::from(times.len().ilog2()))?;
-        let time = |time| times.partition_point(|other| *other < time) as u32;
+        let rank_of = |time| times.partition_point(|other| *other < time) as u32;
         let place = place as u32;
-        let start = time(call.start);
-        let end = call.answer.as_ref().map_or(weighted::UNENDED, |answer| time(answer.end));
+        let start = rank_of(call.start);
+        let end = call.answer.as_ref().map_or(weighted::UNENDED, |answer| rank_of(answer.end));
         match (call.op, call.answer.as_ref().map(|answer| answer.ret)) {
             (Op::Add(amount), None | Some(Ret::Done)) => {
                 history.adds.push(weighted::Add { place, start, end, amount });

@@ -96,6 +96,9 @@ impl Windows {
 
 /// Assigns each add a step (its position in the legal order), or returns the reads that make this
 /// impossible. `adds` is sorted by start.
+///
+/// The outer error means that the budget is spent. Steps count from 1 up to the greatest value that
+/// was read.
 pub(super) fn assign(
     adds: &[Add],
     reads: &[Read],
@@ -118,8 +121,10 @@ pub(super) fn assign(
     // the adds that the read of the greatest value must count.
     let mut waiting: BinaryHeap<Reverse<(usize, usize)>> = BinaryHeap::new();
     let mut arriving = adds.iter().enumerate().peekable();
+    // For each step so far, the deadline of the add that got it.
     let mut given = Vec::with_capacity(steps);
     let mut instants = Vec::with_capacity(adds.len());
+    // The extra round assigns nothing. It only moves the remaining adds to `waiting`.
     for step in 1..=steps + 1 {
         let (from, _) = windows.from[step];
         let (until, limiting_read) = windows.until[step];
@@ -147,8 +152,8 @@ pub(super) fn assign(
     {
         return Ok(Err(windows.passed(*last, &given)));
     }
-    let left = waiting.into_iter().map(|Reverse((_, add))| add);
-    let left = left.filter(|add| adds[*add].end < UNENDED);
-    instants.extend(left.map(|add| (last_read_start.max(adds[add].start), add as u32)));
+    let remaining = waiting.into_iter().map(|Reverse((_, add))| add);
+    let remaining = remaining.filter(|add| adds[*add].end < UNENDED);
+    instants.extend(remaining.map(|add| (last_read_start.max(adds[add].start), add as u32)));
     Ok(Ok(Assignment { instants }))
 }

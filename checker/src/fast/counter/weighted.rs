@@ -56,16 +56,19 @@ pub(super) fn weighted(mut history: History, budget: &mut Budget<'_>) -> Result<
     }
     let grows = history.adds.iter().all(|add| add.amount >= 0);
     let calls = (history.adds.len() + history.reads.len()) as u64;
+    // The searches to try in turn, each with its allowance of steps.
     let attempts: &[(OrderSearchFn, u64)] = match grows {
         true => &[(order::find, QUICK_STEPS), (guided::find, STEPS), (order::find, STEPS)],
         false => &[(walk::find_due, STEPS / 2), (walk::find, STEPS)],
     };
     let mut found = None;
     for (find, steps) in attempts {
-        if found.is_none() {
-            found = attempt(*find, *steps, &history, budget)?;
+        found = attempt(*find, *steps, &history, budget)?;
+        if found.is_some() {
+            break;
         }
     }
+    // Release the memory of the searches, and pay for checking the order.
     budget.hold(0)?;
     budget.spend(calls)?;
     Ok(match found {

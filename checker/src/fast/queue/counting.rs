@@ -178,15 +178,13 @@ fn find_never_empty(
     }
     let mut missing = MissingItems::new(operations);
     // The last position so far at which the queue can have been empty.
-    let mut last_empty = Some(0);
+    let mut last_empty = 0;
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
         budget.spend(1)?;
         let step = steps[*step as usize];
         match (step.kind, is_end) {
             (StepKind::Put(item), true) => missing.count_removed(item),
-            (StepKind::Empty, true)
-                if last_empty.is_none_or(|last_empty| last_empty < step.start) =>
-            {
+            (StepKind::Empty, true) if last_empty < step.start => {
                 let calls = never_empty_proof(operations, timeline, step, budget)?;
                 return Ok(Some(Contradiction { end: operations.end_of(step.place), calls }));
             }
@@ -194,7 +192,7 @@ fn find_never_empty(
             (kind, false) => missing.call_started(kind),
         }
         if missing.total <= missing.explained {
-            last_empty = Some(now);
+            last_empty = now;
         }
     }
     Ok(None)
@@ -208,22 +206,24 @@ fn never_empty_proof(
     budget: &mut Budget<'_>,
 ) -> Result<Vec<u32>, Halt> {
     let mut missing = MissingItems::new(operations);
-    let mut present = BTreeSet::new();
+    // Items of which one was in the queue at each moment of the dequeue. More are added whenever
+    // calls of unknown outcome could have taken all those chosen so far.
+    let mut witnesses = BTreeSet::new();
     for (now, (step, is_end)) in (0..empty.end).zip(&timeline.events) {
-        budget.spend(1 + present.len() as u64)?;
+        budget.spend(1 + witnesses.len() as u64)?;
         match (timeline.steps[*step as usize].kind, is_end) {
             (StepKind::Put(item), true) => missing.count_removed(item),
             (_, true) => {}
             (kind, false) => missing.call_started(kind),
         }
-        if now >= empty.start && missing.count_among(&present) <= missing.explained {
+        if now >= empty.start && missing.count_among(&witnesses) <= missing.explained {
             budget.spend(operations.items as u64)?;
-            missing.add_until_unexplained(&mut present);
+            missing.add_until_unexplained(&mut witnesses);
         }
     }
-    proof(operations, timeline, &present, budget, |step| match step.kind {
-        StepKind::Put(item) => present.contains(&item) && step.end < empty.end,
-        StepKind::Take(item) => present.contains(&item) && step.start < empty.end,
+    proof(operations, timeline, &witnesses, budget, |step| match step.kind {
+        StepKind::Put(item) => witnesses.contains(&item) && step.end < empty.end,
+        StepKind::Take(item) => witnesses.contains(&item) && step.start < empty.end,
         StepKind::Empty => step.place == empty.place,
         StepKind::UnknownTake | StepKind::UnknownDrain => step.start < empty.end,
     })
@@ -231,6 +231,9 @@ fn never_empty_proof(
 
 /// Returns the calls of the chosen steps and all calls on which they depend. If one of these calls
 /// is a drain, this includes all calls on the other items that the drain returned.
+///
+/// `items` are the items that the violation is about. Once a drain brings in any item, all calls on
+/// `items` are included too, as are all dequeues and drains of unknown outcome.
 fn proof(
     operations: &Operations,
     timeline: &Timeline,
@@ -239,28 +242,28 @@ fn proof(
     is_chosen: impl Fn(&Step) -> bool,
 ) -> Result<Vec<u32>, Halt> {
     budget.spend(timeline.steps.len() as u64)?;
-    let places = |chosen: &dyn Fn(&Step) -> bool| -> BTreeSet<u32> {
+    let calls_where = |chosen: &dyn Fn(&Step) -> bool| -> BTreeSet<u32> {
         let steps = timeline.steps.iter().filter(|step| step.place != NO_CALL && chosen(step));
         steps.map(|step| step.place).collect()
     };
-    let mut calls = places(&is_chosen);
+    let mut calls = calls_where(&is_chosen);
     if !operations.has_drains() {
         return Ok(calls.into_iter().collect());
     }
     let mut covered_items: BTreeSet<u32> = BTreeSet::new();
     loop {
         let drained = calls.iter().flat_map(|place| operations.drained_by(*place));
-        let more: BTreeSet<u32> =
+        let new_items: BTreeSet<u32> =
             drained.copied().filter(|item| !covered_items.contains(item)).collect();
-        if more.is_empty() {
+        if new_items.is_empty() {
             return Ok(calls.into_iter().collect());
         }
         if covered_items.is_empty() {
             covered_items.extend(items);
         }
-        covered_items.extend(more);
+        covered_items.extend(new_items);
         budget.spend(timeline.steps.len() as u64)?;
-        calls.extend(places(&|step| match step.kind {
+        calls.extend(calls_where(&|step| match step.kind {
             StepKind::Put(item) | StepKind::Take(item) => covered_items.contains(&item),
             StepKind::UnknownTake | StepKind::UnknownDrain => true,
             StepKind::Empty => false,

@@ -31,13 +31,19 @@ pub(super) fn order(
     assign_lost_items(&mut steps, operations.items, &drain_starts);
 
     let calls = Vec::from_iter((0..).zip(&steps).map(|(index, step)| plain_call(index, step)));
-    let Finding::Legal { order, .. } = different_items(&calls, true, budget)? else {
+    let certify = true;
+    let Finding::Legal { order, .. } = different_items(&calls, certify, budget)? else {
         return Ok(None);
     };
     // A drain stands where it takes its last item.
     let stands_for_call = |step: &&Step| {
-        let last_item = || operations.drained_by(step.place).last();
-        step.place != NO_CALL && last_item().is_none_or(|item| step.kind == StepKind::Take(*item))
+        if step.place == NO_CALL {
+            return false;
+        }
+        match operations.drained_by(step.place).last() {
+            Some(last_item) => step.kind == StepKind::Take(*last_item),
+            None => true,
+        }
     };
     let ordered = order.iter().map(|index| &steps[*index as usize]);
     Ok(Some(ordered.filter(stands_for_call).map(|step| step.place).collect()))

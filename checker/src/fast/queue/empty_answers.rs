@@ -22,29 +22,7 @@ pub(super) fn guess_empty_times(
     if !timeline.steps.iter().any(|step| step.kind == StepKind::Empty) {
         return Ok(Vec::new());
     }
-    // For each item, its ended puts minus its started takes. `missing` sums the positive balances,
-    // and `inside` is the number of all ended puts minus all ended takes.
-    let mut balance = vec![0_i64; items];
-    let mut missing = 0;
-    let mut inside = 0;
-    let mut costs: Vec<(i64, i64)> = Vec::with_capacity(timeline.events.len());
-    for (step, is_end) in &timeline.events {
-        budget.spend(1)?;
-        match (timeline.steps[*step as usize].kind, is_end) {
-            (StepKind::Put(item), true) => {
-                balance[item as usize] += 1;
-                missing += i64::from(balance[item as usize] > 0);
-                inside += 1;
-            }
-            (StepKind::Take(item), false) => {
-                missing -= i64::from(balance[item as usize] > 0);
-                balance[item as usize] -= 1;
-            }
-            (StepKind::Take(_), true) => inside -= 1,
-            _ => {}
-        }
-        costs.push((missing, inside));
-    }
+    let costs = costs_of_being_empty(timeline, items, budget)?;
     let mut answers = Vec::new();
     let mut last: Option<u32> = None;
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
@@ -68,4 +46,37 @@ pub(super) fn guess_empty_times(
         last = Some(at);
     }
     Ok(answers)
+}
+
+/// Returns, for each event, the cost of assuming that the queue is empty after it: the number of
+/// items that no known dequeue can have taken, and the number that no ended dequeue took.
+fn costs_of_being_empty(
+    timeline: &Timeline,
+    items: usize,
+    budget: &mut Budget<'_>,
+) -> Result<Vec<(i64, i64)>, Halt> {
+    // For each item, its ended puts minus its started takes. `missing` sums the positive balances,
+    // and `inside` is the number of all ended puts minus all ended takes.
+    let mut balance = vec![0_i64; items];
+    let mut missing = 0;
+    let mut inside = 0;
+    let mut costs: Vec<(i64, i64)> = Vec::with_capacity(timeline.events.len());
+    for (step, is_end) in &timeline.events {
+        budget.spend(1)?;
+        match (timeline.steps[*step as usize].kind, is_end) {
+            (StepKind::Put(item), true) => {
+                balance[item as usize] += 1;
+                missing += i64::from(balance[item as usize] > 0);
+                inside += 1;
+            }
+            (StepKind::Take(item), false) => {
+                missing -= i64::from(balance[item as usize] > 0);
+                balance[item as usize] -= 1;
+            }
+            (StepKind::Take(_), true) => inside -= 1,
+            _ => {}
+        }
+        costs.push((missing, inside));
+    }
+    Ok(costs)
 }

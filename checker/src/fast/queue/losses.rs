@@ -34,6 +34,9 @@ struct RemovalProof {
 type Assignment = Result<Vec<(u32, Span)>, Contradiction>;
 
 /// Assigns a dequeue of unknown outcome to each item that must have left the queue.
+///
+/// Returns the `(item, dequeue)` pairs, or a contradiction if no dequeue is left that started by an
+/// item's deadline.
 pub(super) fn assign_lost_items(
     history: &QueueHistory,
     budget: &mut Budget<'_>,
@@ -52,6 +55,7 @@ pub(super) fn assign_lost_items(
     for item in lost {
         budget.spend(1)?;
         let Item { enqueue, .. } = items[item as usize];
+        // The deadline is the earliest end among the proofs that start after the enqueue ended.
         let after = proofs.partition_point(|proof| proof.start <= enqueue.end);
         let Some(proof) = earliest.get(after).map(|proof| &proofs[*proof as usize]) else {
             break; // Neither this item nor any later one has a deadline.

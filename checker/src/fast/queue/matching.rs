@@ -214,7 +214,7 @@ impl<'a> MatchSearch<'a> {
     fn run(
         &mut self,
         timeline: &Timeline,
-        most: u64,
+        most_failures: u64,
         budget: &mut Budget<'_>,
     ) -> Result<bool, Halt> {
         let mut answers = guess_empty_times(timeline, self.last_failure.len(), budget)?;
@@ -232,14 +232,17 @@ impl<'a> MatchSearch<'a> {
             budget.spend(1)?;
             let (step, is_end) = timeline.events[now as usize];
             let ends_take = is_end && matches!(self.steps[step as usize].kind, StepKind::Take(_));
+            // Choose at random always where the search resumes, and sometimes while it redoes
+            // a part. Elsewhere the chance is 1 %, or 0 in the first attempt.
             let random_percent = match now {
                 _ if now == backtracked_to => 100,
                 _ if now <= farthest && since_progress > 0 => RANDOM_CHOICE_PERCENT,
                 _ => u64::from(self.attempt > 0),
             };
-            let fits = (!ends_take
-                || self.match_dequeue(now, step, random_percent, random, budget)?)
-                && (at[now as usize].is_empty() || self.remove_all(now, budget)?);
+            let matched =
+                !ends_take || self.match_dequeue(now, step, random_percent, random, budget)?;
+            let may_hold_items = at[now as usize].is_empty();
+            let fits = matched && (may_hold_items || self.remove_all(now, budget)?);
             if fits {
                 for answer in &at[now as usize] {
                     let empty = answers[*answer as usize].step;
@@ -254,7 +257,7 @@ impl<'a> MatchSearch<'a> {
             }
             since_progress += 1;
             self.failures += 1;
-            if self.failures >= most {
+            if self.failures >= most_failures {
                 return Ok(false);
             }
             now = self.backtrack_position(now, since_progress, random);
@@ -286,20 +289,20 @@ impl<'a> MatchSearch<'a> {
             0 => since_progress,
             _ => 20 + 10 * since_progress.min(300),
         };
-        let mut back = now.saturating_sub(1 + random.below(reach) as u32);
+        let mut position = now.saturating_sub(1 + random.below(reach) as u32);
         if !since_progress.is_multiple_of(400) && random.percent(GUIDED_BACKTRACK_PERCENT) {
-            let mut left = 1 + random.below(4 + since_progress / 4);
+            let mut removals_to_undo = 1 + random.below(4 + since_progress / 4);
             for (at, removal) in self.trail.iter().rev() {
                 if *at < now && self.was_involved(removal) {
-                    back = *at;
-                    left -= 1;
-                    if left == 0 {
+                    position = *at;
+                    removals_to_undo -= 1;
+                    if removals_to_undo == 0 {
                         break;
                     }
                 }
             }
         }
-        back
+        position
     }
 
     fn was_involved(&self, removal: &Removal) -> bool {
@@ -350,49 +353,51 @@ impl<'a> MatchSearch<'a> {
         &mut self,
         now: u32,
         puts: &[u32],
-        but: u32,
+        reserved_take: u32,
         budget: &mut Budget<'_>,
     ) -> Result<Option<(usize, Vec<Removal>)>, Halt> {
         let started = |step: &u32| self.steps[*step as usize].start <= now;
-        let unknown = self.unknown_takes.partition_point(started) - self.used_takes;
-        let mut used = 0;
-        let mut chosen = vec![but];
+        let unknown_available = self.unknown_takes.partition_point(started) - self.used_takes;
+        let mut unknown_used = 0;
+        let mut chosen = vec![reserved_take];
         let mut removals = Vec::with_capacity(puts.len());
         for put in puts {
-            let mut first: Option<u32> = None;
+            let mut first_to_end: Option<u32> = None;
             for take in self.takes.unused(self.item(*put), &self.is_used) {
                 budget.spend(1)?;
                 let step = &self.steps[*take as usize];
                 if step.start > now {
                     break;
                 }
-                let sooner = first.is_none_or(|first| step.end < self.steps[first as usize].end);
+                let sooner =
+                    first_to_end.is_none_or(|first| step.end < self.steps[first as usize].end);
                 if sooner && !self.is_used[*take as usize] && !chosen.contains(take) {
-                    first = Some(*take);
+                    first_to_end = Some(*take);
                 }
             }
-            match first {
+            match first_to_end {
                 Some(take) => {
                     chosen.push(take);
                     removals.push(Removal::Taken { put: *put, take });
                 }
-                None if used < unknown => {
-                    used += 1;
+                None if unknown_used < unknown_available => {
+                    unknown_used += 1;
                     removals.push(Removal::TakenByUnknown { put: *put });
                 }
                 None => return Ok(None),
             }
         }
-        Ok(Some((used, removals)))
+        Ok(Some((unknown_used, removals)))
     }
 
     /// Matches a dequeue to an enqueue when the dequeue ends, unless it is already matched. Returns
-    /// false if no enqueue is possible.
+    /// false if no enqueue is possible. Prefers the enqueue that uses the fewest calls of unknown
+    /// outcome, then the first to end. With a chance of `random_percent`, its cost is random.
     fn match_dequeue(
         &mut self,
         now: u32,
         take: u32,
-        change_percent: u64,
+        random_percent: u64,
         random: &mut Random,
         budget: &mut Budget<'_>,
     ) -> Result<bool, Halt> {
@@ -403,11 +408,12 @@ impl<'a> MatchSearch<'a> {
         let mut best: Option<((usize, u64), u32, Vec<Removal>)> = None;
         let mut fewest_blockers = Vec::new();
         for put in self.choices(now, item, budget)? {
-            let Some(before) = self.enqueued_before(self.steps[put as usize].start, budget)? else {
+            let Some(blockers) = self.enqueued_before(self.steps[put as usize].start, budget)?
+            else {
                 continue;
             };
-            if let Some((unknown, removals)) = self.find_dequeues(now, &before, take, budget)? {
-                let key = match random.percent(change_percent) {
+            if let Some((unknown, removals)) = self.find_dequeues(now, &blockers, take, budget)? {
+                let cost = match random.percent(random_percent) {
                     true => (0, random.below(u64::from(now))),
                     false => {
                         let end = self.steps[put as usize].end;
@@ -415,11 +421,11 @@ impl<'a> MatchSearch<'a> {
                         (unknown + usize::from(end == NO_END && spares_enqueues), u64::from(end))
                     }
                 };
-                if best.as_ref().is_none_or(|(best_key, ..)| key < *best_key) {
-                    best = Some((key, put, removals));
+                if best.as_ref().is_none_or(|(best_cost, ..)| cost < *best_cost) {
+                    best = Some((cost, put, removals));
                 }
-            } else if fewest_blockers.is_empty() || before.len() < fewest_blockers.len() {
-                fewest_blockers = before;
+            } else if fewest_blockers.is_empty() || blockers.len() < fewest_blockers.len() {
+                fewest_blockers = blockers;
             }
         }
         let Some((_, put, removals)) = best else {

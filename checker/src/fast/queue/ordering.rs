@@ -48,18 +48,19 @@ pub(super) fn order(
     let clipped = clip(history, &cuts, budget)?;
     let Some(sequence) = sequence(history, &clipped, budget)? else { return Ok(None) };
 
+    // Each call with its sort key, `(epoch, moment)`. A null answer comes last in its epoch.
     let mut order: Vec<((u32, u64), u32)> = Vec::with_capacity(2 * sequence.len() + empty.len());
     let mut dequeues = Vec::with_capacity(sequence.len());
-    let mut moment_in = 0;
-    let mut moment_out = 0;
+    let mut enqueued_at = 0;
+    let mut dequeued_at = 0;
     for item in sequence {
         budget.spend(1)?;
         let ClippedDequeue { epoch, start, .. } = clipped[item as usize];
         let item = &history.items[item as usize];
-        moment_in = item.enqueue.start.max(moment_in);
-        moment_out = start.max(moment_out);
-        order.push(((epoch, moment_in), item.enqueue.place));
-        dequeues.extend(item.dequeue.map(|Span { place, .. }| ((epoch, moment_out), place)));
+        enqueued_at = item.enqueue.start.max(enqueued_at);
+        dequeued_at = start.max(dequeued_at);
+        order.push(((epoch, enqueued_at), item.enqueue.place));
+        dequeues.extend(item.dequeue.map(|Span { place, .. }| ((epoch, dequeued_at), place)));
     }
     let empty = empty.into_iter().map(|(instant, place)| {
         let epoch = cuts.partition_point(|cut| *cut < instant) as u32;
@@ -92,29 +93,32 @@ fn clip(
 }
 
 /// Returns the items in an order that respects real time. `None` if there is no such order.
+///
+/// This is a topological sort: an item is ready once no unplaced item was certainly enqueued or
+/// dequeued before it.
 fn sequence(
     history: &QueueHistory,
     clipped: &[ClippedDequeue],
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
-    let mut gone = vec![false; clipped.len()];
+    let mut is_placed = vec![false; clipped.len()];
     // Each item waits to be released twice: for its enqueue and for its dequeue.
     let mut waits = vec![2_u8; clipped.len()];
     let mut sides =
         [StartsAndEnds::enqueues(history, budget)?, StartsAndEnds::dequeues(clipped, budget)?];
     let mut sequence = Vec::with_capacity(clipped.len());
-    let mut free = Vec::new();
+    let mut ready = Vec::new();
     while sequence.len() < clipped.len() {
         budget.spend(1)?;
-        if let Some(item) = free.pop() {
-            gone[item as usize] = true;
+        if let Some(item) = ready.pop() {
+            is_placed[item as usize] = true;
             sequence.push(item);
             continue;
         }
         for side in &mut sides {
-            side.release(&gone, &mut waits, &mut free);
+            side.release(&is_placed, &mut waits, &mut ready);
         }
-        if free.is_empty() {
+        if ready.is_empty() {
             return Ok(None);
         }
     }

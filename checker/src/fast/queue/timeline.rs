@@ -180,11 +180,12 @@ impl Operations {
         let mut latest_start = 0;
         for place in order {
             let Operation { start, end, kind, .. } = calls[*place as usize];
-            if end < latest_start || std::mem::replace(&mut done[*place as usize], true) {
+            if end < latest_start || done[*place as usize] {
                 return false;
             }
+            done[*place as usize] = true;
             latest_start = start.max(latest_start);
-            let right = match kind {
+            let matches_answer = match kind {
                 OperationKind::One(StepKind::Put(item)) => {
                     queue.push_back(item);
                     true
@@ -204,7 +205,7 @@ impl Operations {
                     queue.drain(..).eq(drained.iter().copied())
                 }
             };
-            if !right {
+            if !matches_answer {
                 return false;
             }
         }
@@ -213,37 +214,39 @@ impl Operations {
 
     /// Returns, for each drain, the earliest time at which all items that it took can have been in
     /// the queue.
+    ///
+    /// The table is keyed by call index. Each time is clamped to the span of its drain.
     pub(super) fn drain_moments(&self) -> Table<u32, u64> {
         let mut moments = Table::default();
         if self.drains().next().is_none() {
             return moments;
         }
-        let mut puts: Vec<Vec<u64>> = vec![Vec::new(); self.items];
-        let mut takes: Vec<Vec<u64>> = vec![Vec::new(); self.items];
+        let mut put_starts: Vec<Vec<u64>> = vec![Vec::new(); self.items];
+        let mut take_ends: Vec<Vec<u64>> = vec![Vec::new(); self.items];
         for operation in &self.list {
             match operation.kind {
                 OperationKind::One(StepKind::Put(item)) => {
-                    puts[item as usize].push(operation.start)
+                    put_starts[item as usize].push(operation.start)
                 }
                 OperationKind::One(StepKind::Take(item)) => {
-                    takes[item as usize].push(operation.end)
+                    take_ends[item as usize].push(operation.end)
                 }
                 OperationKind::One(_) => {}
                 OperationKind::Drain { from, to } => {
                     for item in &self.drained[from as usize..to as usize] {
-                        takes[*item as usize].push(operation.end);
+                        take_ends[*item as usize].push(operation.end);
                     }
                 }
             }
         }
-        takes.iter_mut().for_each(|ends| ends.sort_unstable());
+        take_ends.iter_mut().for_each(|ends| ends.sort_unstable());
         for (drain, items) in self.drains() {
             // If an item was taken n times by the end of the drain, its n-th put has started.
-            let start_of = |item: &u32| {
-                let taken = takes[*item as usize].partition_point(|end| *end <= drain.end);
-                puts[*item as usize].get(taken.wrapping_sub(1)).copied().unwrap_or(drain.end)
+            let earliest_arrival = |item: &u32| {
+                let taken = take_ends[*item as usize].partition_point(|end| *end <= drain.end);
+                put_starts[*item as usize].get(taken.wrapping_sub(1)).copied().unwrap_or(drain.end)
             };
-            let latest = items.iter().map(start_of).max().unwrap_or(0);
+            let latest = items.iter().map(earliest_arrival).max().unwrap_or(0);
             moments.insert(drain.place, latest.clamp(drain.start, drain.end));
         }
         moments
@@ -287,7 +290,9 @@ impl Timeline {
         // order of the drain parts.
         let mut order: Vec<((u64, u8, u32), u32, bool)> = Vec::new();
         let mut turn = 0;
-        let mut add = |kind, operation: &Operation, moment: Option<u64>| {
+        // Pushes `(key, step, is_end)` for the start and the end of a step. A step with a `moment`
+        // starts and ends at that moment. Any other step spans its whole operation.
+        let mut add_step = |kind, operation: &Operation, moment: Option<u64>| {
             let step = steps.len() as u32;
             steps.push(Step { kind, place: operation.place, start: 0, end: NO_END });
             let (start, end) = match moment {
@@ -304,7 +309,7 @@ impl Timeline {
         };
         for operation in &operations.list[operations.initial..] {
             match operation.kind {
-                OperationKind::One(kind) => add(kind, operation, None),
+                OperationKind::One(kind) => add_step(kind, operation, None),
                 OperationKind::Drain { from, to } => {
                     let moment = match drains {
                         DrainTiming::Within => None,
@@ -312,9 +317,9 @@ impl Timeline {
                         DrainTiming::At(moments) => moments.get(&operation.place).copied(),
                     };
                     for item in &operations.drained[from as usize..to as usize] {
-                        add(StepKind::Take(*item), operation, moment);
+                        add_step(StepKind::Take(*item), operation, moment);
                     }
-                    add(StepKind::Empty, operation, moment);
+                    add_step(StepKind::Empty, operation, moment);
                 }
             }
         }

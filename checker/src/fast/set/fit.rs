@@ -112,6 +112,8 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
         if disagreeing.is_empty() {
             return Ok(FitResult::Order(fitter.order_calls()));
         }
+        // Only two rounds look for a proof: an early one and round `rounds`. The rounds after that
+        // only look for an order.
         let suspects = match round {
             PROOF_ROUND_IF_SMALL if is_small => &all_elements,
             PROOF_ROUND if !is_small => &disagreeing,
@@ -126,7 +128,8 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
         if round % ROUNDS_PER_RESET == 0 {
             fitter.reset_weights();
         }
-        fitter.move_reads(round > ROUNDS_MOVING_ALL_READS, budget)?;
+        let shakes_up = round > ROUNDS_MOVING_ALL_READS;
+        fitter.move_reads(shakes_up, budget)?;
     }
     Ok(FitResult::Nothing)
 }
@@ -266,26 +269,26 @@ impl<'a> OrderFitter<'a> {
             budget.spend((1 + element.changes.len() + element.runs.len()) as u64)?;
             let mut value = history.initial[number as usize];
             let mut since = 0;
-            let mut run = 0;
+            let mut run_index = 0;
             let mut wrong_reads = 0;
             // Each pass covers one phase: the reads `since..until`, which should all show `value`.
-            for next in 0..=element.changes.len() {
-                let change = element.changes.get(next);
+            for phase in 0..=element.changes.len() {
+                let change = element.changes.get(phase);
                 let until = match change {
                     Some(change) => read_times.at.partition_point(|at| *at < change.at),
                     None => read_times.at.len(),
                 } as u32;
-                while let Some(of_run) = element.runs.get(run) {
-                    if of_run.value != value {
-                        for place in of_run.from.max(since)..of_run.until.min(until) {
+                while let Some(current_run) = element.runs.get(run_index) {
+                    if current_run.value != value {
+                        for place in current_run.from.max(since)..current_run.until.min(until) {
                             reads[order[place as usize] as usize].wrong += 1;
                             wrong_reads += 1;
                         }
                     }
-                    if of_run.until > until {
+                    if current_run.until > until {
                         break;
                     }
-                    run += 1;
+                    run_index += 1;
                 }
                 since = until;
                 value = change.is_some_and(|change| change.value);
@@ -311,10 +314,10 @@ impl<'a> OrderFitter<'a> {
         }
     }
 
-    /// Moves the reads that disagree with some element to the moment where the fewest elements
-    /// disagree. If `some` is set, moves only about half of those reads, but also moves the reads
-    /// that agree, which would otherwise pin the phases of the elements.
-    fn move_reads(&mut self, some: bool, budget: &mut Budget<'_>) -> Result<(), Halt> {
+    /// Raises the weight of each read that disagrees with some element, and moves it to the moment
+    /// where the fewest elements disagree. With `shakes_up`, only about half of those reads move,
+    /// but so do all reads that agree, which would otherwise pin the phases of the elements.
+    fn move_reads(&mut self, shakes_up: bool, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let mut changes: Vec<(Time, u32, bool)> = Vec::new();
         for (element, of_element) in (0..).zip(&self.elements) {
             let all = of_element.changes.iter();
@@ -325,7 +328,7 @@ impl<'a> OrderFitter<'a> {
         for read in 0..self.reads.len() as u32 {
             let is_wrong = self.reads[read as usize].wrong > 0;
             self.reads[read as usize].weight += READ_WEIGHT * u64::from(is_wrong);
-            let moves = if some { !is_wrong || self.random.below(2) == 0 } else { is_wrong };
+            let moves = if shakes_up { !is_wrong || self.random.below(2) == 0 } else { is_wrong };
             if moves {
                 self.reads[read as usize].at = self.best_time(read, &changes, budget)?;
             }
@@ -335,6 +338,10 @@ impl<'a> OrderFitter<'a> {
 
     /// Returns a new moment for a read, at which the elements that disagree with it have the lowest
     /// total weight.
+    ///
+    /// `changes` lists `(time, element, is in the set afterwards)`, sorted by time. Costs are
+    /// relative to the read's present moment, from which the function scans forwards and then
+    /// backwards.
     fn best_time(
         &mut self,
         read: u32,
@@ -349,18 +356,18 @@ impl<'a> OrderFitter<'a> {
         budget.spend((later - first.min(here)) as u64)?;
         let mut best_rank = (i64::MAX, 0);
         let mut best_time = at;
-        let mut consider = |cost: i64, from: Time, until: Time| {
+        let mut consider = |cost_change: i64, from: Time, until: Time| {
             let from = from.max(start);
             let until = until.min(end);
             let tie_breaker = random.below(1 << 20);
             let time = from + (until - from) * random.fraction();
-            if (cost, tie_breaker) < best_rank {
-                best_rank = (cost, tie_breaker);
+            if (cost_change, tie_breaker) < best_rank {
+                best_rank = (cost_change, tie_breaker);
                 best_time = time;
             }
         };
         // How much the cost changes if the read moves past a change of an element.
-        let cost = |(_, element, value): (Time, u32, bool)| {
+        let cost_change = |(_, element, value): (Time, u32, bool)| {
             let weight = elements[element as usize].weight;
             if history.shows(read, element) == value { -weight } else { weight }
         };
@@ -371,15 +378,15 @@ impl<'a> OrderFitter<'a> {
         // Also try another moment in the current interval. The cost is the same, but different
         // calls may be open then.
         consider(0, start_of(here), end_of(here));
-        let mut sum = 0;
+        let mut total_change = 0;
         for (place, &change) in (here..).zip(&changes[here..later]) {
-            sum += cost(change);
-            consider(sum, start_of(place + 1), end_of(place + 1));
+            total_change += cost_change(change);
+            consider(total_change, start_of(place + 1), end_of(place + 1));
         }
-        sum = 0;
+        total_change = 0;
         for place in (first..here).rev() {
-            sum -= cost(changes[place]);
-            consider(sum, start_of(place), end_of(place));
+            total_change -= cost_change(changes[place]);
+            consider(total_change, start_of(place), end_of(place));
         }
         Ok(best_time)
     }

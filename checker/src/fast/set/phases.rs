@@ -148,6 +148,8 @@ pub(super) fn find_changes(
         begun: vec![0; requirements.len()],
         nodes: vec![(initial, 0, None)],
     };
+    // The first phase has the initial state and costs nothing. It begins at 0, and the events are
+    // numbered from 1.
     sweep.phases[usize::from(initial)].push(0, 0, 0);
     for (number, &(time, _, event)) in events.iter().enumerate() {
         if !sweep.process(event, number + 1) {
@@ -155,15 +157,15 @@ pub(super) fn find_changes(
         }
         sweep.change(number + 1, random);
     }
-    let mut last: Time = 0.0;
+    let mut changed_at: Time = 0.0;
     let mut changes = Vec::new();
     for (value, began) in sweep.cheapest() {
         // Every moment between two events is equally good, so a random one is chosen.
         let (_, previous_end, _) = events[began - 1];
-        let from = last.max(previous_end);
+        let from = changed_at.max(previous_end);
         let until = events.get(began).map_or(from + 1.0, |(next_start, ..)| *next_start);
-        last = from + (until - from) * random.fraction();
-        changes.push(Change { at: last, value });
+        changed_at = from + (until - from) * random.fraction();
+        changes.push(Change { at: changed_at, value });
     }
     Ok(changes)
 }
@@ -204,9 +206,12 @@ fn events(
 
 impl Sweep<'_> {
     /// Processes an event. Returns false if the calls so far are illegal.
+    ///
+    /// `now` is the number of the event.
     fn process(&mut self, event: Event, now: usize) -> bool {
         match event {
             Event::Reads { value, cost } => {
+                // Every phase in the opposite state disagrees with these reads.
                 self.phases[usize::from(!value)].extra_cost += cost as i64;
             }
             Event::Start(place) => {
@@ -220,11 +225,11 @@ impl Sweep<'_> {
                 let requirement = self.requirements[place as usize];
                 let began = self.begun[place as usize];
                 // If the call was answered, the opposite state cannot have lasted throughout it.
-                let others = &mut self.phases[usize::from(!requirement.value)].all;
+                let opposite_phases = &mut self.phases[usize::from(!requirement.value)].all;
                 while requirement.answered
-                    && others.front().is_some_and(|phase| phase.began < began)
+                    && opposite_phases.front().is_some_and(|phase| phase.began < began)
                 {
-                    others.pop_front();
+                    opposite_phases.pop_front();
                 }
                 self.open[usize::from(requirement.value)].retain(|other| *other != place);
             }
@@ -234,6 +239,10 @@ impl Sweep<'_> {
 
     /// Tries one change of the element between this event and the next, and also two changes that
     /// cancel each other out.
+    ///
+    /// The arrays are indexed by state: 0 is out of the set, and 1 is in it. `prices` holds the
+    /// cheapest open call that leads to each state, and `cheapest` the cheapest way to be in it so
+    /// far.
     fn change(&mut self, now: usize, random: &mut Random) {
         let price = |place: &u32| {
             let requirement = self.requirements[*place as usize];
@@ -251,7 +260,8 @@ impl Sweep<'_> {
             }
             // Leave the state `value` and return to it at once.
             if let ([Some(there), Some(back)], Some((cost, node))) = (prices, cheapest[value]) {
-                self.nodes.push((value == 0, now, Some(node)));
+                let opposite_state = value == 0;
+                self.nodes.push((opposite_state, now, Some(node)));
                 let node = self.nodes.len() as u32 - 1;
                 self.begin(value, now, cost + there + back, node);
             }
@@ -282,9 +292,12 @@ impl Sweep<'_> {
 
 /// Assigns a distinct add or remove to each change, choosing the open call that ends first. If
 /// there are too few calls, returns `None` and raises the prices of the contended calls.
+///
+/// The result holds an index into `requirements` for each change. All prices decay a little first.
 pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Option<Vec<u32>> {
-    let mut free: [BinaryHeap<(Reverse<u64>, u32)>; 2] = Default::default();
-    let mut open: [Vec<u32>; 2] = Default::default();
+    // Both arrays hold the removes at index 0 and the adds at index 1.
+    let mut unassigned: [BinaryHeap<(Reverse<u64>, u32)>; 2] = Default::default();
+    let mut started: [Vec<u32>; 2] = Default::default();
     let mut next = 0;
     let mut assigned = Vec::with_capacity(changes.len());
     for requirement in requirements.iter_mut() {
@@ -297,22 +310,26 @@ pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Op
             if requirement.changes {
                 // Non-negative floats sort in the same order as their bit patterns.
                 let end = Reverse(requirement.end.to_bits());
-                free[usize::from(requirement.value)].push((end, next as u32));
-                open[usize::from(requirement.value)].push(next as u32);
+                unassigned[usize::from(requirement.value)].push((end, next as u32));
+                started[usize::from(requirement.value)].push(next as u32);
             }
             next += 1;
         }
-        let free = &mut free[usize::from(change.value)];
-        while free.peek().is_some_and(|(_, place)| requirements[*place as usize].end < change.at) {
-            free.pop();
+        let unassigned = &mut unassigned[usize::from(change.value)];
+        while unassigned
+            .peek()
+            .is_some_and(|(_, place)| requirements[*place as usize].end < change.at)
+        {
+            unassigned.pop();
         }
-        if let Some((_, place)) = free.pop() {
+        if let Some((_, place)) = unassigned.pop() {
             assigned.push(place);
             continue;
         }
-        let open = &mut open[usize::from(change.value)];
-        open.retain(|place| requirements[*place as usize].end >= change.at);
-        for place in open {
+        // No call is left for this change, so every call that is open now becomes more expensive.
+        let started = &mut started[usize::from(change.value)];
+        started.retain(|place| requirements[*place as usize].end >= change.at);
+        for place in started {
             let price = &mut requirements[*place as usize].price;
             *price = (*price + PRICE_STEP + *price / 4).min(MOST_PRICE);
         }

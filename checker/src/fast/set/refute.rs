@@ -49,23 +49,7 @@ impl<'a> Refuter<'a> {
         let initial = self.history.initial[element as usize];
         let own = self.requirements[element as usize];
         budget.spend((own.len() + self.reads.len()) as u64)?;
-        // All answers about the element, sorted by the time at which they were known.
-        let mut answers: Vec<Requirement> =
-            own.iter().filter(|requirement| !requirement.changes).copied().collect();
-        for (read, &(start, end)) in (0..).zip(&self.reads) {
-            let value = self.history.shows(read, element);
-            let call = self.history.reads[read as usize];
-            answers.push(Requirement {
-                start,
-                end,
-                answered: true,
-                value,
-                changes: false,
-                call,
-                price: 0,
-            });
-        }
-        answers.sort_by(|a, b| a.end.total_cmp(&b.end));
+        let mut answers = self.answers_about(element);
         let mut all: Vec<Requirement> =
             own.iter().filter(|requirement| requirement.changes).copied().collect();
         all.extend(&answers);
@@ -98,7 +82,32 @@ impl<'a> Refuter<'a> {
         Ok(Some(self.complete_proof(element, &answers, budget)?))
     }
 
+    /// Returns what the `contains` calls and the reads say about an element, sorted by end.
+    fn answers_about(&self, element: u32) -> Vec<Requirement> {
+        let own = self.requirements[element as usize];
+        let mut answers: Vec<Requirement> =
+            own.iter().filter(|requirement| !requirement.changes).copied().collect();
+        for (read, &(start, end)) in (0..).zip(&self.reads) {
+            let value = self.history.shows(read, element);
+            let call = self.history.reads[read as usize];
+            answers.push(Requirement {
+                start,
+                end,
+                answered: true,
+                value,
+                changes: false,
+                call,
+                price: 0,
+            });
+        }
+        answers.sort_by(|a, b| a.end.total_cmp(&b.end));
+        answers
+    }
+
     /// Returns the calls that gave these answers, and all calls they depend on.
+    ///
+    /// The answers contradict each other about the element `disputed`. A read shows all other
+    /// elements too, so the proof also needs the adds and removes that explain those.
     fn complete_proof(
         &self,
         disputed: u32,
@@ -117,13 +126,13 @@ impl<'a> Refuter<'a> {
                 };
                 about_element.push(Requirement { value, ..*requirement });
             }
-            let relied = match element == disputed {
+            let needed_changes = match element == disputed {
                 true => visible_changes(own, &about_element),
                 false => {
                     required_changes(self.history.initial[element as usize], own, &about_element)
                 }
             };
-            chosen.extend(relied.iter().map(|requirement| requirement.call));
+            chosen.extend(needed_changes.iter().map(|requirement| requirement.call));
         }
         let mut calls: Vec<u32> =
             chosen.iter().map(|call| self.history.calls[*call as usize].span.call).collect();

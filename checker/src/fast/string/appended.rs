@@ -14,6 +14,8 @@ pub(super) const BYTES_PER_CALL: u64 = 100;
 
 /// Checks whether the history of a string without writes is linearizable. The string must be empty
 /// initially. Each append comes with the number of its text.
+///
+/// Splits each read into texts, and passes the resulting lists to the algorithm for lists.
 pub(super) fn appended(
     texts: &Texts<'_>,
     appends: &[(Span, u32)],
@@ -37,16 +39,16 @@ pub(super) fn appended(
     let (parts, _) = texts.parts(longest);
     budget.spend(longest.len() as u64)?;
     // Maps the byte length of a prefix of `longest` to the number of texts in that prefix.
-    let mut lengths = vec![0; longest.len() + 1];
+    let mut texts_in_prefix = vec![0; longest.len() + 1];
     let mut bytes = 0;
     for (before, part) in parts.iter().enumerate() {
         bytes += texts.length(*part);
-        lengths[bytes] = before + 1;
+        texts_in_prefix[bytes] = before + 1;
     }
-    let known = fork.as_ref().map_or(reads.len(), |(place, _)| *place);
-    let mut lists: Vec<(Span, &[u32])> = Vec::with_capacity(known + 1);
-    for &(span, string) in &reads[..known] {
-        match lengths[string.len()] {
+    let reads_before_fork = fork.as_ref().map_or(reads.len(), |(place, _)| *place);
+    let mut lists: Vec<(Span, &[u32])> = Vec::with_capacity(reads_before_fork + 1);
+    for &(span, string) in &reads[..reads_before_fork] {
+        match texts_in_prefix[string.len()] {
             // The string ends within a text, or with something that is not a text.
             0 if !string.is_empty() => return Ok(illegal(NAME, [span])),
             length => lists.push((span, &parts[..length])),

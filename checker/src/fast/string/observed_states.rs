@@ -113,15 +113,17 @@ impl<'a> ObservedStates<'a> {
     /// tried first. This saves most lookups.
     pub(super) fn parts<'s>(&self, mut string: &'s str) -> (Vec<u32>, &'s str) {
         let mut parts = Vec::new();
+        // The state that `parts` leads to, or `None` if no read so far has shown it.
         let mut state = Some(EMPTY);
         loop {
-            let known = state.map(|state| self.next[state as usize]).filter(|next| *next != EMPTY);
-            let text = known.and_then(|next| self.get(next)).map(|entry| entry.text);
+            let successor =
+                state.map(|state| self.next[state as usize]).filter(|next| *next != EMPTY);
+            let text = successor.and_then(|next| self.get(next)).map(|entry| entry.text);
             if let Some(text) = text
                 && let Some(rest) = self.texts.strip_text_prefix(text, string)
             {
                 string = rest;
-                state = known;
+                state = successor;
                 parts.push(text);
                 continue;
             }
@@ -198,24 +200,27 @@ impl<'a> ObservedStates<'a> {
     /// Records that a read shows the state after this text was added to `before`. Returns that
     /// state.
     fn see(&mut self, before: StringId, text: u32, read: u32) -> StringId {
-        let next = self.states();
-        let state = self.state(before, text).unwrap_or(next);
-        if state == next {
+        let fresh = self.states();
+        let state = self.state(before, text).unwrap_or(fresh);
+        if state == fresh {
             self.numbers.insert((before, text), state);
             self.next.push(EMPTY);
-            let next = &mut self.next[before as usize];
-            if *next == EMPTY {
-                *next = state;
+            let first_successor = &mut self.next[before as usize];
+            if *first_successor == EMPTY {
+                *first_successor = state;
             }
             let written = before == EMPTY && self.texts.is_written(text);
+            // The state occurs at most once if only one call has its text, or if it can only arise
+            // by an append to a state that occurs at most once.
             let once = self.texts.writers_of(text).len() == 1 || self.once(before) && !written;
             self.entries.push(ObservedState { before, text, first: read, least: read, once });
             self.led_to.entry(text).or_default().push(state);
             return state;
         }
-        let shown = |place| self.answer(place).map_or(0, str::len);
+        // Remember the shortest read that shows the state. `EMPTY` has no entry, hence the `- 1`.
+        let length_shown = |place| self.answer(place).map_or(0, str::len);
         let least = self.entries[state as usize - 1].least;
-        if shown(read) < shown(least) {
+        if length_shown(read) < length_shown(least) {
             self.entries[state as usize - 1].least = read;
         }
         state
@@ -243,6 +248,8 @@ impl<'a> ObservedStates<'a> {
 
     /// Matches the appends of a repeated text to the states that end with that text. Returns
     /// whether it succeeded.
+    ///
+    /// Records the matches in `origins`, with the calls that rule out the alternatives.
     fn settle(
         &self,
         text: u32,
@@ -254,15 +261,17 @@ impl<'a> ObservedStates<'a> {
         if appends.len().max(states.len()) > MOST_REPEATED {
             return Ok(false);
         }
-        let mut because = BTreeSet::new();
+        let mut evidence = BTreeSet::new();
         // For each state, the appends that may have made it.
-        let mut left: Vec<(StringId, Vec<u32>)> = Vec::new();
+        let mut unmatched: Vec<(StringId, Vec<u32>)> = Vec::new();
         for &state in states {
             budget.spend(appends.len() as u64)?;
             let mut possible = Vec::new();
             for &append in appends {
                 match self.rules_out(append, state) {
-                    Some(call) => drop(because.insert(call)),
+                    Some(call) => {
+                        evidence.insert(call);
+                    }
                     None => possible.push(append),
                 }
             }
@@ -273,21 +282,21 @@ impl<'a> ObservedStates<'a> {
                 (true, true) => {}
                 // Either a write or an append may have made the state, or nothing can have.
                 (true, false) | (false, true) => return Ok(false),
-                (false, false) => left.push((state, possible)),
+                (false, false) => unmatched.push((state, possible)),
             }
         }
         // An append makes only one state, so each match rules it out for the other states.
-        while let Some(sure) = left.iter().position(|(_, possible)| possible.len() == 1) {
-            let (state, possible) = left.swap_remove(sure);
+        while let Some(sure) = unmatched.iter().position(|(_, possible)| possible.len() == 1) {
+            let (state, possible) = unmatched.swap_remove(sure);
             origins.by.insert(possible[0], state);
-            because.extend(self.get(state).map(|entry| entry.least));
-            for (_, others) in &mut left {
+            evidence.extend(self.get(state).map(|entry| entry.least));
+            for (_, others) in &mut unmatched {
                 budget.spend(others.len() as u64)?;
                 others.retain(|append| *append != possible[0]);
             }
         }
-        origins.because.insert(text, because);
-        Ok(left.is_empty())
+        origins.because.insert(text, evidence);
+        Ok(unmatched.is_empty())
     }
 
     /// Returns a call that rules out `append` as the cause of `state`, if there is one.

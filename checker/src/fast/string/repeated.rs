@@ -86,9 +86,10 @@ fn search(
             epochs.hide(call);
             continue;
         }
-        let skipped = WEIGHTS.iter().filter(|weight| **weight < epochs.weight(call)).count();
+        // A read gains weight when it displaces others. Heavy reads skip the narrow beams.
+        let narrow_widths = WEIGHTS.iter().filter(|weight| **weight < epochs.weight(call)).count();
         let mut best = None;
-        for &width in &WIDTHS[skipped..] {
+        for &width in &WIDTHS[narrow_widths..] {
             best = epochs.explain(call, width, moves, budget)?;
             if best.is_some() {
                 break;

@@ -72,26 +72,28 @@ pub(crate) fn find(
     }
     sort::by_key(&mut reads, |(span, _)| span.end);
     for (read, string) in reads {
-        let begun = |all: &[Mutator<'_>]| all.partition_point(|other| other.span.start <= read.end);
-        let open = &unknown[..begun(&unknown)];
-        let begun = &answered[..begun(&answered)];
+        let count_begun =
+            |all: &[Mutator<'_>]| all.partition_point(|other| other.span.start <= read.end);
+        let open = &unknown[..count_begun(&unknown)];
+        let begun = &answered[..count_begun(&answered)];
         // A write that ended before the read hides everything that had ended before it started.
-        let had_ended = |other: &&Mutator<'_>| other.is_write && other.span.end < read.start;
-        let hider = begun.iter().rfind(had_ended).map(|hider| hider.span.start);
+        let is_earlier_write = |other: &&Mutator<'_>| other.is_write && other.span.end < read.start;
+        let hider = begun.iter().rfind(is_earlier_write).map(|hider| hider.span.start);
         let is_visible = |other: &&Mutator<'_>| hider.is_none_or(|start| start <= other.span.end);
         let hidden = hider.map_or(0, |start| ended.partition_point(|end| *end < start));
         let visible = begun[hidden.min(begun.len())..].iter().chain(open).filter(is_visible);
         let visible: Vec<&Mutator<'_>> = visible.collect();
         budget.spend(1 + visible.len() as u64)?;
         let writes = visible.iter().filter(|other| other.is_write);
-        let mut last: Vec<(Option<Span>, &str)> =
+        // The writes that can be the last one before the read, with their texts.
+        let mut last_writes: Vec<(Option<Span>, &str)> =
             writes.map(|write| (Some(write.span), write.text)).collect();
         if hider.is_none() {
             // The read may also have seen the empty initial string.
-            last.push((None, ""));
+            last_writes.push((None, ""));
         }
         let mut is_explained = false;
-        for (write, text) in last {
+        for (write, text) in last_writes {
             let Some(rest) = string.strip_prefix(text) else { continue };
             // Charge the budget for searching `rest` for each text.
             budget.spend(visible.len() as u64 * (1 + rest.len() as u64 / 64))?;
@@ -110,6 +112,9 @@ pub(crate) fn find(
 
 /// Returns whether this write can be the last one before a read that shows `rest` after the write's
 /// text.
+///
+/// This is only a necessary condition: it compares how often each byte occurs, and looks for the
+/// appends that must be shown. `write` is `None` for the initial string.
 fn explains(write: Option<Span>, rest: &str, read: Span, visible: &[&Mutator<'_>]) -> bool {
     // The letters of the appends that must (`least`) and can (`most`) lie between the two calls.
     let mut least: Letters = [0; 256];
@@ -132,6 +137,8 @@ fn explains(write: Option<Span>, rest: &str, read: Span, visible: &[&Mutator<'_>
 }
 
 /// Returns whether appends after this write can make up `rest`. An append may be used repeatedly.
+///
+/// `write` is `None` for the initial string.
 fn is_composed(
     write: Option<Span>,
     rest: &str,
@@ -148,9 +155,10 @@ fn is_composed(
         for append in visible.iter().filter(|other| !other.is_write) {
             let Span { start, end, .. } = append.span;
             if before <= end && rest.as_bytes()[length..].starts_with(append.text.as_bytes()) {
-                let with = before.max(start);
+                let latest_with_append = before.max(start);
                 let after = &mut latest[length + append.text.len()];
-                *after = Some(after.map_or(with, |other| other.min(with)));
+                *after =
+                    Some(after.map_or(latest_with_append, |other| other.min(latest_with_append)));
             }
         }
     }

@@ -92,9 +92,9 @@ pub(super) fn search<S: Strategy>(
     let mut trail = Trail::default();
     let mut gap = 0;
     let mut width = S::WIDTH;
-    let mut farthest = 0;
-    let mut back = 0;
-    let mut tries = 0;
+    let mut farthest_gap = 0;
+    let mut backtrack_distance = 0;
+    let mut widenings = 0;
     loop {
         let layer = layers.back().expect("the last is never dropped");
         if gap == gaps.all.len() {
@@ -102,11 +102,11 @@ pub(super) fn search<S: Strategy>(
             return Ok(Some(gaps.order(trail.into_path(cheapest_path))));
         }
         // Once the search gets farther than ever before, it returns to the narrow beam.
-        if gap > farthest {
+        if gap > farthest_gap {
             width = S::WIDTH;
-            back = 0;
-            tries = 0;
-            farthest = gap;
+            backtrack_distance = 0;
+            widenings = 0;
+            farthest_gap = gap;
         }
         let next = layer.extend((gaps, gap), strategy, width, &mut trail, budget)?;
         budget.hold(strategy.bytes(&next.states) + (BYTES_PER_STEP * trail.len()) as u64)?;
@@ -118,18 +118,23 @@ pub(super) fn search<S: Strategy>(
             gap += 1;
             continue;
         }
-        let Some(wider) = S::WIDER.get(tries) else { return Ok(None) };
+        // No partial solution fills this gap. Widen the beam and go back twice as far as last time,
+        // but not beyond the oldest layer that was kept.
+        let Some(wider) = S::WIDER.get(widenings) else { return Ok(None) };
         width = *wider;
-        tries += 1;
-        back = (2 * back).max(FIRST_BACKTRACK);
-        let again = back.min(layers.len() - 1);
-        layers.truncate(layers.len() - again);
-        gap -= again;
+        widenings += 1;
+        backtrack_distance = (2 * backtrack_distance).max(FIRST_BACKTRACK);
+        let gaps_to_redo = backtrack_distance.min(layers.len() - 1);
+        layers.truncate(layers.len() - gaps_to_redo);
+        gap -= gaps_to_redo;
     }
 }
 
 impl<S: Strategy> Layer<S> {
     /// Extends each partial solution by one gap, in several ways. Returns the cheapest results.
+    ///
+    /// At most `width` results are kept, no two of them alike. `trail` records the adds that each
+    /// has chosen.
     fn extend(
         &self,
         (gaps, gap): (&Gaps<'_>, usize),
@@ -144,27 +149,29 @@ impl<S: Strategy> Layer<S> {
         let mut states = self.states.clone();
         strategy.admit(&mut states, self.started as u32..started as u32, budget)?;
         let mut choices = Vec::new();
-        for (place, state) in states.iter().enumerate() {
-            let (cost_so_far, _) = self.paths[place];
+        for (parent, state) in states.iter().enumerate() {
+            let (cost_so_far, _) = self.paths[parent];
             for (cost, adds) in strategy.choices(gap, state, width, budget)? {
-                choices.push((cost_so_far + cost, place, adds));
+                choices.push((cost_so_far + cost, parent, adds));
             }
         }
         choices.sort_by(|a, b| a.0.partial_cmp(&b.0).unwrap_or(Ordering::Equal));
         let mut next = Self { states: Vec::new(), paths: Vec::new(), started };
-        let mut least = None;
-        for (cost, place, adds) in choices {
+        let mut cheapest_cost = None;
+        for (cost, parent, adds) in choices {
             let kept = next.states.len();
             if kept == width {
                 break;
             }
-            if let Some(state) = strategy.count(gap, &states[place], &adds, kept, budget)?
+            if let Some(state) = strategy.count(gap, &states[parent], &adds, kept, budget)?
                 && !next.states.iter().any(|other| S::is_like(other, &state))
             {
-                let (_, previous_step) = self.paths[place];
+                let (_, previous_step) = self.paths[parent];
                 let step = trail.push(previous_step, adds);
                 next.states.push(state);
-                next.paths.push((cost - *least.get_or_insert(cost), step));
+                // Costs are stored relative to the first result, which is the cheapest.
+                let baseline = *cheapest_cost.get_or_insert(cost);
+                next.paths.push((cost - baseline, step));
             }
         }
         Ok(next)

@@ -115,8 +115,8 @@ fn window(add: &Add, gaps: &[Gap]) -> Window {
     let first = gaps.partition_point(|gap| gap.until < add.start);
     let last = first.max(gaps.partition_point(|gap| gap.after <= add.end));
     let is_unknown = add.end == UNENDED;
-    let most = if is_unknown { UNKNOWN_GAPS } else { usize::MAX };
-    let links = gaps[first..last].iter().take(most).enumerate().map(|(place, gap)| {
+    let most_gaps = if is_unknown { UNKNOWN_GAPS } else { usize::MAX };
+    let links = gaps[first..last].iter().take(most_gaps).enumerate().map(|(gaps_passed, gap)| {
         let length = gap.until.saturating_sub(gap.after).max(1) as f32;
         let overlap = add.end.min(gap.until).saturating_sub(add.start.max(gap.after)) as f32;
         let share_of_gap = ((overlap + 0.5) / length).clamp(0.01, 1.0);
@@ -124,17 +124,21 @@ fn window(add: &Add, gaps: &[Gap]) -> Window {
             0.0
         } else if is_unknown {
             // Each later gap is less likely to count an add of unknown outcome.
-            share_of_gap / (10 + place) as f32
+            share_of_gap / (10 + gaps_passed) as f32
         } else {
             share_of_gap
         };
         Link { weight, evidence: 1.0 }
     });
-    // If an add ended after the last read started, no read has to count it.
-    let never = match gaps.last() {
-        _ if is_unknown => NEVER,
-        Some(gap) if add.end < gap.from => 0.0,
-        _ => 1.0,
+    // `never` is the weight of the add being counted in no gap. That is impossible if the add
+    // ended before the last read started.
+    let must_be_counted = gaps.last().is_some_and(|gap| add.end < gap.from);
+    let never = if is_unknown {
+        NEVER
+    } else if must_be_counted {
+        0.0
+    } else {
+        1.0
     };
     Window { first, links: links.collect(), never }
 }
@@ -154,6 +158,9 @@ fn costs(window: &Window) -> Vec<Costs> {
 }
 
 /// Updates the evidence that one gap gives about its adds.
+///
+/// `candidates` are the adds that overlap the gap, and those that it counts must add up to `sum`.
+/// `totals` holds the [`Window::total`] of each add at the start of this round.
 fn weigh(
     gap: usize,
     sum: i64,
@@ -169,10 +176,10 @@ fn weigh(
     for add in candidates {
         let window = &windows[*add as usize];
         let Link { weight, evidence } = window.links[gap - window.first];
-        let others = (totals[*add as usize] - weight * evidence).max(0.0);
-        let likely = (weight / (weight + others).max(ZERO)).min(ALMOST_CERTAIN);
-        if likely > UNLIKELY {
-            items.push((*add, adds[*add as usize].amount as usize, likely));
+        let weight_elsewhere = (totals[*add as usize] - weight * evidence).max(0.0);
+        let probability = (weight / (weight + weight_elsewhere).max(ZERO)).min(ALMOST_CERTAIN);
+        if probability > UNLIKELY {
+            items.push((*add, adds[*add as usize].amount as usize, probability));
         }
     }
     let width = sum as usize + 1;
@@ -180,11 +187,11 @@ fn weigh(
     // Forward pass: for each n, the distribution of the sum of the first n items.
     let mut before = vec![0.0; width * (items.len() + 1)];
     before[0] = 1.0;
-    for (place, (_, amount, likely)) in items.iter().enumerate() {
+    for (place, (_, amount, probability)) in items.iter().enumerate() {
         let (from, to) = before[place * width..].split_at_mut(width);
-        mix(&mut to[*amount..width], from, *likely);
+        mix(&mut to[*amount..width], from, *probability);
         for (to, from) in to[..width].iter_mut().zip(&*from) {
-            *to += (1.0 - likely) * from;
+            *to += (1.0 - probability) * from;
             *to = if *to < ZERO { 0.0 } else { *to };
         }
     }
@@ -192,7 +199,7 @@ fn weigh(
     // gap's sum.
     let mut after = vec![0.0; width];
     after[width - 1] = 1.0;
-    for (place, (add, amount, likely)) in items.iter().enumerate().rev() {
+    for (place, (add, amount, probability)) in items.iter().enumerate().rev() {
         let from = &before[place * width..(place + 1) * width];
         let without = product(from, &after) + ZERO;
         let with = product(&from[..width - amount], &after[*amount..]) + ZERO;
@@ -201,8 +208,8 @@ fn weigh(
         let likelihood_ratio = (with / without).clamp(1e-12, 1e12);
         // The geometric mean with the old evidence damps the update.
         link.evidence = (link.evidence * likelihood_ratio).sqrt();
-        let mut next: Vec<f32> = after.iter().map(|to| (1.0 - likely) * to).collect();
-        mix(&mut next, &after[*amount..], *likely);
+        let mut next: Vec<f32> = after.iter().map(|to| (1.0 - probability) * to).collect();
+        mix(&mut next, &after[*amount..], *probability);
         after = next;
     }
     Ok(())

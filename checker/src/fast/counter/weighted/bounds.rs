@@ -34,30 +34,31 @@ struct Pair {
 }
 
 /// Returns the calls of the conflict that ends first, if there is a conflict.
+///
+/// A conflict is a read that is out of bounds, or whose value is no multiple of the common divisor
+/// of the adds.
 pub(super) fn conflict(
     history: &History,
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
     let mut first: Option<Pair> = None;
+    // Sign 1 finds a read that is too low, and sign -1 one that is too high.
     for sign in [1, -1] {
-        let found = too_little(history, sign, budget)?;
-        let sooner =
-            |pair: &Pair| first.as_ref().is_none_or(|first| pair.late.end < first.late.end);
-        first = found.filter(sooner).or(first);
+        if let Some(pair) = too_little(history, sign, budget)?
+            && first.as_ref().is_none_or(|first| pair.late.end < first.late.end)
+        {
+            first = Some(pair);
+        }
     }
     let indivisible = not_divisible(history, budget)?;
-    Ok(match (first, indivisible) {
-        (Some(pair), indivisible)
-            if indivisible.is_none_or(|indivisible| pair.late.end <= indivisible.end) =>
-        {
-            Some(proof(history, &pair))
-        }
-        (_, Some(indivisible)) => {
-            let adds = history.adds.iter().filter(|add| add.start <= indivisible.end);
-            Some(sorted(adds.map(|add| add.place).chain([indivisible.place])))
-        }
-        _ => None,
-    })
+    if let Some(pair) = first
+        && indivisible.is_none_or(|read| pair.late.end <= read.end)
+    {
+        return Ok(Some(proof(history, &pair)));
+    }
+    let Some(read) = indivisible else { return Ok(None) };
+    let adds = history.adds.iter().filter(|add| add.start <= read.end);
+    Ok(Some(sorted(adds.map(|add| add.place).chain([read.place]))))
 }
 
 fn sorted(places: impl Iterator<Item = u32>) -> Vec<u32> {
@@ -110,6 +111,8 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
         Sums::new(ended.iter().copied().filter(negative).map(|add| (add.end, add.amount * sign)));
     let mut by_end: Vec<&Read> = history.reads.iter().collect();
     by_end.sort_unstable_by_key(|read| read.end);
+    // For each read that has ended, the tree holds a lower bound for what the positive adds
+    // contribute to a later read. Read `n` of `by_end` is at index `n + 1`.
     // Index 0 stands for the initial value.
     let mut tree = MaxSegmentTree::new(by_end.len() + 1);
     tree.insert(0, 0);
@@ -151,6 +154,7 @@ fn proof(history: &History, pair: &Pair) -> Vec<u32> {
     let early_must_count = |add: &Add| early.is_some_and(|read| add.end < read.start);
     let mut calls: Vec<u32> = early.iter().map(|read| read.place).chain([late.place]).collect();
     let mut least_possible = base;
+    // Assume that the late read counted every add that can lower its value.
     for add in history.adds.iter().filter(|add| add.start <= late.end) {
         let lowers = add.amount * sign < 0;
         if lowers && !early_must_count(add) {
@@ -160,6 +164,7 @@ fn proof(history: &History, pair: &Pair) -> Vec<u32> {
             calls.push(add.place);
         }
     }
+    // Then take adds that it must count, until even the least possible value exceeds the one read.
     for add in &history.adds {
         if least_possible > late.value * sign {
             break;

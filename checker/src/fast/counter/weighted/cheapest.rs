@@ -51,13 +51,14 @@ impl Eq for PartialSubset {}
 pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec<u32>)> {
     let width = sum + 1;
     let costs = least_costs(items, sum);
-    let least = |place: usize, sum: usize| match sum < width {
+    // The least cost of completing a partial sum with the items from `place` on.
+    let cost_to_finish = |place: usize, sum: usize| match sum < width {
         true => costs[place * width + sum],
         false => IMPOSSIBLE,
     };
-    let first =
+    let empty =
         PartialSubset { cost: costs[0], items: 0, sum: 0, chosen: Vec::new(), chosen_cost: 0.0 };
-    let mut partial_subsets = BinaryHeap::from([first]);
+    let mut partial_subsets = BinaryHeap::from([empty]);
     let mut found = Vec::new();
     while found.len() < most
         && let Some(mut best) = partial_subsets.pop().filter(|best| best.cost < POSSIBLE_BELOW)
@@ -65,8 +66,8 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
         // Make the cheapest choice for each remaining item, and queue the opposite choice as
         // another partial subset.
         for (place, item) in items.iter().enumerate().skip(best.items) {
-            let without = least(place + 1, best.sum);
-            let with = least(place + 1, best.sum + item.amount) + item.cost;
+            let without = cost_to_finish(place + 1, best.sum);
+            let with = cost_to_finish(place + 1, best.sum + item.amount) + item.cost;
             let takes = with < without;
             let opposite_cost = if takes { without } else { with };
             if opposite_cost < POSSIBLE_BELOW {

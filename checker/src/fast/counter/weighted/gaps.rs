@@ -81,21 +81,27 @@ fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
             }
         }
     }
+    // A gap must also be filled before any read of a higher value ends.
     let mut until = UNENDED;
     for gap in gaps.iter_mut().rev() {
         until = until.min(gap.until);
         gap.until = until;
     }
+    set_slack(&mut gaps, adds);
+    gaps
+}
+
+/// Sets the slack of each gap: its value minus the adds that real time forces its reads to count.
+fn set_slack(gaps: &mut [Gap], adds: &[Add]) {
     let mut ended: Vec<&Add> = adds.iter().collect();
     sort::by_key(&mut ended, |add| add.end.into());
     let mut ended = ended.into_iter().peekable();
     let mut slack = 0;
-    for gap in &mut gaps {
+    for gap in gaps {
         slack += gap.sum;
         while let Some(add) = ended.next_if(|add| add.end < gap.from) {
             slack -= add.amount;
         }
         gap.slack = slack;
     }
-    gaps
 }

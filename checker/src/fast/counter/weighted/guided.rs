@@ -55,6 +55,7 @@ impl Strategy for Guided<'_> {
         Ok(())
     }
 
+    /// Returns the cheapest sets of `open` adds that fill the gap, with their costs.
     fn choices(
         &self,
         gap: usize,
@@ -63,7 +64,7 @@ impl Strategy for Guided<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Choices<f32>, Halt> {
         let Gap { sum, from, .. } = self.gaps[gap];
-        let mut rest = sum;
+        let mut missing_sum = sum;
         let mut base_cost = 0.0;
         let mut items = Vec::new();
         let mut due = Vec::new();
@@ -72,10 +73,11 @@ impl Strategy for Guided<'_> {
             let costs = self.beliefs.costs(add, gap);
             if end < from {
                 // The add ended before a read of this gap started, so it must be counted now.
-                rest -= amount;
+                missing_sum -= amount;
                 due.push(add);
                 base_cost += costs.map_or(0.0, |costs| costs.now);
             } else if let Some(costs) = costs {
+                // The base cost assumes that the add waits. Choosing it costs the difference.
                 base_cost += costs.later;
                 let cost = costs.now - costs.later;
                 if amount <= sum && cost < MOST_COST {
@@ -83,9 +85,9 @@ impl Strategy for Guided<'_> {
                 }
             }
         }
-        let Ok(rest) = usize::try_from(rest) else { return Ok(Vec::new()) };
-        budget.spend((items.len() * (rest + 1)) as u64 / 16 + open.len() as u64)?;
-        let mut found = cheapest(&items, rest, CHOICES);
+        let Ok(missing_sum) = usize::try_from(missing_sum) else { return Ok(Vec::new()) };
+        budget.spend((items.len() * (missing_sum + 1)) as u64 / 16 + open.len() as u64)?;
+        let mut found = cheapest(&items, missing_sum, CHOICES);
         for (cost, adds) in &mut found {
             *cost += base_cost;
             adds.extend(&due);

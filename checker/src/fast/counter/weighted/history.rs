@@ -44,27 +44,29 @@ impl History {
     /// Returns whether an order of call indices contains every completed call once, respects real
     /// time, and explains the value of every read.
     pub(super) fn is_legal(&self, order: &[u32]) -> bool {
-        let calls =
+        let places =
             self.adds.iter().map(|add| add.place).chain(self.reads.iter().map(|read| read.place));
-        let mut calls_at = vec![None; calls.max().map_or(0, |place| place as usize + 1)];
+        // By call index: start, end, amount added, and value read. The replay takes each call out,
+        // so a call that occurs twice is not found again.
+        let mut unplaced = vec![None; places.max().map_or(0, |place| place as usize + 1)];
         for add in &self.adds {
-            calls_at[add.place as usize] = Some((add.start, add.end, add.amount, None));
+            unplaced[add.place as usize] = Some((add.start, add.end, add.amount, None));
         }
         for read in &self.reads {
-            calls_at[read.place as usize] = Some((read.start, read.end, 0, Some(read.value)));
+            unplaced[read.place as usize] = Some((read.start, read.end, 0, Some(read.value)));
         }
         let mut sum = 0;
-        let mut latest = 0;
+        let mut latest_start = 0;
         for place in order {
-            let Some((start, end, amount, value)) = calls_at[*place as usize].take() else {
+            let Some((start, end, amount, value_read)) = unplaced[*place as usize].take() else {
                 return false;
             };
-            if end < latest || value.is_some_and(|value| value != sum) {
+            if end < latest_start || value_read.is_some_and(|value_read| value_read != sum) {
                 return false;
             }
-            latest = latest.max(start);
+            latest_start = latest_start.max(start);
             sum += amount;
         }
-        calls_at.iter().flatten().all(|(_, end, ..)| *end == UNENDED)
+        unplaced.iter().flatten().all(|(_, end, ..)| *end == UNENDED)
     }
 }

@@ -102,6 +102,8 @@ impl Strategy for Deadlines<'_> {
         Ok(())
     }
 
+    /// Returns sets of adds that fill the gap, with their costs, cheapest first. Each set consists
+    /// of the first `forced` open adds, by end, and a subset of the others.
     fn choices(
         &self,
         gap: usize,
@@ -114,47 +116,52 @@ impl Strategy for Deadlines<'_> {
             let Add { end, amount, .. } = self.adds[add as usize];
             Item { add, amount, cost: cost(end.saturating_sub(from)) }
         };
-        let mut due = state.open.partition_point(|add| self.end(*add) < from);
-        let mut rest = sum - self.sum(&state.open[..due]);
+        let mut forced = state.open.partition_point(|add| self.end(*add) < from);
+        let mut missing_sum = sum - self.sum(&state.open[..forced]);
         // If there are very many adds, those that end first are counted without trying
         // alternatives.
-        let average = self.sum(&state.open[due..]) / (state.open.len() - due).max(1) as i64;
+        let average = self.sum(&state.open[forced..]) / (state.open.len() - forced).max(1) as i64;
         let searched_sum = (average * SEARCHED_AMOUNTS).max(1);
-        while state.open.len() - due > FEW_OPEN && rest > searched_sum {
-            rest -= self.adds[state.open[due] as usize].amount;
-            due += 1;
+        while state.open.len() - forced > FEW_OPEN && missing_sum > searched_sum {
+            missing_sum -= self.adds[state.open[forced] as usize].amount;
+            forced += 1;
         }
         let mut found = Vec::new();
-        let mut more = 1;
+        let mut stride = 1;
         // If an add is counted, every add that ended before it started must be counted as well. So
         // this loop counts the adds that end first, a few more in each round. The other adds of a
         // set are chosen freely among those that started before the next uncounted add ends.
-        while rest >= 0 {
-            let limit = state.open.get(due).map_or(until, |add| until.min(self.end(*add)));
-            let latest = state.unknown.len().saturating_sub(LATEST_UNKNOWN);
-            let reserve = &state.unknown[..latest.min(RESERVE)];
-            let unknown = state.unknown[latest..].iter().chain(reserve);
-            let open = state.open[due..].iter().chain(unknown);
-            let items = open.filter(|add| self.adds[**add as usize].start <= limit);
+        while missing_sum >= 0 {
+            let latest_start =
+                state.open.get(forced).map_or(until, |add| until.min(self.end(*add)));
+            // Of the adds of unknown outcome, only the newest and a few of the oldest are tried.
+            let recent_from = state.unknown.len().saturating_sub(LATEST_UNKNOWN);
+            let reserve = &state.unknown[..recent_from.min(RESERVE)];
+            let unknown = state.unknown[recent_from..].iter().chain(reserve);
+            let open = state.open[forced..].iter().chain(unknown);
+            let items = open.filter(|add| self.adds[**add as usize].start <= latest_start);
             let items: Vec<Item> = items.map(|add| item(*add)).take(MOST_ITEMS).collect();
-            let counted = &state.open[..due];
+            let counted = &state.open[..forced];
             let cost: i64 = counted.iter().map(|add| item(*add).cost).sum();
-            for (more_cost, mut adds) in subsets(&items, rest, CHOICES * width, budget)? {
+            for (subset_cost, mut adds) in subsets(&items, missing_sum, CHOICES * width, budget)? {
                 adds.extend(counted);
-                found.push((cost + more_cost, adds));
+                found.push((cost + subset_cost, adds));
             }
-            if limit == until {
+            if latest_start == until {
                 break;
             }
-            let next = (due + more).min(state.open.len());
-            rest -= self.sum(&state.open[due..next]);
-            due = next;
-            more = if width > Self::WIDTH { 1 } else { more * 2 };
+            let next = (forced + stride).min(state.open.len());
+            missing_sum -= self.sum(&state.open[forced..next]);
+            forced = next;
+            // A beam that was widened after a failure skips no value of `forced`.
+            stride = if width > Self::WIDTH { 1 } else { stride * 2 };
         }
         found.sort_unstable();
         Ok(found)
     }
 
+    /// Returns the partial solution in which the `chosen` adds fill the gap. Returns `None` if that
+    /// contradicts real time, or makes a later read count more than it shows.
     fn count(
         &self,
         gap: usize,
@@ -165,13 +172,14 @@ impl Strategy for Deadlines<'_> {
     ) -> Result<Option<PartialSolution>, Halt> {
         budget.spend((state.open.len() + state.ahead.len()) as u64)?;
         let from = self.gaps[gap].from;
-        let left = |adds: &[u32]| {
+        let without_chosen = |adds: &[u32]| {
             adds.iter().copied().filter(|add| !chosen.contains(add)).collect::<Vec<u32>>()
         };
-        let open = left(&state.open);
-        let latest = chosen.iter().map(|add| self.adds[*add as usize].start).max().unwrap_or(0);
+        let open = without_chosen(&state.open);
+        let latest_start =
+            chosen.iter().map(|add| self.adds[*add as usize].start).max().unwrap_or(0);
         // An add that ended before a chosen add started cannot be left for later.
-        if open.first().is_some_and(|add| self.end(*add) < latest) {
+        if open.first().is_some_and(|add| self.end(*add) < latest_start) {
             return Ok(None);
         }
         let (known, unknown): (Vec<u32>, Vec<u32>) =
@@ -183,21 +191,21 @@ impl Strategy for Deadlines<'_> {
         let extra = state.extra + self.sum(&unknown);
         // The adds that are counted before real time requires it must fit into the slack of the
         // later gaps.
-        let mut early = extra + self.sum(&ahead);
+        let mut counted_early = extra + self.sum(&ahead);
         let mut ending = ahead.iter().peekable();
         for later in &self.gaps[gap + 1..] {
             budget.spend(1)?;
             while let Some(add) = ending.next_if(|add| self.end(**add) < later.from) {
-                early -= self.adds[*add as usize].amount;
+                counted_early -= self.adds[*add as usize].amount;
             }
-            if early > later.slack {
+            if counted_early > later.slack {
                 return Ok(None);
             }
             if ending.peek().is_none() {
                 break;
             }
         }
-        let unknown = left(&state.unknown);
+        let unknown = without_chosen(&state.unknown);
         Ok(Some(PartialSolution { open, unknown, ahead, extra }))
     }
 

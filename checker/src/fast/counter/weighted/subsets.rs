@@ -49,21 +49,22 @@ impl Sums {
             sums.words = 0;
             return Ok(Some(sums));
         }
-        let row = SIZES * words;
-        budget.spend((row * items.len()) as u64 / 16)?;
-        sums.bits = vec![0; row * (items.len() + 1)];
+        let row_words = SIZES * words;
+        budget.spend((row_words * items.len()) as u64 / 16)?;
+        sums.bits = vec![0; row_words * (items.len() + 1)];
         // The empty suffix reaches only the sum 0.
         for size in [0, ANY_SIZE] {
-            sums.bits[row * items.len() + size * words] = 1;
+            sums.bits[row_words * items.len() + size * words] = 1;
         }
+        // A suffix reaches the sums of the next shorter suffix, with or without its own first item.
         for place in (0..items.len()).rev() {
-            let (these, those) = sums.bits[place * row..].split_at_mut(row);
-            these.copy_from_slice(&those[..row]);
+            let (this_row, later_rows) = sums.bits[place * row_words..].split_at_mut(row_words);
+            this_row.copy_from_slice(&later_rows[..row_words]);
             for size in 1..SIZES {
-                let fewer = if size == ANY_SIZE { size } else { size - 1 };
-                let from = &those[fewer * words..(fewer + 1) * words];
+                let size_without_item = if size == ANY_SIZE { size } else { size - 1 };
+                let from = &later_rows[size_without_item * words..(size_without_item + 1) * words];
                 join_shifted(
-                    &mut these[size * words..(size + 1) * words],
+                    &mut this_row[size * words..(size + 1) * words],
                     from,
                     items[place].amount as usize,
                 );
@@ -109,9 +110,9 @@ pub(super) fn subsets(
     budget: &mut Budget<'_>,
 ) -> Result<Choices<i64>, Halt> {
     let Some(sums) = Sums::new(items, sum, budget)? else { return Ok(Vec::new()) };
-    let before =
+    let previous_equal =
         |place: usize| items[..place].iter().rposition(|other| other.amount == items[place].amount);
-    let alike = (0..items.len()).map(before).collect();
+    let alike = (0..items.len()).map(previous_equal).collect();
     let mut search =
         Search { items, sums: &sums, alike, chosen: Vec::new(), found: Vec::new(), steps: 0 };
     for size in 0..SIZES {

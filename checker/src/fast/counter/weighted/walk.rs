@@ -109,6 +109,10 @@ pub(super) fn find_due(
 }
 
 /// Runs the beam search. With `only_due`, an add is placed only when it ends or a read needs it.
+///
+/// Partial solutions are grouped by the time at which their next open call ends, and the earliest
+/// group is extended first. Returns the order as call indices, or `None` if even the widest beam
+/// fails.
 fn search(
     history: &History,
     only_due: bool,
@@ -122,49 +126,52 @@ fn search(
     let mut restart_points: Vec<PrefixesByEnd> = Vec::new();
     let mut width = WIDTH;
     let mut farthest = 0;
-    let mut ends = 0;
-    let mut back = 1;
+    let mut ends_passed = 0;
+    let mut points_to_drop = 1;
     loop {
-        let Some((end, list)) = prefixes.pop_first() else {
+        let Some((end, due_prefixes)) = prefixes.pop_first() else {
             // No partial solution is left. Continue from a restart point with a larger width. Each
             // attempt goes further back.
             if width == WIDEST {
                 return Ok(None);
             }
             width *= 4;
-            restart_points.truncate(restart_points.len().saturating_sub(back).max(1));
-            back += 1;
+            restart_points.truncate(restart_points.len().saturating_sub(points_to_drop).max(1));
+            points_to_drop += 1;
             prefixes = restart_points.last().expect("the beginning is one").clone();
-            ends = 1;
+            // Not 0, which would save the same restart point again.
+            ends_passed = 1;
             continue;
         };
         // No answered call is open any more, so the order is complete.
         if end == UNENDED {
-            let calls = walk.steps.into_path(list[0].step).into_iter().flatten();
+            let calls = walk.steps.into_path(due_prefixes[0].step).into_iter().flatten();
             return Ok(Some(calls.map(|call| walk.calls[call as usize].place).collect()));
         }
-        if ends % ENDS == 0 {
-            let mut place = prefixes.clone();
-            place.insert(end, list.clone());
-            restart_points.push(place);
+        if ends_passed % ENDS == 0 {
+            let mut snapshot = prefixes.clone();
+            snapshot.insert(end, due_prefixes.clone());
+            restart_points.push(snapshot);
             if restart_points.len() > PLACES {
                 restart_points.remove(0);
             }
         }
-        ends += 1;
+        ends_passed += 1;
         // Well past the point at which the narrow beam failed, the search returns to that beam.
         if end > farthest + ENDS as u32 {
             width = WIDTH;
-            back = 1;
+            points_to_drop = 1;
         }
         if width == WIDTH {
             farthest = farthest.max(end);
         }
-        let held = prefixes.values().map(Vec::len).sum::<usize>() * (restart_points.len() + 1);
-        budget.hold((held * BYTES_PER_PREFIX + walk.steps.len() * BYTES_PER_STEP) as u64)?;
+        let prefixes_held =
+            prefixes.values().map(Vec::len).sum::<usize>() * (restart_points.len() + 1);
+        budget
+            .hold((prefixes_held * BYTES_PER_PREFIX + walk.steps.len() * BYTES_PER_STEP) as u64)?;
         match only_due {
-            true => walk.pass_due(end, list, &mut prefixes, width, budget)?,
-            false => walk.pass(end, list, &mut prefixes, width, budget)?,
+            true => walk.pass_due(end, due_prefixes, &mut prefixes, width, budget)?,
+            false => walk.pass(end, due_prefixes, &mut prefixes, width, budget)?,
         }
     }
 }
@@ -221,22 +228,28 @@ impl Walk {
                 prefix.started += 1;
                 end = end.min(call.end);
             }
-            let old = prefix.unknown.len().saturating_sub(MOST_UNKNOWN);
-            prefix.unknown.drain(..old);
-            let before = explained.len();
+            // Forget the oldest adds of unknown outcome. They are treated as not having happened.
+            let excess = prefix.unknown.len().saturating_sub(MOST_UNKNOWN);
+            prefix.unknown.drain(..excess);
+            let explained_before = explained.len();
             prefix.reads.retain(|read| {
-                let is_now = self.calls[*read as usize].value == Some(prefix.sum);
-                explained.extend(is_now.then_some(*read));
-                !is_now
+                let shows_sum = self.calls[*read as usize].value == Some(prefix.sum);
+                explained.extend(shows_sum.then_some(*read));
+                !shows_sum
             });
-            if explained.len() == before {
-                prefix.explained += before as i64;
+            // A read that was placed may let more calls open, so repeat until none is placed.
+            if explained.len() == explained_before {
+                prefix.explained += explained_before as i64;
                 return Ok(explained);
             }
         }
     }
 
     /// Returns the score of a partial solution, or `None` if some read can no longer be explained.
+    ///
+    /// A higher score is better. Explained reads, and open adds that can wait long after the time
+    /// `end`, raise it. Used adds of unknown outcome lower it. So does an open read whose value is
+    /// far from the sum, the more so if the read ends soon or needs most of the available adds.
     fn promise(&self, prefix: &LegalPrefix, end: u32) -> Option<i64> {
         let call = |call: &u32| &self.calls[*call as usize];
         let mut promise = EXPLAINED * prefix.explained - UNKNOWN * prefix.used;
@@ -250,12 +263,11 @@ impl Walk {
         for read in prefix.reads.iter().map(call) {
             let distance = read.value.unwrap_or(0) - prefix.sum;
             let by_then = self.calls.partition_point(|call| call.start <= read.end);
-            let [later_up, later_down] = match by_then > prefix.started {
-                true => {
-                    [0, 1].map(|sign| self.parts[by_then][sign] - self.parts[prefix.started][sign])
-                }
-                false => [0, 0],
-            };
+            // The adds that are not open yet, but start before the read ends, can help as well.
+            let [up_so_far, down_so_far] = self.parts[prefix.started];
+            let [up_by_then, down_by_then] = self.parts[by_then.max(prefix.started)];
+            let later_up = up_by_then - up_so_far;
+            let later_down = down_by_then - down_so_far;
             let reach = if distance > 0 { up + later_up } else { -(down + later_down) };
             if distance.abs() > reach {
                 return None;
@@ -270,41 +282,47 @@ impl Walk {
     }
 
     /// Extends partial solutions in which an open call ends at `end`, until they contain that call.
+    ///
+    /// At most `width` of them are extended, the best first, in batches of a quarter of that. A
+    /// result that lacks the call competes in the next batch. The other results go to `prefixes`.
     fn pass(
         &mut self,
         end: u32,
-        mut list: Vec<LegalPrefix>,
+        mut waiting: Vec<LegalPrefix>,
         prefixes: &mut PrefixesByEnd,
         width: usize,
         budget: &mut Budget<'_>,
     ) -> Result<(), Halt> {
         let mut tried: Vec<LegalPrefix> = Vec::new();
-        while tried.len() < width && !list.is_empty() {
-            rank(&mut list);
-            let most = (width / 4).min(width - tried.len());
-            let mut now: Vec<LegalPrefix> = Vec::new();
-            for prefix in std::mem::take(&mut list) {
-                budget.spend(1 + (tried.len() + now.len()) as u64 / 8)?;
-                if now.len() == most {
-                    list.push(prefix);
-                } else if !tried.iter().chain(&now).any(|other| other.is_like(&prefix)) {
-                    now.push(prefix);
+        while tried.len() < width && !waiting.is_empty() {
+            rank(&mut waiting);
+            let batch_size = (width / 4).min(width - tried.len());
+            let mut batch: Vec<LegalPrefix> = Vec::new();
+            for prefix in std::mem::take(&mut waiting) {
+                budget.spend(1 + (tried.len() + batch.len()) as u64 / 8)?;
+                if batch.len() == batch_size {
+                    waiting.push(prefix);
+                } else if !tried.iter().chain(&batch).any(|other| other.is_like(&prefix)) {
+                    batch.push(prefix);
                 }
             }
-            for prefix in &now {
+            for prefix in &batch {
                 for next in self.after(prefix, budget)? {
                     match self.next_end(&next) {
-                        next_end if next_end == end => list.push(next),
+                        next_end if next_end == end => waiting.push(next),
                         later => defer(next, prefixes.entry(later).or_default(), width),
                     }
                 }
             }
-            tried.extend(now);
+            tried.extend(batch);
         }
         Ok(())
     }
 
     /// Returns all partial solutions that extend this one by one more add.
+    ///
+    /// Only one add of each amount is tried: the one that ends first, or else the newest of unknown
+    /// outcome.
     fn after(
         &mut self,
         prefix: &LegalPrefix,
@@ -313,20 +331,20 @@ impl Walk {
         let mut adds = prefix.adds.clone();
         adds.sort_by_key(|add| self.calls[*add as usize].end);
         adds.extend(prefix.unknown.iter().rev());
-        let mut amounts: Vec<i64> = Vec::new();
-        let mut next = Vec::new();
+        let mut tried_amounts: Vec<i64> = Vec::new();
+        let mut extensions = Vec::new();
         for add in adds {
             let amount = self.calls[add as usize].amount;
-            if amounts.contains(&amount) {
+            if tried_amounts.contains(&amount) {
                 continue;
             }
-            amounts.push(amount);
+            tried_amounts.push(amount);
             let mut prefix = prefix.clone();
             let mut calls = Vec::with_capacity(1);
             self.place(add, &mut prefix, &mut calls, budget)?;
-            next.extend(self.finish_step(prefix, calls, budget)?);
+            extensions.extend(self.finish_step(prefix, calls, budget)?);
         }
-        Ok(next)
+        Ok(extensions)
     }
 
     /// Appends an open add to a partial solution, and then the reads that the add explains. Records

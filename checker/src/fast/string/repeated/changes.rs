@@ -34,6 +34,8 @@ pub(super) struct Changes<'a> {
 }
 
 impl<'a> Changes<'a> {
+    /// Indexes the writes and appends by text and by time. The span after those of the calls stands
+    /// for the initial state.
     pub(super) fn new(calls: &[Call<Text>], texts: &'a Texts<'a>) -> Self {
         // The times are shifted by one, because the initial state comes before them.
         let end = |call: &Call<Text>| call.answer.as_ref().map_or(u64::MAX, |answer| answer.end);
@@ -63,7 +65,17 @@ impl<'a> Changes<'a> {
                 group_of[*call as usize] = number;
             }
         }
-        let writes = calls.iter().zip(&spans).filter(|(call, _)| matches!(call.op, Op::Write(_)));
+        let ended = Self::write_ends(calls, &spans);
+        let changes = calls.iter().zip(&spans).filter(|(call, _)| call.op != Op::Read);
+        let answered = changes.filter(|(call, _)| call.answer.is_some());
+        let longest = answered.map(|(_, span)| span.first_end - span.last_start).max().unwrap_or(0);
+        Self { texts, spans, groups, group_of, ended, longest }
+    }
+
+    /// Returns the ends of the answered writes in order, each with the latest start among the
+    /// writes that had ended by then.
+    fn write_ends(calls: &[Call<Text>], spans: &[Zone]) -> Vec<(u64, u64)> {
+        let writes = calls.iter().zip(spans).filter(|(call, _)| matches!(call.op, Op::Write(_)));
         let times = writes.map(|(_, span)| (span.first_end, span.last_start));
         let mut ended: Vec<(u64, u64)> = times.filter(|(end, _)| *end < u64::MAX).collect();
         ended.sort_unstable();
@@ -72,10 +84,7 @@ impl<'a> Changes<'a> {
             latest = latest.max(*start);
             *start = latest;
         }
-        let changes = calls.iter().zip(&spans).filter(|(call, _)| call.op != Op::Read);
-        let answered = changes.filter(|(call, _)| call.answer.is_some());
-        let longest = answered.map(|(_, span)| span.first_end - span.last_start).max().unwrap_or(0);
-        Self { texts, spans, groups, group_of, ended, longest }
+        ended
     }
 
     pub(super) fn span(&self, call: u32) -> Zone {

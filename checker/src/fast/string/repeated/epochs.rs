@@ -54,6 +54,7 @@ impl<'a> Epochs<'a> {
             },
             (Op::Read, None) => "",
         };
+        // The extra entry is the initial state, which acts as a write of the empty string.
         let count = calls.len() + 1;
         let mut epochs = Self {
             changes: Changes::new(calls, texts),
@@ -163,27 +164,32 @@ impl<'a> Epochs<'a> {
     /// write always stays, but its readers are evicted if `keep` is 0.
     fn cut(&mut self, epoch: u32, keep: usize) {
         let steps = &mut self.steps[epoch as usize];
-        if let (0, Some(first)) = (keep, steps.first_mut()) {
+        if keep == 0
+            && let Some(first) = steps.first_mut()
+        {
             self.waiting.append(&mut first.readers);
             first.span = NOTHING;
         }
-        let mut hidden = Vec::new();
-        let is_idle = |steps: &Vec<Step<'_>>| {
+        let mut freed_appends = Vec::new();
+        let must_drop_last = |steps: &Vec<Step<'_>>| {
             steps.len() > keep || steps.last().is_some_and(|step| step.readers.is_empty())
         };
-        while steps.len() > 1 && is_idle(steps) {
+        while steps.len() > 1 && must_drop_last(steps) {
             let Some(step) = steps.pop() else { break };
             self.waiting.extend(step.readers);
             self.of[step.change as usize] = NONE;
-            hidden.push(step.change);
+            freed_appends.push(step.change);
         }
         self.update(epoch);
-        for append in hidden {
+        for append in freed_appends {
             self.update(append);
         }
     }
 
     /// Adds a read to an epoch, together with the appends that it shows.
+    ///
+    /// The epoch keeps its first `keep` steps, and the read joins step `at`. The readers of the
+    /// dropped steps wait for a new explanation. With `is_cleared`, so do those of the kept steps.
     pub(super) fn adopt(&mut self, read: u32, explanation: Explanation) {
         let Explanation { epoch, keep, is_cleared, appends, at, .. } = explanation;
         self.weights[read as usize] += u64::from(explanation.rank.displaced > 0);

@@ -47,6 +47,8 @@ const COST_OF_UNKNOWN: u64 = 5;
 impl Epochs<'_> {
     /// Returns the best explanation of a read, if one is found. Runs a beam search that keeps
     /// `width` explanations per prefix of the read's string.
+    ///
+    /// `salt` breaks ties between equally good explanations.
     pub(super) fn explain(
         &self,
         read: u32,
@@ -55,6 +57,7 @@ impl Epochs<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Option<Explanation>, Halt> {
         let shown = self.strings[read as usize];
+        // The incomplete explanations, by the number of bytes that they explain.
         let mut partial: BTreeMap<usize, Vec<Explanation>> = BTreeMap::new();
         let mut whole = Vec::new();
         for epoch in self.visible_writes(read) {
@@ -65,7 +68,8 @@ impl Epochs<'_> {
                     Some((begun, length)) if length < shown.len() => {
                         partial.entry(length).or_default().push(begun);
                     }
-                    begun => whole.extend(begun.map(|(begun, _)| begun)),
+                    Some((complete, _)) => whole.push(complete),
+                    None => {}
                 }
             }
         }
@@ -122,6 +126,8 @@ impl Epochs<'_> {
     /// Begins an explanation with the first `keep` steps of an epoch. Also returns how many bytes
     /// of the read string these steps explain. `None` if this explanation would contradict real
     /// time.
+    ///
+    /// With `is_cleared`, the explanation evicts the present readers of the kept steps too.
     fn begin(
         &self,
         read: u32,
@@ -130,13 +136,14 @@ impl Epochs<'_> {
         is_cleared: bool,
     ) -> Option<(Explanation, usize)> {
         let steps = &self.steps[epoch as usize];
-        let shown = self.strings[read as usize].len();
+        let read_length = self.strings[read as usize].len();
         let span = self.changes.span(read);
         let mut zone = NOTHING;
+        // The kept step whose string the read shows, if any.
         let mut at = None;
         for (place, step) in steps[..keep].iter().enumerate() {
             let mut readers = if is_cleared { NOTHING } else { step.span };
-            if step.string.len() == shown {
+            if step.string.len() == read_length {
                 readers = join(readers, span);
                 at = Some(place);
             }
@@ -149,16 +156,19 @@ impl Epochs<'_> {
         }
         let taken = self.weight_of(if is_cleared { steps } else { &steps[keep..] });
         let used = self.cost(epoch);
-        let with = join(zone, span);
-        let displaced = taken + self.displaced(epoch, &[], with);
-        let rank = Rank { displaced, length: length(with), used };
+        let zone_with_read = join(zone, span);
+        let displaced = taken + self.displaced(epoch, &[], zone_with_read);
+        let rank = Rank { displaced, length: length(zone_with_read), used };
         let appends = Vec::new();
-        let length = at.map_or(steps[keep - 1].string.len(), |_| shown);
+        let length = if at.is_some() { read_length } else { steps[keep - 1].string.len() };
         let at = at.unwrap_or(0);
         Some((Explanation { epoch, keep, is_cleared, appends, at, rank, taken, zone }, length))
     }
 
     /// Adds an append of this text to each explanation. Tries at most `width` appends for each.
+    ///
+    /// The results explain `new_length` bytes of the read, and go to `longer`. Taking an append
+    /// from another epoch displaces the reads that show it there.
     fn extend(
         &self,
         read: u32,
@@ -179,16 +189,20 @@ impl Epochs<'_> {
             budget.spend(1 + appends.len() as u64)?;
             let mut possible: Vec<(Rank, (u64, u64), u32)> = Vec::new();
             for &(append, weight) in &appends {
-                let own = self.changes.span(append);
-                if own.first_end < begun.zone.last_start || self.has(begun, append) {
+                let append_span = self.changes.span(append);
+                if append_span.first_end < begun.zone.last_start || self.has(begun, append) {
                     continue;
                 }
-                let is_own = self.of[append as usize] == begun.epoch;
-                let displaced = begun.taken + if is_own { 0 } else { weight };
-                let length = length(join(join(begun.zone, own), span));
+                let is_in_same_epoch = self.of[append as usize] == begun.epoch;
+                let displaced = begun.taken + if is_in_same_epoch { 0 } else { weight };
+                let length = length(join(join(begun.zone, append_span), span));
                 let used = begun.rank.used + self.cost(append);
-                let moment = own.last_start.max(begun.zone.last_start);
-                possible.push((Rank { displaced, length, used }, (moment, own.first_end), append));
+                let moment = append_span.last_start.max(begun.zone.last_start);
+                possible.push((
+                    Rank { displaced, length, used },
+                    (moment, append_span.first_end),
+                    append,
+                ));
             }
             narrow(&mut possible, width, |(rank, moment, _)| (*rank, *moment));
             for (rank, _, append) in possible {

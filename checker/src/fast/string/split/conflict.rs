@@ -53,10 +53,11 @@ fn wrong_length(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<Span>>, Halt> {
     budget.spend(4 * (appends.len() + reads.len()) as u64)?;
-    let sums = |coordinate: fn(&Span) -> u64| {
-        let answered = appends.iter().filter(|append| coordinate(&append.span) < u64::MAX);
+    // Lists the starts or the ends of the appends in order, each with the total length so far.
+    let running_totals = |time_of: fn(&Span) -> u64| {
+        let answered = appends.iter().filter(|append| time_of(&append.span) < u64::MAX);
         let mut sums: Vec<(u64, usize)> =
-            answered.map(|append| (coordinate(&append.span), texts.length(append.text))).collect();
+            answered.map(|append| (time_of(&append.span), texts.length(append.text))).collect();
         sums.sort_unstable();
         let mut sum = 0;
         for (_, length) in &mut sums {
@@ -65,20 +66,22 @@ fn wrong_length(
         }
         sums
     };
-    let begun = sums(|span| span.start);
-    let ended = sums(|span| span.end);
-    let up_to =
+    let begun = running_totals(|span| span.start);
+    let ended = running_totals(|span| span.end);
+    let total_of_first =
         |sums: &[(u64, usize)], count: usize| count.checked_sub(1).map_or(0, |last| sums[last].1);
     for read in reads {
-        let least = up_to(&ended, ended.partition_point(|(end, _)| *end < read.span.start));
-        let most = up_to(&begun, begun.partition_point(|(start, _)| *start <= read.span.end));
+        let least =
+            total_of_first(&ended, ended.partition_point(|(end, _)| *end < read.span.start));
+        let most =
+            total_of_first(&begun, begun.partition_point(|(start, _)| *start <= read.span.end));
         let is_short = read.string.len() < least;
         if is_short || read.string.len() > most {
-            let counts = |span: &Span| match is_short {
+            let is_in_bound = |span: &Span| match is_short {
                 true => span.end < read.span.start,
                 false => span.start <= read.span.end,
             };
-            let appends = appends.iter().map(|append| append.span).filter(counts);
+            let appends = appends.iter().map(|append| append.span).filter(is_in_bound);
             return Ok(Some(appends.chain([read.span]).collect()));
         }
     }

@@ -75,6 +75,8 @@ fn has(slots: &Slots, slot: u32) -> bool {
 }
 
 impl<'a> Sweep<'a> {
+    /// Begins with one empty partial solution. `width` limits how many are kept. Step 0 is a
+    /// placeholder at which every chain of steps ends.
     pub(super) fn new(
         places: &'a Places,
         appends: &'a [Append],
@@ -171,6 +173,8 @@ impl<'a> Sweep<'a> {
 
     /// Extends all partial solutions until they contain `append`. If `append` is `None`, extends
     /// them until the string is `length` bytes long.
+    ///
+    /// A solution that grows beyond `length` bytes without containing `append` is dropped.
     fn advance(
         &mut self,
         length: u32,
@@ -182,20 +186,21 @@ impl<'a> Sweep<'a> {
             Some(slot) => has(&partial.used, slot),
             None => partial.length >= length,
         };
-        let (mut done, mut left): (Vec<Partial>, Vec<Partial>) =
+        let (mut done, mut unfinished): (Vec<Partial>, Vec<Partial>) =
             std::mem::take(&mut self.partials).into_iter().partition(is_done);
         // Extend the shortest partial solutions first, so that `keep_best` sees all solutions of
         // one length together.
-        while let Some(shortest) = left.iter().map(|partial| partial.length).min() {
-            let (mut now, later) = left.into_iter().partition(|partial| partial.length == shortest);
-            left = later;
-            keep_best(&mut now, self.width);
-            for partial in now {
+        while let Some(shortest) = unfinished.iter().map(|partial| partial.length).min() {
+            let (mut batch, later) =
+                unfinished.into_iter().partition(|partial| partial.length == shortest);
+            unfinished = later;
+            keep_best(&mut batch, self.width);
+            for partial in batch {
                 budget.spend(1 + self.deadlines.len() as u64 / 8)?;
                 for next in self.longer(&partial, append) {
                     match is_done(&next) {
                         true => done.push(next),
-                        false if next.length <= length => left.push(next),
+                        false if next.length <= length => unfinished.push(next),
                         false => {}
                     }
                 }
@@ -222,28 +227,30 @@ impl<'a> Sweep<'a> {
     /// text is available, or if another append would then fit nowhere.
     fn with(&mut self, partial: &Partial, text: u32, length: u32) -> Option<Partial> {
         let mut open = self.open[text as usize].iter();
-        let next = partial.length + length;
+        let new_length = partial.length + length;
         // Use the open append that ends first, or else the next one of unknown outcome.
-        let mut with = match open.find(|open| !has(&partial.used, open.slot)).copied() {
+        let mut extended = match open.find(|open| !has(&partial.used, open.slot)).copied() {
             Some(Open { append, .. }) => {
-                let mut with = self.then(partial, append, next);
+                let mut extended = self.then(partial, append, new_length);
+                // An append costs more the more places remain at which it could be used instead.
                 let last = self.places.last[append as usize];
-                let left = self.places.between(text, partial.length, last);
-                with.cost += COST + u64::from(left).min(COST_OF_UNKNOWN);
-                with
+                let places_left = self.places.between(text, partial.length, last);
+                extended.cost += COST + u64::from(places_left).min(COST_OF_UNKNOWN);
+                extended
             }
             None => {
                 let used = partial.unknown[text as usize];
                 let append = *self.unknown[text as usize].get(used as usize)?;
-                let mut with = self.then(partial, append, next);
-                with.unknown[text as usize] += 1;
-                with.cost += COST + COST_OF_UNKNOWN;
-                with
+                let mut extended = self.then(partial, append, new_length);
+                extended.unknown[text as usize] += 1;
+                extended.cost += COST + COST_OF_UNKNOWN;
+                extended
             }
         };
-        with.length = next;
-        let mut passed = self.deadlines.iter().take_while(|(last, _)| *last < next);
-        passed.all(|(_, slot)| has(&with.used, *slot)).then_some(with)
+        extended.length = new_length;
+        // Every open append whose last possible place has been passed must be in use.
+        let mut passed = self.deadlines.iter().take_while(|(last, _)| *last < new_length);
+        passed.all(|(_, slot)| has(&extended.used, *slot)).then_some(extended)
     }
 
     /// Returns a copy of `partial` with `append` as its last step, and a string of `length` bytes.
@@ -270,11 +277,12 @@ impl<'a> Sweep<'a> {
         reads.sort_unstable_by_key(|read| Reverse((read.string.len(), read.span.start)));
         let mut order = Vec::with_capacity(appends.len() + reads.len());
         let mut length = 0;
-        for append in appends.into_iter().rev().map(Some).chain([None]) {
+        // Both lists are in reverse order, so they are consumed from the end.
+        loop {
             while let Some(read) = reads.pop_if(|read| read.string.len() == length) {
                 order.push(read.span.call);
             }
-            let Some(append) = append else { break };
+            let Some(append) = appends.pop() else { break };
             let Append { span, text } = self.appends[append as usize];
             order.push(span.call);
             length += self.places.length_of(text);

@@ -34,6 +34,7 @@ impl Places {
         reads: &[Read<'_>],
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
+        // For each start of a read, the length of the shortest read that started then or later.
         let mut shortest: Vec<(u64, u32)> =
             reads.iter().map(|read| (read.span.start, read.string.len() as u32)).collect();
         shortest.sort_unstable();
@@ -65,6 +66,8 @@ impl Places {
                 places.of[text as usize].push(place as u32);
             }
         }
+        // Find the last place of each append: it must fit into every read that started after it
+        // ended.
         for append in appends {
             let most = places.most_after(append.span.end);
             let length = texts.length(append.text) as u32;

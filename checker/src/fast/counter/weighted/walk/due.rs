@@ -62,22 +62,22 @@ impl Walk {
             Some(value) => self.subsets_reaching(value, prefix, end, budget)?,
             None => vec![vec![*due]],
         };
-        let mut next = Vec::new();
+        let mut extensions = Vec::new();
         for mut adds in choices {
             let mut prefix = prefix.clone();
             let mut calls = Vec::new();
             while !adds.is_empty() {
                 // Prefer an add that leads to the value of another open read.
-                let is_read = |add: &u32| {
+                let explains_a_read = |add: &u32| {
                     let sum = prefix.sum + self.calls[*add as usize].amount;
                     prefix.reads.iter().any(|read| self.calls[*read as usize].value == Some(sum))
                 };
-                let add = adds.swap_remove(adds.iter().position(is_read).unwrap_or(0));
+                let add = adds.swap_remove(adds.iter().position(explains_a_read).unwrap_or(0));
                 self.place(add, &mut prefix, &mut calls, budget)?;
             }
-            next.extend(self.finish_step(prefix, calls, budget)?);
+            extensions.extend(self.finish_step(prefix, calls, budget)?);
         }
-        Ok(next)
+        Ok(extensions)
     }
 
     /// Returns sets of open adds that change the sum to `value`. Adds that end soon come first.
@@ -109,6 +109,8 @@ impl Walk {
         };
         budget.spend((items.len() * (sum + 1)) as u64 / 16)?;
         let is_negative = |add: &u32| self.calls[*add as usize].amount < 0;
+        // The adds to apply are the positive ones that were chosen and the negative ones that were
+        // not.
         let found = cheapest(&items, sum, CHOICES).into_iter().map(|(_, chosen)| {
             let all = items.iter().map(|item| item.add);
             all.filter(|add| chosen.contains(add) != is_negative(add)).collect()
