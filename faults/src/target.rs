@@ -160,30 +160,30 @@ pub fn resolve(
     excluded: &BTreeSet<NodeId>,
     random: &mut Random,
 ) -> Resolved {
-    let mut free: Vec<NodeId> =
+    let mut candidates: Vec<NodeId> =
         nodes.iter().copied().filter(|node| !excluded.contains(node)).collect();
-    random.shuffle(&mut free);
+    random.shuffle(&mut candidates);
     let mut note = None;
     if target.wants_leader() {
-        match leader.and_then(|leader| free.iter().position(|&node| node == leader)) {
-            Some(place) => free.swap(0, place),
+        match leader.and_then(|leader| candidates.iter().position(|&node| node == leader)) {
+            Some(index) => candidates.swap(0, index),
             None if leader.is_none() => note = Some("no leader was known: any node".to_owned()),
             None => note = Some("the leader was already down: any other node".to_owned()),
         }
     }
     if target.spares_leader() {
-        free.retain(|node| Some(*node) != leader);
+        candidates.retain(|node| Some(*node) != leader);
         if leader.is_none() {
             note = Some("no leader was known: any node".to_owned());
         }
     }
     if let Target::Node(node) = target {
-        free.retain(|other| *other == node);
-        note = free.is_empty().then(|| format!("{node} was already down"));
+        candidates.retain(|other| *other == node);
+        note = candidates.is_empty().then(|| format!("{node} was already down"));
     }
-    free.truncate(target.size(nodes.len()));
-    free.sort_unstable();
-    Resolved { nodes: free, note }
+    candidates.truncate(target.size(nodes.len()));
+    candidates.sort_unstable();
+    Resolved { nodes: candidates, note }
 }
 
 /// Reuses the nodes of an earlier fault (`hit`), up to the size of the target. Returns `None` if all of them are

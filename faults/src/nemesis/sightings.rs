@@ -15,7 +15,7 @@ pub(super) enum Stage {
 }
 
 /// Sends a command to the node's disk, and adds all that the node has done since the last call to the catalog. Returns the
-/// moment at which the disk has stopped, or else the first of the `wanted` ones that came, each with its place.
+/// moment at which the disk has stopped, or else the first of the `wanted` ones that came, each with its index.
 pub(super) async fn watch(
     environment: &dyn Environment,
     node: NodeId,
@@ -29,11 +29,9 @@ pub(super) async fn watch(
         Some(disks) => disks.watch(node, command).await.unwrap_or_default(),
         None => Sightings::default(),
     };
-    let mut add = |moment: Moment, line: &str| {
-        let names_line = |text: &str| contains(text, line) || text == released_line_kind(line);
+    let mut add = |moment: Moment, log_line: Option<&str>| {
         let is_wanted = |candidate: &Moment| {
-            *candidate == moment
-                || matches!(candidate, Moment::Log(text) if !line.is_empty() && names_line(text))
+            *candidate == moment || log_line.is_some_and(|line| describes_line(candidate, line))
         };
         if reached.is_none() {
             reached = wanted.iter().position(is_wanted).map(|place| (place, moment.clone()));
@@ -41,20 +39,22 @@ pub(super) async fn watch(
         *seen.entry(moment).or_default() += 1;
     };
     for line in environment.new_log_lines(node) {
-        add(Moment::of_line(&line), &line);
+        add(Moment::of_line(&line), Some(line.as_str()));
     }
     let mut log = log.lock().ok()?;
-    let now = connections(environment, node);
-    let [opened, accepted] = now;
-    let [opened_before, accepted_before] = log.connections.insert(node, now).unwrap_or(now);
+    let counts = connections(environment, node);
+    let [opened, accepted] = counts;
+    let [opened_before, accepted_before] = log.connections.insert(node, counts).unwrap_or(counts);
     if opened > opened_before {
-        add(Moment::Connect, "");
+        add(Moment::Connect, None);
     }
     if accepted > accepted_before {
-        add(Moment::Accept, "");
+        add(Moment::Accept, None);
     }
     // Only a new process has a first operation. In a running one, the disk has just begun to watch.
-    seen.retain(|moment, _| stage == Stage::Restart || !matches!(moment, Moment::Between(None, _)));
+    if stage != Stage::Restart {
+        seen.retain(|moment, _| !matches!(moment, Moment::Between(None, _)));
+    }
     for (moment, count) in &seen {
         log.catalog.update(moment, |record| {
             let sum = if stage == Stage::Restart {
@@ -69,6 +69,12 @@ pub(super) async fn watch(
         }
     }
     reached
+}
+
+/// Returns whether `moment` is a text that matches this line of a log.
+fn describes_line(moment: &Moment, line: &str) -> bool {
+    let matches_line = |text: &str| contains(text, line) || text == released_line_kind(line);
+    matches!(moment, Moment::Log(text) if !line.is_empty() && matches_line(text))
 }
 
 /// Like [`watch`], for several nodes and no wanted moment.

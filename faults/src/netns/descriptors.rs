@@ -57,21 +57,27 @@ pub fn close_on_exec() -> nix::Result<()> {
 fn for_each(mut visit: impl FnMut(RawFd)) -> nix::Result<()> {
     let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
     let folder = open(c"/proc/self/fd", flags, Mode::empty())?;
-    let own = folder.as_raw_fd();
+    let folder_fd = folder.as_raw_fd();
     let mut buffer = [0_u8; 4096];
     loop {
         // SAFETY: the pointer and the length describe the buffer.
-        let count =
-            unsafe { libc::syscall(libc::SYS_getdents64, own, buffer.as_mut_ptr(), buffer.len()) };
+        let count = unsafe {
+            libc::syscall(libc::SYS_getdents64, folder_fd, buffer.as_mut_ptr(), buffer.len())
+        };
         let mut entries = &buffer[..Errno::result(count)?.unsigned_abs() as usize];
         if entries.is_empty() {
             return Ok(());
         }
+        // Each `linux_dirent64` holds its own length, and a name that ends with a zero byte.
         while let Some(&[low, high]) = entries.get(LENGTH_OFFSET..LENGTH_OFFSET + 2) {
             let (entry, rest) = entries.split_at(u16::from_ne_bytes([low, high]).into());
             let name = entry[NAME_OFFSET..].split(|byte| *byte == 0).next().unwrap_or_default();
-            let fd = str::from_utf8(name).ok().and_then(|name| name.parse().ok());
-            fd.into_iter().filter(|fd| *fd != own).for_each(&mut visit);
+            let fd: Option<RawFd> = str::from_utf8(name).ok().and_then(|name| name.parse().ok());
+            if let Some(fd) = fd
+                && fd != folder_fd
+            {
+                visit(fd);
+            }
             entries = rest;
         }
     }

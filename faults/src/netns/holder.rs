@@ -225,6 +225,8 @@ fn run(pair: &OwnedFd, id_maps: &IdMaps, count: usize, mut namespaces: Vec<Owned
     unsafe { libc::_exit(0) }
 }
 
+/// Detaches the holder, creates `count` network namespaces, and sends each to the parent over `pair`. If a user
+/// namespace had to be created, it is sent along. An error names the `STEP_` that failed.
 fn create_namespaces(
     pair: &OwnedFd,
     id_maps: &IdMaps,
@@ -238,15 +240,15 @@ fn create_namespaces(
     unsafe { close_all_but(Some(pair.as_raw_fd())) }.map_err(|error| (STEP_CLOSE, error))?;
     let mut user = None;
     for _ in 0..count {
-        let in_user =
+        let has_new_user_namespace =
             id_maps.unshare(CloneFlags::CLONE_NEWNET).map_err(|error| (STEP_ENTER, error))?;
         let net = adopt_namespace().map_err(|error| (STEP_NAME, error))?;
-        if in_user {
+        if has_new_user_namespace {
             user = Some(open_file("/proc/self/ns/user").map_err(|error| (STEP_NAME, error))?);
         }
-        let rights = [net.as_raw_fd(), user.as_ref().map_or(-1, AsRawFd::as_raw_fd)];
-        let count = 1 + usize::from(in_user);
-        send_reply(pair, 0, Ok(()), &rights[..count]).map_err(|error| (STEP_NAME, error))?;
+        let descriptors = [net.as_raw_fd(), user.as_ref().map_or(-1, AsRawFd::as_raw_fd)];
+        let descriptors = if has_new_user_namespace { &descriptors[..] } else { &descriptors[..1] };
+        send_reply(pair, 0, Ok(()), descriptors).map_err(|error| (STEP_NAME, error))?;
         namespaces.push(net);
     }
     Ok(())
@@ -263,7 +265,8 @@ fn open_file(path: &str) -> nix::Result<OwnedFd> {
     open(path, OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty())
 }
 
-/// Handles one request. Returns `false` if the parent is gone.
+/// Handles one request to open descriptors in a namespace. The first reply carries them, and the second says that the
+/// holder has closed its copies. Returns `false` if the parent is gone.
 fn serve(pair: &OwnedFd, namespaces: &mut [OwnedFd]) -> bool {
     let mut request = [0; REQUEST_BYTES];
     match recv(pair.as_raw_fd(), &mut request, MsgFlags::empty()) {
@@ -271,14 +274,14 @@ fn serve(pair: &OwnedFd, namespaces: &mut [OwnedFd]) -> bool {
         Err(Errno::EINTR) => return true,
         _ => return false,
     }
-    let [low, high, resource, count] = request;
-    let namespace = namespaces.get_mut(usize::from(u16::from_ne_bytes([low, high])));
-    let mut made = [-1; MAX_DESCRIPTORS];
+    let [index_low, index_high, resource, count] = request;
+    let namespace = namespaces.get_mut(usize::from(u16::from_ne_bytes([index_low, index_high])));
+    let mut descriptors = [-1; MAX_DESCRIPTORS];
     let wanted = usize::from(count).min(MAX_DESCRIPTORS);
-    let done = open_in(namespace, resource, &mut made[..wanted]);
-    let have = if done.is_ok() { wanted } else { 0 };
-    let sent = send_reply(pair, 0, done, &made[..have]);
-    for descriptor in made.into_iter().filter(|&descriptor| descriptor >= 0) {
+    let outcome = open_in(namespace, resource, &mut descriptors[..wanted]);
+    let opened = if outcome.is_ok() { wanted } else { 0 };
+    let sent = send_reply(pair, 0, outcome, &descriptors[..opened]);
+    for descriptor in descriptors.into_iter().filter(|&descriptor| descriptor >= 0) {
         // SAFETY: `open_in` opened the descriptor and returned only its number. It is closed here and nowhere
         // else.
         drop(unsafe { OwnedFd::from_raw_fd(descriptor) });
@@ -286,6 +289,8 @@ fn serve(pair: &OwnedFd, namespaces: &mut [OwnedFd]) -> bool {
     sent.and_then(|()| send_reply(pair, 0, Ok(()), &[])).is_ok()
 }
 
+/// Enters `namespace`, and fills `made` with new descriptors, which the caller must close even after an error.
+/// `resource` is an index into [`RESOURCES`].
 fn open_in(namespace: Option<&mut OwnedFd>, resource: u8, made: &mut [RawFd]) -> nix::Result<()> {
     let resource = RESOURCES.get(usize::from(resource)).ok_or(Errno::EINVAL)?;
     let namespace = namespace.ok_or(Errno::EINVAL)?;

@@ -104,8 +104,14 @@ impl Machine {
             folder.create(&self.root)?;
         }
         let is_own = |path: &str| self.folders.iter().any(|own| own.path == Path::new(path));
-        let emptied = VOLATILE_FOLDERS.into_iter().zip(EFFECTS).filter(|(path, _)| is_own(path));
-        Ok(emptied.map(|(_, effect)| effect).chain([PowerEffect::NewBootId]).collect())
+        let mut effects = Vec::new();
+        for (path, emptied) in VOLATILE_FOLDERS.into_iter().zip(EFFECTS) {
+            if is_own(path) {
+                effects.push(emptied);
+            }
+        }
+        effects.push(PowerEffect::NewBootId);
+        Ok(effects)
     }
 
     /// Moves this process into a new mount namespace with the machine's boot id and folders. Makes only system calls, so
@@ -165,28 +171,33 @@ impl OwnFolder {
         Ok(place)
     }
 
-    /// Creates the folder below the holder's `root`, as it is after a boot.
+    /// Creates the folder below the holder's `root`, as it is after a boot. Of the real folder's entries it gets a
+    /// mount point for each needed one, the links of root and of this user, and, except in `/tmp`, an empty copy of
+    /// each subfolder.
     fn create(&self, root: &Path) -> io::Result<()> {
-        let at = below(root, &self.source);
-        create_like(&at, &self.path)?;
-        self.overlay.iter().try_for_each(|overlay| fs::create_dir(below(root, &overlay.place)))?;
+        let folder = below(root, &self.source);
+        create_like(&folder, &self.path)?;
+        if let Some(overlay) = &self.overlay {
+            fs::create_dir(below(root, &overlay.place))?;
+        }
         for entry in fs::read_dir(&self.path)?.flatten() {
             let real = entry.path();
             let name = entry.file_name();
-            let own = at.join(&name);
-            let about = entry.metadata();
+            let copy = folder.join(&name);
+            let metadata = entry.metadata();
             // An error means that another program has just removed the entry.
-            let _ = match about {
-                _ if self.needed.contains(&real) => fs::create_dir(own),
+            let _ = match metadata {
+                _ if self.needed.contains(&real) => fs::create_dir(copy),
                 // A copy would evade the kernel's protection against the links of other users.
-                Ok(about)
-                    if about.is_symlink() && [0, geteuid().as_raw()].contains(&about.uid()) =>
+                Ok(metadata)
+                    if metadata.is_symlink()
+                        && [0, geteuid().as_raw()].contains(&metadata.uid()) =>
                 {
-                    fs::read_link(real).and_then(|to| symlink(to, own))
+                    fs::read_link(real).and_then(|to| symlink(to, copy))
                 }
                 _ if self.path == Path::new(TMP) => Ok(()),
                 // Packages expect folders such as `/run/mysqld`, which a machine creates when it boots.
-                Ok(about) if about.is_dir() => create_like(&own, &real),
+                Ok(metadata) if metadata.is_dir() => create_like(&copy, &real),
                 _ => Ok(()),
             };
         }

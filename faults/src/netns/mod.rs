@@ -143,6 +143,7 @@ impl Namespaces {
             let mut descriptors = holder.receive_namespace()?.into_iter();
             let net =
                 descriptors.next().ok_or_else(|| io::Error::from(io::ErrorKind::InvalidData))?;
+            // A second descriptor is the user namespace, which all hosts share.
             user = user.or(descriptors.next().map(Arc::new));
             let namespace = NodeNamespace {
                 index,

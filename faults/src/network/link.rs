@@ -174,8 +174,8 @@ impl LinkRule {
             heal: self.heals().max(other.heals()),
             pace: self.pace.and(other.pace),
             flap: match (self.holds(), other.holds()) {
-                (true, true) => other.flap.and(self.flap),
-                (true, false) => self.flap,
+                (true, true) if other.flap.is_none() => None,
+                (true, _) => self.flap,
                 (false, _) => other.flap,
             },
             accept: self.accept.max(other.accept),

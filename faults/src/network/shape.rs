@@ -216,24 +216,24 @@ const ENUMERATED_NODES: usize = 5;
 /// `count` random splits.
 #[must_use]
 pub(crate) fn splits(nodes: usize, count: usize, random: &mut Random) -> Vec<Vec<NodeId>> {
-    let named = |place: usize| NodeId(u16::try_from(place + 1).unwrap_or(u16::MAX));
-    let most = nodes.saturating_sub(1) / 2;
+    let node_at = |index: usize| NodeId(u16::try_from(index + 1).unwrap_or(u16::MAX));
+    let largest_minority = nodes.saturating_sub(1) / 2;
     if nodes > ENUMERATED_NODES {
-        let mut all: Vec<NodeId> = (0..nodes).map(named).collect();
-        let mut drawn = || {
+        let mut all: Vec<NodeId> = (0..nodes).map(node_at).collect();
+        let mut draw_side = || {
             random.shuffle(&mut all);
-            let size = 1 + usize::try_from(random.below(most as u64)).unwrap_or(0);
+            let size = 1 + usize::try_from(random.below(largest_minority as u64)).unwrap_or(0);
             let mut side = all[..size].to_vec();
             side.sort_unstable();
             side
         };
-        return (0..count).map(|_| drawn()).collect();
+        return (0..count).map(|_| draw_side()).collect();
     }
     // Each bit pattern stands for one subset of the nodes.
     let sides = (1_usize..1 << nodes).map(|bits| {
-        (0..nodes).filter(|place| bits >> place & 1 == 1).map(named).collect::<Vec<_>>()
+        (0..nodes).filter(|index| bits >> index & 1 == 1).map(node_at).collect::<Vec<_>>()
     });
-    let mut sides: Vec<Vec<NodeId>> = sides.filter(|side| side.len() <= most).collect();
+    let mut sides: Vec<Vec<NodeId>> = sides.filter(|side| side.len() <= largest_minority).collect();
     random.shuffle(&mut sides);
     sides
 }

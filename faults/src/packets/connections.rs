@@ -127,9 +127,10 @@ impl Connections {
         open
     }
 
-    /// Begins to track the connection of a call, unless the call is repeated or the table is full.
-    fn open(&mut self, link: Link, call: &Packet, first_sequence: u32) {
-        let known = self.tracked.get(&key(call));
+    /// Begins to track the connection that a SYN packet opens, unless the packet is a retransmission or the table is
+    /// full.
+    fn open(&mut self, link: Link, syn: &Packet, first_sequence: u32) {
+        let known = self.tracked.get(&key(syn));
         if known.is_some_and(|known| known.first_sequence == first_sequence && !known.is_reset) {
             return;
         }
@@ -139,7 +140,7 @@ impl Connections {
             self.tracked.retain(|_, connection| connection.is_established());
         }
         if self.tracked.len() >= MAX_TRACKED {
-            self.tracked.remove(&key(call));
+            self.tracked.remove(&key(syn));
             return;
         }
         let end = |host, address| End {
@@ -149,9 +150,9 @@ impl Connections {
             forwarded_bytes: 0,
             has_finished: false,
         };
-        let ends = [end(link.from, call.source), end(link.to, call.destination)];
+        let ends = [end(link.from, syn.source), end(link.to, syn.destination)];
         let connection = Connection { id: self.last_id, is_reset: false, first_sequence, ends };
-        self.tracked.insert(key(call), connection);
+        self.tracked.insert(key(syn), connection);
     }
 }
 

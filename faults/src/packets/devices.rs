@@ -53,28 +53,28 @@ fn connect_host(
     table: &Table,
     host: NodeId,
 ) -> Result<(), NamespaceError> {
-    let switch = namespaces.netlink(SWITCH)?;
+    let switch_netlink = namespaces.netlink(SWITCH)?;
     let switch_handle = handle(namespaces, SWITCH)?;
     let mtu = if table.spread.is_some() { trunk::MTU } else { MTU };
-    let own = namespaces.netlink(host)?;
+    let host_netlink = namespaces.netlink(host)?;
     let host_handle = handle(namespaces, host)?;
     let port = Port::Host(host);
     let (_, switch_namespace) = switch_handle.descriptors();
     let (_, host_namespace) = host_handle.descriptors();
-    let near = Device { index: index(port), name: &name(port), mtu, namespace: switch_namespace };
-    let far = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu, namespace: host_namespace };
-    let add_addresses = |()| {
-        (table.behind(port))
-            .try_for_each(|(at, subnet)| own.add_address(HOST_DEVICE, at, subnet.prefix))
+    let switch_end =
+        Device { index: index(port), name: &name(port), mtu, namespace: switch_namespace };
+    let host_end = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu, namespace: host_namespace };
+    let set_up = || {
+        switch_netlink.add_pair(&switch_end, &host_end, mac_of(address(host)))?;
+        switch_netlink.bring_up(switch_end.index, IFF_NOARP)?;
+        host_netlink.bring_up(LOOPBACK, 0)?;
+        host_netlink.bring_up(HOST_DEVICE, IFF_NOARP)?;
+        for (ip, subnet) in table.behind(port) {
+            host_netlink.add_address(HOST_DEVICE, ip, subnet.prefix)?;
+        }
+        host_netlink.add_default_route(HOST_DEVICE)
     };
-    let connected = switch
-        .add_pair(&near, &far, mac_of(address(host)))
-        .and_then(|()| switch.bring_up(near.index, IFF_NOARP))
-        .and_then(|()| own.bring_up(LOOPBACK, 0))
-        .and_then(|()| own.bring_up(HOST_DEVICE, IFF_NOARP))
-        .and_then(add_addresses)
-        .and_then(|()| own.add_default_route(HOST_DEVICE));
-    connected.map_err(|why| NamespaceError::Forbidden { what: "creating a veth device", why })
+    set_up().map_err(|why| NamespaceError::Forbidden { what: "creating a veth device", why })
 }
 
 pub(super) fn handle(namespaces: &Namespaces, host: NodeId) -> io::Result<NamespaceHandle> {

@@ -56,6 +56,8 @@ pub(super) struct Disturbances {
 }
 
 impl Disturbances {
+    /// Starts a disturbance that hits each packet on `links` with a chance of `percent`. Each link has its own random
+    /// stream.
     pub(super) fn begin(
         &mut self,
         id: u64,
@@ -89,7 +91,9 @@ impl Disturbances {
         self.released.extend(ended.flat_map(|active| active.held));
     }
 
-    /// Takes a packet if a disturbance of one connection wants it. `parcel` is called if the packet has to wait.
+    /// Applies the disturbances that hold or reset one connection. Each picks its connection by chance, at a packet
+    /// with a payload. A hold then takes all later packets of that connection, whereas a reset acts once. Returns
+    /// `None` if the packet goes on. `parcel` is called if the packet has to wait.
     pub(super) fn intercept(
         &mut self,
         link: Link,
@@ -157,6 +161,7 @@ impl Disturbances {
                 Disturbance::Reorder(longest) => {
                     let due = now + random.between(Duration::from_millis(1), longest);
                     let parcel = parcel();
+                    // The count shows later whether other packets have overtaken this one.
                     let passed = *self.passed.entry(link).or_default();
                     self.delayed_bytes += parcel.frame.len();
                     self.last_number += 1;

@@ -122,6 +122,7 @@ impl<D: Devices> Ethernet<D> {
                     neighbour.mac = None;
                 }
                 if neighbour.silent_rounds >= ASK_AFTER {
+                    // The first question goes to the known address, and later ones are broadcast.
                     let to = match neighbour.mac {
                         Some(mac) if neighbour.silent_rounds == ASK_AFTER => mac,
                         _ => EVERYONE,

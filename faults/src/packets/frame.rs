@@ -60,23 +60,24 @@ impl Packet {
         let body = ip_body(ip)?;
         // Only the first fragment of a packet has ports.
         let fragment_offset = short(ip, 6) & 0x1fff;
-        let protocol = if fragment_offset == 0 { ip[9] } else { 0 };
+        let protocol = if fragment_offset == 0 { Some(ip[9]) } else { None };
         let (header_bytes, segment) = match protocol {
-            TCP if body.len() >= TCP_HEADER_BYTES => {
+            Some(TCP) if body.len() >= TCP_HEADER_BYTES => {
                 let sequence = long(body, 4);
                 let acknowledged = long(body, 8);
                 let segment = Segment { sequence, acknowledged, flags: body[13] };
                 let header_words = usize::from(body[12] >> 4);
                 (header_words * 4, Some(segment))
             }
-            UDP if body.len() >= UDP_HEADER_BYTES => (UDP_HEADER_BYTES, None),
+            Some(UDP) if body.len() >= UDP_HEADER_BYTES => (UDP_HEADER_BYTES, None),
             _ => (0, None),
         };
         let endpoint = |address_offset, port_offset| {
             let port = if header_bytes > 0 { short(body, port_offset) } else { 0 };
             SocketAddrV4::new(long(ip, address_offset).into(), port)
         };
-        let least = usize::from(segment.is_none());
+        // A packet other than a TCP segment counts as at least one byte.
+        let least = if segment.is_some() { 0 } else { 1 };
         let payload_bytes = body.len().saturating_sub(header_bytes).max(least) as u64;
         let source = endpoint(12, 0);
         let destination = endpoint(16, 2);

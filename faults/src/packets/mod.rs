@@ -347,36 +347,42 @@ impl Drop for PacketNetwork {
     }
 }
 
-/// Runs on the network's thread until the network is dropped.
-fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut woken: &UnixStream) {
-    let datagrams = shared.switch().ports.trunk.as_ref().map(|trunk| Arc::clone(&trunk.socket));
-    let sources =
-        [woken.as_fd(), socket.as_fd()].into_iter().chain(datagrams.as_ref().map(AsFd::as_fd));
+/// Runs on the network's thread until the network is dropped. Each turn passes a batch of frames to the switch, and
+/// then sleeps until a frame arrives, a timer is due, or another thread writes to `wake_ups`.
+fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut wake_ups: &UnixStream) {
+    let trunk_socket = shared.switch().ports.trunk.as_ref().map(|trunk| Arc::clone(&trunk.socket));
+    let sources = [wake_ups.as_fd(), socket.as_fd()]
+        .into_iter()
+        .chain(trunk_socket.as_ref().map(AsFd::as_fd));
     let mut sources = Vec::from_iter(sources.map(|source| PollFd::new(source, PollFlags::POLLIN)));
     loop {
         let mut switch = shared.switch();
         let now = Instant::now();
         switch.advance(now);
-        let mut take = |device, frame: &[u8]| {
+        let mut pass_to_switch = |device, frame: &[u8]| {
             let sender = devices::port(device).and_then(|port| switch.ports.receive(port, frame));
-            sender.into_iter().for_each(|from| switch.receive(from, frame, now));
+            if let Some(sender) = sender {
+                switch.receive(sender, frame, now);
+            }
         };
         for _ in 0..BATCH {
-            if !ring.receive(&mut take) {
+            if !ring.receive(&mut pass_to_switch) {
                 break;
             }
         }
-        let greeting = serve_trunk(&mut switch, now);
-        let due =
-            [switch.ports.ask(now), switch.next_due(now), greeting].into_iter().flatten().min();
-        let limit = due.map(|due| due.saturating_duration_since(Instant::now()));
+        let next_greeting = serve_trunk(&mut switch, now);
+        let due = [switch.ports.ask(now), switch.next_due(now), next_greeting]
+            .into_iter()
+            .flatten()
+            .min();
+        let timeout = due.map(|due| due.saturating_duration_since(Instant::now()));
         drop(switch);
         // An interrupted wait only causes one more turn.
-        let has_news = ppoll(&mut sources, limit.map(Into::into), None).is_ok();
+        let has_polled = ppoll(&mut sources, timeout.map(Into::into), None).is_ok();
         let wake_source = &sources[0];
-        let is_woken = has_news && wake_source.any() == Some(true);
+        let is_woken = has_polled && wake_source.any() == Some(true);
         // The stream ends when the network is dropped.
-        if is_woken && woken.read(&mut [0; 64]).is_ok_and(|bytes| bytes == 0) {
+        if is_woken && wake_ups.read(&mut [0; 64]).is_ok_and(|bytes| bytes == 0) {
             return;
         }
     }

@@ -206,6 +206,8 @@ impl ActivePlan {
     }
 
     /// Releases every flapping link that is in its delivering phase, and computes the time of the next transition.
+    /// Also counts the holds, and the bytes that leaked during each: `flapped` has the forwarded bytes of each held
+    /// link at the start of its hold.
     fn apply_flaps(&self, plan: &mut NetworkPlan, now: Instant) {
         let since = self.0.since.borrow();
         let mut flapped = self.0.flapped.borrow_mut();
@@ -288,14 +290,21 @@ impl ActivePlan {
                 (rule_of(&plan, scope), resets_of(scope))
             }
             Direction::Client { node, connection, inward } => {
-                let alone = RuleScope::Connection(connection, inward);
+                let own_scope = RuleScope::Connection(connection, inward);
                 let all = RuleScope::Clients(node, inward);
-                let named = plan.connections.contains_key(&connection);
-                let rule = rule_of(&plan, if named { alone } else { all });
-                let mine = resets_of(alone);
-                let every = resets_of(all);
-                let seed = if named { mine.seed } else { every.seed };
-                (rule, Resets { all: mine.all + every.all, some: mine.some + every.some, seed })
+                let has_own_rule = plan.connections.contains_key(&connection);
+                let rule = rule_of(&plan, if has_own_rule { own_scope } else { all });
+                let own_resets = resets_of(own_scope);
+                let node_resets = resets_of(all);
+                let seed = if has_own_rule { own_resets.seed } else { node_resets.seed };
+                (
+                    rule,
+                    Resets {
+                        all: own_resets.all + node_resets.all,
+                        some: own_resets.some + node_resets.some,
+                        seed,
+                    },
+                )
             }
         };
         CurrentRule { rule, resets, since: self.0.since.borrow().get(&rule.pace.seed).copied() }

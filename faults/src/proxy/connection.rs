@@ -82,23 +82,23 @@ impl Connection {
 
     /// Connects to `node` over this route, and carries bytes until the connection ends.
     pub(super) async fn run(mut self, node: NodeId, route: Rc<Route>) {
-        let alive = self.hang().await;
-        if alive && self.dialler.was_reset() {
-            return;
-        }
-        let stream = if alive { route.dial(node, self.active_plan.shared()).await } else { None };
-        match stream {
-            Some(stream) => {
+        let may_dial = self.hang().await;
+        if may_dial {
+            if self.dialler.was_reset() {
+                return;
+            }
+            let stream = route.dial(node, self.active_plan.shared()).await;
+            if let Some(stream) = stream {
                 count(&self.forth.counters().opened);
                 self.target = ProxySocket::new(stream);
-            }
-            None => {
-                if alive {
-                    count(&self.forth.counters().refused);
-                }
+            } else {
+                count(&self.forth.counters().refused);
                 self.back.abort(Instant::now());
             }
+        } else {
+            self.back.abort(Instant::now());
         }
+        // After an abort, this delivers the reset to the caller.
         poll_fn(|context| self.carry(context)).await;
     }
 
@@ -113,7 +113,8 @@ impl Connection {
         }
         poll_fn(|context| {
             self.watch(context);
-            if self.refresh() {
+            let is_reset_by_heal = self.refresh();
+            if is_reset_by_heal {
                 Poll::Ready(false)
             } else if self.waits() {
                 Poll::Pending

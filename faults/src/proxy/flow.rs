@@ -94,7 +94,11 @@ impl Flow {
         active_plan: &ActivePlan,
     ) -> Self {
         let current_rule = active_plan.current_rule(direction);
-        let place = usize::from(!matches!(direction, Direction::Client { inward: true, .. }));
+        // `forwarded_bytes` has a counter for each direction, first the one from the client to the node.
+        let place = match direction {
+            Direction::Client { inward: true, .. } => 0,
+            _ => 1,
+        };
         Self {
             direction,
             counters: Arc::clone(active_plan.shared().counters(direction)),
@@ -199,7 +203,8 @@ impl Flow {
         interest
     }
 
-    /// Writes the bytes that are due, and then the end of the stream.
+    /// Writes the bytes that are due, and then the end of the stream. Records in `interest` whether the flow then
+    /// waits for the socket or for a time.
     fn write_due(&mut self, to: &mut ProxySocket, now: Instant, interest: &mut FlowInterest) {
         interest.write = false;
         interest.wake = None;
@@ -257,7 +262,8 @@ impl Flow {
         self.done = Some(end);
     }
 
-    /// Reads once, if allowed. Returns `true` if there is something new to write.
+    /// Reads once, unless the stream has ended or the queue is full, and records in `interest` whether to read again.
+    /// Returns `true` if there is something new to write: bytes, or the end of the stream.
     fn read_once(
         &mut self,
         from: &mut ProxySocket,

@@ -105,10 +105,10 @@ impl Ingress {
     pub(super) fn shared(
         nodes: &[NodeId],
         block: &AddressBlock,
-        numbers: &BTreeSet<u16>,
+        port_numbers: &BTreeSet<u16>,
         callers: &Arc<dyn Callers>,
     ) -> io::Result<Self> {
-        check_numbers(numbers)?;
+        check_numbers(port_numbers)?;
         let mut ingress = Self { nodes: nodes.to_vec(), ..Self::default() };
         let required = |address: Option<Ipv4Addr>| {
             let why =
@@ -119,11 +119,12 @@ impl Ingress {
             let route =
                 |address_kind, source| Route { address_kind, network: SocketNetwork::Here, source };
             ingress.open_for_clients(target, route(TargetAddress::Clients, None))?;
-            let known = required(block.known(target))?;
-            let own = required(block.own(target))?;
-            for &number in numbers {
-                let open = port::open(SocketNetwork::Here, SocketAddrV4::new(known, number))?;
-                let address_kind = TargetAddress::Fixed(SocketAddrV4::new(own, number));
+            // The proxy listens on the address that peers know, and forwards to the one on which the node listens.
+            let proxy_ip = required(block.known(target))?;
+            let node_ip = required(block.own(target))?;
+            for &number in port_numbers {
+                let open = port::open(SocketNetwork::Here, SocketAddrV4::new(proxy_ip, number))?;
+                let address_kind = TargetAddress::Fixed(SocketAddrV4::new(node_ip, number));
                 let allowed_callers = nodes.iter().map(|&dialler| {
                     let caller = Caller { target, dialler: Some(dialler) };
                     Ok((caller, route(address_kind, Some(required(block.known(dialler))?))))

@@ -205,7 +205,8 @@ impl Port {
         }
     }
 
-    /// Changes how new connections are treated. The change is in effect when this returns.
+    /// Changes how new connections are treated. The change is in effect when this returns. Before the port hangs or
+    /// refuses, it admits the connections that are already in its queue.
     pub(super) fn set(&self, accept: AcceptPolicy, active_plan: &ActivePlan) -> io::Result<()> {
         let before = self.state.borrow().accept;
         if before == accept {
@@ -359,9 +360,14 @@ impl Port {
             return;
         }
         let Caller { target: node, dialler } = caller_state.caller;
-        let client = dialler.is_none().then(|| stream.peer_addr().ok()).flatten();
-        let client =
-            client.map(|source| ClientConnection { id, node, source, forwarded_bytes: [0; 2] });
+        let is_client = dialler.is_none();
+        let client_address = if is_client { stream.peer_addr().ok() } else { None };
+        let client = client_address.map(|source| ClientConnection {
+            id,
+            node,
+            source,
+            forwarded_bytes: [0; 2],
+        });
         let registration = shared.register(id, client);
         let connection_seed = caller_state.next_connection_seed(forth);
         let connection = Connection::new(
@@ -399,6 +405,7 @@ pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
 }
 
 /// Identifies the caller of an accepted connection, and then handles it like any other connection of that link.
+/// Resets it if the caller is unknown, or if the proxy has too many connections.
 async fn identify_and_admit(
     port: Rc<Port>,
     callers: Arc<dyn Callers>,

@@ -84,6 +84,7 @@ impl Budget {
                     entry.fault, twin.entry.id, entry.id
                 ));
             }
+            // Entries that share their nodes form a group, named after the root of their `same_as` chain.
             let group = if counting == Counting::Cautious {
                 certain_root(entry, entries)
             } else {

@@ -42,6 +42,8 @@ pub(super) struct Scheduler<'a> {
 }
 
 impl<'a> Scheduler<'a> {
+    /// Opens an account for each source. A run that explores also draws when each source begins, and a time in the
+    /// first half of the work phase for the outage. In other runs, all sources begin at once.
     pub(super) fn new(
         rounds: &'a [Round],
         settings: &'a Settings,
@@ -50,12 +52,20 @@ impl<'a> Scheduler<'a> {
     ) -> Self {
         let mut composer = Composer::new(rounds, settings, playback, environment);
         let span = if playback.explores { settings.work } else { Duration::ZERO };
-        let mut draw_start = |part: u32| composer.random.between(Duration::ZERO, span / part);
-        let outage = rounds.iter().find(|round| playback.explores && round.name == Round::OUTAGE);
+        let mut draw_start = |divisor: u32| composer.random.between(Duration::ZERO, span / divisor);
+        let outage = if playback.explores {
+            rounds.iter().find(|round| round.name == Round::OUTAGE)
+        } else {
+            None
+        };
         let outage = outage.map(|round| (&round.schedule, draw_start(2)));
         let accounts = Vec::from_iter(SOURCES.iter().map(|row| {
-            let usual = row.share(playback, environment.nodes().len(), settings);
-            let percent = if usual > 0 { environment.share(row.name).unwrap_or(usual) } else { 0 };
+            let default_percent = row.share(playback, environment.nodes().len(), settings);
+            let percent = if default_percent > 0 {
+                environment.share(row.name).unwrap_or(default_percent)
+            } else {
+                0
+            };
             // A first round costs nothing, so a source with a small share begins later.
             let earned_at =
                 if percent > 0 { draw_start(percent.div_ceil(4)) } else { Duration::ZERO };
@@ -130,7 +140,8 @@ impl<'a> Scheduler<'a> {
         Some(proposal)
     }
 
-    /// Takes note of the last round, and charges its source with the time since that began.
+    /// Takes note of the last round, and charges its source with the time since that began. A strike whose moment did
+    /// not come may be removed from the record for replays. `elapsed` is the time of the run so far.
     pub(super) fn learn(&mut self, mut outcome: RoundOutcome, elapsed: Duration) {
         let took = elapsed.saturating_sub(self.run.elapsed);
         self.run.elapsed = elapsed;
@@ -141,20 +152,21 @@ impl<'a> Scheduler<'a> {
             return;
         };
         outcome.steps = std::mem::take(&mut log.recent_steps);
-        let Some(place) = self.current.take() else { return };
-        let account = &mut self.accounts[place];
+        let Some(index) = self.current.take() else { return };
+        let account = &mut self.accounts[index];
         let explores = self.run.composer.playback.explores;
         if explores {
             log.exploration.get_or_insert_default();
         }
         // A strike at a restart crashes its node even if no moment comes.
-        let is_left_out =
+        let has_unplayed_entry =
             log.strikes.last().is_some_and(|round| round.entries.len() > outcome.receipts.len());
-        let is_needless = if explores { is_left_out } else { account.name == STRIKE };
-        if outcome.strike().is_none() && is_needless {
+        let may_forget_strike = if explores { has_unplayed_entry } else { account.name == STRIKE };
+        if outcome.strike().is_none() && may_forget_strike {
             log.forget_aim();
         }
         account.source.learn(&outcome, &self.run, &mut log);
+        // With a share of 25%, for example, a source earns one second in four seconds of the run.
         account.earned_at += (took * 100).checked_div(account.percent).unwrap_or_default();
     }
 }

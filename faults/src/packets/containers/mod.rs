@@ -179,13 +179,13 @@ fn address_table(subnets: &[Subnet], containers: &[Container]) -> Result<Table, 
     Ok(Table { nodes, interfaces, spread: None })
 }
 
-/// Returns the names that our own hosts resolve: those of the containers, and those of the nodes and of our hosts unless
-/// a container has them.
+/// Returns the names that our own hosts resolve, with their addresses. The names of the containers come first. Each
+/// node and each of our hosts then adds its usual name, unless that is taken.
 fn host_names(table: &Table, containers: &[Container]) -> Vec<(Ipv4Addr, String)> {
-    let is_valid = |name: &&String| !name.contains(|c: char| c.is_whitespace() || c == '#');
+    let fits_hosts_file = |name: &&String| !name.contains(|c: char| c.is_whitespace() || c == '#');
     let mut all = Vec::new();
     for (address, names) in containers.iter().flat_map(|container| &container.addresses) {
-        all.extend(names.iter().filter(is_valid).map(|name| (*address, name.clone())));
+        all.extend(names.iter().filter(fits_hosts_file).map(|name| (*address, name.clone())));
     }
     let nodes = containers.iter().filter(|container| table.nodes.contains(&container.host));
     let nodes = nodes.filter_map(|node| {

@@ -65,7 +65,8 @@ impl Layout {
         Self { is_central: true, ..self }
     }
 
-    /// Creates the namespaces of one part, and connects them to its switch.
+    /// Creates the namespaces of the part with the number `own`, and connects them to its switch. The returned table
+    /// has the hosts of all parts.
     fn hosts(&self, own: u16) -> Result<(Namespaces, Table), NamespaceError> {
         let mut places = self.places.clone();
         places.extend([(CLIENTS, MAIN_PART), (PROBES, MAIN_PART)]);
@@ -73,20 +74,22 @@ impl Layout {
         let interface = |(&host, &part)| {
             (address(host), Interface { host, subnet: NUMBERED, port: port(host, part) })
         };
-        let (nodes, mut others): (Vec<NodeId>, Vec<NodeId>) = (places.keys().copied())
+        let (nodes, mut other_hosts): (Vec<NodeId>, Vec<NodeId>) = (places.keys().copied())
             .filter(|host| places[host] == own)
             .partition(|host| self.places.contains_key(host));
-        let named = nodes.iter().chain(&others).map(|host| (*host, host_name(*host))).collect();
-        let all: Vec<_> = places.keys().map(|host| (address(*host), host_name(*host))).collect();
-        others.push(SWITCH);
-        let mut namespaces = Namespaces::empty(&nodes, &others)?;
+        let local_names =
+            nodes.iter().chain(&other_hosts).map(|host| (*host, host_name(*host))).collect();
+        let all_names: Vec<_> =
+            places.keys().map(|host| (address(*host), host_name(*host))).collect();
+        other_hosts.push(SWITCH);
+        let mut namespaces = Namespaces::empty(&nodes, &other_hosts)?;
         let table = Table {
             nodes: self.places.keys().copied().collect(),
             interfaces: places.iter().map(interface).collect(),
             spread: Some(Spread { own, is_central: self.is_central, places }),
         };
         devices::connect(&namespaces, &table)?;
-        namespaces.name_hosts(named, &all);
+        namespaces.name_hosts(local_names, &all_names);
         if own == MAIN_PART {
             namespaces.share(PROBES, &table.nodes);
         }
@@ -200,6 +203,7 @@ impl PacketNetwork {
             Request::Reception => reply.reception = self.reception(),
         }
         let switch = self.shared.switch();
+        // A part reports only the links that it decides.
         reply.counters.retain(|(link, _)| switch.table.other_decider(*link).is_none());
         reply.disturbed.retain(|(link, _)| switch.table.other_decider(*link).is_none());
         Ok(reply)

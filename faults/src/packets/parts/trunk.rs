@@ -160,7 +160,8 @@ impl Trunk {
         opened
     }
 
-    /// Checks and decrypts a datagram in place, and remembers `source` as the address of its sender.
+    /// Checks and decrypts a datagram in place, and remembers `source` as the address of its sender. Returns its
+    /// label and its frame, or `None` if it must be dropped.
     fn try_open<'a>(
         &mut self,
         datagram: &'a mut [u8],

@@ -106,17 +106,30 @@ impl<P: Ports> Switch<P> {
                 self.route(from, link, &Packet { receiver, ..packet }, frame);
             }
         } else {
-            self.totals.turned_back += 1;
-            if !self.table.is_inside(to) && self.totals.outside.len() < MAX_OUTSIDE {
-                self.totals.outside.insert(packet.destination);
-            }
-            self.monitor.capture(frame, Fate::Dropped("no host has this address"));
-            // An engine passes the lookups of a container on to its gateway. Older engines do not pass a refusal back,
-            // so each lookup would last until its timeout.
-            let is_near = matches!(sender.port, Port::Uplink(_)) && sender.subnet.contains(to);
-            let answer = is_near.then(|| frame::no_such_name(frame, &packet)).flatten();
-            self.forge(from, &answer.unwrap_or_else(|| frame::unreachable(frame, &packet)));
+            let is_near_container =
+                matches!(sender.port, Port::Uplink(_)) && sender.subnet.contains(to);
+            self.turn_back(from, frame, &packet, is_near_container);
         }
+    }
+
+    /// Drops a packet for an address that no host has, and answers "unreachable". If a container sent it within its
+    /// own subnet (`is_near_container`), a DNS query gets the answer "no such name" instead.
+    fn turn_back(
+        &mut self,
+        from: Ipv4Addr,
+        frame: &[u8],
+        packet: &Packet,
+        is_near_container: bool,
+    ) {
+        self.totals.turned_back += 1;
+        if !self.table.is_inside(packet.receiver) && self.totals.outside.len() < MAX_OUTSIDE {
+            self.totals.outside.insert(packet.destination);
+        }
+        self.monitor.capture(frame, Fate::Dropped("no host has this address"));
+        // A container engine passes lookups on to its gateway. Older engines do not pass a refusal back,
+        // so each lookup would last until its timeout.
+        let answer = if is_near_container { frame::no_such_name(frame, packet) } else { None };
+        self.forge(from, &answer.unwrap_or_else(|| frame::unreachable(frame, packet)));
     }
 
     /// Takes a frame that another part of the network has sent.
@@ -160,10 +173,15 @@ impl<P: Ports> Switch<P> {
     /// Lets time pass: holds and releases flapping links, and delivers the packets that are due.
     pub(super) fn advance(&mut self, now: Instant) {
         self.monitor.now = now;
-        let flapped = self.lanes.iter().filter(|(_, lane)| lane.phase(now).0 != lane.is_held);
+        let flapped = self.lanes.iter().filter(|(_, lane)| {
+            let (should_hold, _) = lane.phase(now);
+            should_hold != lane.is_held
+        });
         let flapped: Vec<_> = flapped.map(|(key, lane)| (*key, lane.rule)).collect();
         // All heals come first. Otherwise a connection would deliver in one direction what its reset loses in the other.
-        flapped.into_iter().for_each(|(key, rule)| self.follow(key, rule, now));
+        for (key, rule) in flapped {
+            self.follow(key, rule, now);
+        }
         let mut due = Vec::new();
         for lane in self.lanes.values_mut() {
             let is_slow = lane.rule.is_slow();
@@ -252,8 +270,9 @@ impl<P: Ports> Switch<P> {
         let counters = self.counters.entry(link).or_default();
         counters.read_bytes += packet.payload_bytes;
         // The lane of a single connection takes precedence over that of its link.
-        let key = Some((link, connection)).filter(|key| self.lanes.contains_key(key));
-        let lane = self.lanes.get_mut(&key.unwrap_or((link, None)));
+        let has_own_lane = self.lanes.contains_key(&(link, connection));
+        let key = if has_own_lane { (link, connection) } else { (link, None) };
+        let lane = self.lanes.get_mut(&key);
         let Some(lane) = lane.filter(|lane| lane.is_blocking()) else {
             return self.deliver(link, packet, frame, Fate::Delivered);
         };
@@ -275,11 +294,13 @@ impl<P: Ports> Switch<P> {
         self.monitor.leave(link, frame, Fate::Dropped("a queue was full"));
     }
 
-    /// Counts a call, and answers it if the rules turn it away.
+    /// Counts an attempt to connect, and returns whether the rules let it through. If they refuse it, answers with a
+    /// reset.
     fn accepts_call(&mut self, link: Link, call: &Packet, frame: &[u8]) -> bool {
         let lane = |link| self.lanes.get(&(link, None));
-        // A connection needs both directions.
-        let lanes = lane(link).into_iter().chain(lane(link.reversed()).filter(|back| back.is_held));
+        // A connection needs both directions, so the policy of a held way back counts too. The harsher one wins.
+        let held_way_back = lane(link.reversed()).filter(|back| back.is_held);
+        let lanes = lane(link).into_iter().chain(held_way_back);
         let policy = lanes.map(|lane| lane.rule.accept).max().unwrap_or_default();
         if policy != AcceptPolicy::Serve {
             self.monitor.leave(link, frame, Fate::Dropped("a fault turned the call away"));
@@ -344,23 +365,24 @@ impl<P: Ports> Switch<P> {
     /// Gives each lane its rule from `plan` and the base plan. A lane that neither names gets the default rule.
     fn set_rules(&mut self, plan: NetworkPlan, now: Instant) {
         let plan = plan.and(&self.base);
-        let both = |node, id, rule: &ClientRule| {
+        let client_lanes = |node, id, rule: &ClientRule| {
             let link = Link::new(CLIENTS, node);
             [((link, id), rule.inward), ((link.reversed(), id), rule.outward)]
         };
         let mut rules: BTreeMap<LaneKey, LinkRule> =
             self.lanes.keys().map(|key| (*key, LinkRule::default())).collect();
         rules.extend(plan.rules.iter().map(|(link, rule)| ((*link, None), *rule)));
-        rules.extend(plan.clients.iter().flat_map(|(node, rule)| both(*node, None, rule)));
+        rules.extend(plan.clients.iter().flat_map(|(node, rule)| client_lanes(*node, None, rule)));
         for connection in self.client_connections() {
-            let rule = plan.connections.get(&connection.id);
-            rules.extend(
-                rule.into_iter().flat_map(|rule| both(connection.node, Some(connection.id), rule)),
-            );
+            if let Some(rule) = plan.connections.get(&connection.id) {
+                rules.extend(client_lanes(connection.node, Some(connection.id), rule));
+            }
         }
         let links: BTreeSet<Link> = self.table.links().collect();
         rules.retain(|(link, _), _| links.contains(link));
-        rules.into_iter().for_each(|(key, rule)| self.follow(key, rule, now));
+        for (key, rule) in rules {
+            self.follow(key, rule, now);
+        }
         self.advance(now);
     }
 
@@ -381,15 +403,16 @@ impl<P: Ports> Switch<P> {
         }
     }
 
-    /// Resets all or some connections of a lane, and loses their queued packets. Packets without a connection are lost
-    /// with the same chance.
-    fn cut(&mut self, (link, only): LaneKey, rule: LinkRule) {
+    /// Resets the connections of a lane, and loses their queued packets: all of them for [`Heal::Cut`], and else each
+    /// with a chance of 50%. Packets without a connection are lost with the same chance.
+    fn cut(&mut self, (link, lane_connection): LaneKey, rule: LinkRule) {
         let is_cut = |id| rule.heal == Heal::Cut || Random::new(rule.pace.seed, id).chance(50);
         let mut cut = BTreeSet::new();
         let mut resets = Vec::new();
         for connection in self.connections.living() {
             let id = connection.id;
-            if connection.uses(link) && only.is_none_or(|only| only == id) && is_cut(id) {
+            if connection.uses(link) && lane_connection.is_none_or(|only| only == id) && is_cut(id)
+            {
                 cut.insert(id);
                 resets.extend(connection.reset());
             }
@@ -403,7 +426,10 @@ impl<P: Ports> Switch<P> {
             lane.lose(|parcel| {
                 let is_lost = match parcel.connection {
                     Some(id) => cut.contains(&id),
-                    None => *key == (link, only) && (rule.heal == Heal::Cut || random.chance(50)),
+                    None => {
+                        *key == (link, lane_connection)
+                            && (rule.heal == Heal::Cut || random.chance(50))
+                    }
                 };
                 if is_lost {
                     self.monitor.leave(

@@ -36,6 +36,7 @@ impl Schedule {
     #[must_use]
     pub fn of_rounds(rounds: &[Round], settings: &Settings) -> Self {
         let work = settings.work;
+        // The end is free of faults for 5% of the work phase or a second, but for no more than a quarter of it.
         let quiet_end = Duration::from_secs(1).max(work / 20).min(work / 4);
         let last_heal = work.saturating_sub(quiet_end);
         let mut unplayed: BTreeSet<&str> = settings.classes.iter().map(String::as_str).collect();
@@ -44,19 +45,21 @@ impl Schedule {
         let mut skipped_in_a_row = 0;
         for round in rounds.iter().cycle() {
             let mut schedule = round.schedule.clone();
-            let left = last_heal.saturating_sub(start);
-            let is_new = schedule.classes().iter().any(|class| unplayed.contains(class));
-            if is_new && let [entry] = &mut schedule.entries[..] {
-                let heals = unplayed.iter().map(|class| heal_time(class)).sum();
-                let share = left.saturating_sub(heals) / unplayed.len() as u32;
-                entry.shorten(share.max(SHORTEST_FAULT));
+            let time_left = last_heal.saturating_sub(start);
+            let has_new_class = schedule.classes().iter().any(|class| unplayed.contains(class));
+            if has_new_class && let [entry] = &mut schedule.entries[..] {
+                let time_for_heals = unplayed.iter().map(|class| heal_time(class)).sum();
+                let time_per_class =
+                    time_left.saturating_sub(time_for_heals) / unplayed.len() as u32;
+                entry.shorten(time_per_class.max(SHORTEST_FAULT));
             }
             let ends =
                 schedule.entries.iter().map(|entry| entry.latest_end() + heal_time(&entry.fault));
             let length = ends.max().unwrap_or_default();
             // A round without a new class waits until every class has been played.
-            let may_play = is_new || unplayed.is_empty();
-            let fits = may_play && length <= left && is_within_budget(&schedule.entries, settings);
+            let may_play = has_new_class || unplayed.is_empty();
+            let fits =
+                may_play && length <= time_left && is_within_budget(&schedule.entries, settings);
             if !fits {
                 skipped_in_a_row += 1;
                 if skipped_in_a_row > rounds.len() {

@@ -113,12 +113,17 @@ impl Repeats {
         // JSON readers that use doubles keep only 53 bits of an integer.
         let seed = Random::new(entry.seed, REPEAT_STREAM).draw() >> 11;
         let attempt = Entry { id: state.next_id, target, same_as: None, seed, ..entry.clone() };
-        let extended = (entry.duration * 3 / 2).min(LONGEST).max(entry.duration);
-        let from = Duration::from_millis(u64::try_from((now + PAUSE).as_millis()).ok()?);
+        let longer_duration = (entry.duration * 3 / 2).min(LONGEST).max(entry.duration);
+        let not_before = Duration::from_millis(u64::try_from((now + PAUSE).as_millis()).ok()?);
+        // Prefer a longer attempt, then one of the same length, and only then skip other faults.
         let (next, span) = self
-            .earliest(&state.timeline, &Entry { duration: extended, ..attempt.clone() }, from)
-            .or_else(|| self.earliest(&state.timeline, &attempt, from))
-            .or_else(|| self.make_room(&mut state, &attempt, from))?;
+            .earliest(
+                &state.timeline,
+                &Entry { duration: longer_duration, ..attempt.clone() },
+                not_before,
+            )
+            .or_else(|| self.earliest(&state.timeline, &attempt, not_before))
+            .or_else(|| self.make_room(&mut state, &attempt, not_before))?;
         state.timeline.add(span);
         state.next_id += 1;
         Some(next)
@@ -161,8 +166,9 @@ impl Repeats {
         }
     }
 
-    /// Places an attempt by skipping later faults of classes that have had an effect. Skips nothing if the schedule has
-    /// another fault of the attempt's class anyway.
+    /// Places an attempt by skipping later faults of classes that have had an effect. Skips nothing if the schedule
+    /// has another fault of the attempt's class anyway. A class may do so [`MAX_REPLACEMENTS`] times. The attempt
+    /// starts at `from` or later.
     fn make_room(
         &self,
         state: &mut RepeatState,
@@ -180,6 +186,7 @@ impl Repeats {
             !fault.is_linked && state.effective.contains(fault.span.fault.name())
         };
         let spare: Vec<PlannedFault> = later().filter(is_spare).collect();
+        // Find a place as if all spare faults were gone, and then skip only those that overlap it.
         let mut timeline = state.timeline.clone();
         spare.iter().for_each(|fault| timeline.remove(fault.span_id));
         let (next, span) = self.earliest(&timeline, attempt, from)?;

@@ -72,18 +72,19 @@ impl BudgetTimeline {
     pub(crate) fn has_room_for(&self, new: &Span) -> bool {
         let from = (new.start.saturating_sub(self.longest), 0);
         let near = self.spans.range(from..(new.end, 0)).map(|(_, span)| span);
-        let beside: Vec<&Span> = near.filter(|other| new.start < other.end).collect();
-        let same = |other: &&Span| other.fault.name() == new.fault.name();
-        if !new.fault.several_at_once() && beside.iter().any(same) {
+        let overlapping: Vec<&Span> = near.filter(|other| new.start < other.end).collect();
+        let has_same_class = |other: &&Span| other.fault.name() == new.fault.name();
+        if !new.fault.several_at_once() && overlapping.iter().any(has_same_class) {
             return false;
         }
-        if new.load == Load::Outage || beside.iter().any(|other| other.load == Load::Outage) {
-            return beside.is_empty();
+        if new.load == Load::Outage || overlapping.iter().any(|other| other.load == Load::Outage) {
+            return overlapping.is_empty();
         }
         // The load rises only when a span starts, so only those times are checked.
-        let starts = beside.iter().map(|other| other.start).chain([new.start]);
+        let starts = overlapping.iter().map(|other| other.start).chain([new.start]);
         starts.filter(|&at| at >= new.start && at < new.counted_end).all(|at| {
-            let active = beside.iter().filter(|other| other.start <= at && at < other.counted_end);
+            let active =
+                overlapping.iter().filter(|other| other.start <= at && at < other.counted_end);
             let load: usize = active.copied().chain([new]).map(|span| span.load.nodes()).sum();
             load <= self.down
         })

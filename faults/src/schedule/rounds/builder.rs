@@ -78,31 +78,34 @@ impl<'a> RoundBuilder<'a> {
 
     /// Adds the steps of a recipe, and a change of leader if the recipe waits for one.
     pub(super) fn add_recipe(&mut self, recipe: &Recipe) {
-        let waits = recipe.start == Start::LeaderChange;
-        if waits {
+        let awaits_new_leader = recipe.start == Start::LeaderChange;
+        if awaits_new_leader {
             self.unseat_leader(Trigger::At { time: Duration::ZERO });
         }
-        let first = self.entries.len();
+        let first_step = self.entries.len();
         for step in recipe.steps {
-            let After(soonest, last) = step.when;
-            let after = self.random.between(ms(soonest), ms(last));
-            let trigger = match step.healed.map(|earlier| &self.entries[first + earlier]) {
-                _ if waits => on_leader_change(Duration::ZERO, after),
-                None => Trigger::At { time: after },
+            let After(soonest, latest) = step.when;
+            let delay = self.random.between(ms(soonest), ms(latest));
+            // `step.healed` names an earlier step from whose heal the delay counts.
+            let trigger = match step.healed.map(|earlier| &self.entries[first_step + earlier]) {
+                _ if awaits_new_leader => on_leader_change(Duration::ZERO, delay),
+                None => Trigger::At { time: delay },
                 Some(earlier) if step.before_heal => {
-                    Trigger::At { time: earlier.latest_end().saturating_sub(after) }
+                    Trigger::At { time: earlier.latest_end().saturating_sub(delay) }
                 }
-                Some(earlier) => Trigger::At { time: expected_end(earlier) + after },
+                Some(earlier) => Trigger::At { time: expected_end(earlier) + delay },
             };
             let Some(mut entry) = self.step_entry(step, trigger) else { return };
-            entry.same_as = step.same_as.map(|earlier| self.entries[first + earlier].id);
-            if entry.same_as.is_some() || entry.shape == Some(PartitionShape::OneWayIn) {
+            entry.same_as = step.same_as.map(|earlier| self.entries[first_step + earlier].id);
+            let holds_messages =
+                entry.same_as.is_some() || entry.shape == Some(PartitionShape::OneWayIn);
+            if holds_messages && entry.heal.is_some() {
                 // The step holds back responses, or messages caused by an earlier step. The heal must deliver them
                 // instead of dropping them.
-                entry.heal = entry.heal.and(Some(Heal::Deliver));
+                entry.heal = Some(Heal::Deliver);
             }
             entry.heal = step.heal.or(entry.heal);
-            if waits {
+            if awaits_new_leader {
                 entry.duration = entry.duration.min(LONGEST_FOLLOW_UP);
             }
             self.entries.push(entry);
@@ -111,7 +114,7 @@ impl<'a> RoundBuilder<'a> {
         // the recipe deliberately leaves unfinished.
         if recipe.start != Start::End {
             self.add_restart();
-            let background_percent = if waits { 80 } else { 35 };
+            let background_percent = if awaits_new_leader { 80 } else { 35 };
             self.add_background(background_percent);
         }
     }
@@ -175,27 +178,28 @@ impl<'a> RoundBuilder<'a> {
         self.add_background(100);
     }
 
-    /// Adds the classes that show little by themselves: to a round that begins by deposing the leader, those that work
-    /// best on an isolated node, and to any round, those that only examine the system.
+    /// Adds the classes that show little by themselves, unless the round has them already. A class that works best on
+    /// an isolated node joins a first fault that deposes the leader. A class that only examines the system lasts for
+    /// the whole round, if the run has few classes.
     pub(super) fn add_companions(&mut self) {
         let Some(first) = self.entries.first().cloned() else { return };
         let Settings { classes, nodes, budget, .. } = self.settings;
         let Entry { target, shape, heal, duration, ref how, .. } = first;
-        let deposes = registry::by_name(&first.fault).is_some_and(|fault| {
+        let deposes_leader = registry::by_name(&first.fault).is_some_and(|fault| {
             let load = fault.load(&first, *nodes, budget);
             let draft = Draft { target, shape, heal, duration, load, how: how.clone() };
             target == Target::Leader && fault.replaces_leader(&draft) && !restarts_nodes(fault)
         });
-        let end = self.entries.iter().map(expected_end).max().unwrap_or_default();
+        let round_end = self.entries.iter().map(expected_end).max().unwrap_or_default();
         for fault in self.settings.faults().unwrap_or_default() {
-            let entry = if fault.pairs_with_isolation() && deposes {
+            let entry = if fault.pairs_with_isolation() && deposes_leader {
                 let time = first.trigger.latest() + self.random.between(JOIN_DELAY, JOIN_DELAY * 2);
-                let lasts = duration.as_millis() as u64;
-                let step = step(fault.name(), Target::Leader, NOW, (lasts, lasts));
+                let duration_ms = duration.as_millis() as u64;
+                let step = step(fault.name(), Target::Leader, NOW, (duration_ms, duration_ms));
                 let entry = self.step_entry(&step, Trigger::At { time });
                 entry.map(|entry| Entry { same_as: Some(first.id), ..entry })
             } else if fault.is_examination() && classes.len() < MANY_CLASSES {
-                let draft = Draft { duration: end, ..self.draft(fault) };
+                let draft = Draft { duration: round_end, ..self.draft(fault) };
                 Some(self.entry(fault, draft, Trigger::At { time: Duration::ZERO }))
             } else {
                 None
@@ -238,7 +242,7 @@ impl<'a> RoundBuilder<'a> {
         if !self.random.chance(percent) {
             return;
         }
-        let delay = 20 + self.random.below(41);
+        let delay_ms = 20 + self.random.below(41);
         let mut choices = vec![(60, "slow"), (15, "disk-slow"), (25, "message")];
         choices.retain(|(_, class)| self.available(class).is_some());
         let Some(fault) = self.random.weighted(&choices).and_then(registry::by_name) else {
@@ -246,8 +250,8 @@ impl<'a> RoundBuilder<'a> {
         };
         let mut draft = Draft { target: Target::All, duration, ..self.draft(fault) };
         match fault.name() {
-            "slow" => draft.how = Slow::with_latency(delay, delay / 2),
-            "disk-slow" => draft.how = DiskSlow::with_delay(delay * 2),
+            "slow" => draft.how = Slow::with_latency(delay_ms, delay_ms / 2),
+            "disk-slow" => draft.how = DiskSlow::with_delay(delay_ms * 2),
             _ => {}
         }
         let uses_disks =
@@ -331,7 +335,8 @@ pub(crate) fn entry_of(
     Entry { id: 1, fault, trigger, duration, target, same_as: None, shape, heal, how, seed }
 }
 
-/// Multiplies the times of a round by `factor`, and the delays in its options by `option_factor`.
+/// Multiplies the times of a round by `factor`, and the delays in its options by `option_factor`. Of each time, only
+/// the part above [`UNSCALED`] is multiplied.
 pub(crate) fn scale(schedule: &mut Schedule, factor: f64, option_factor: f64, settings: &Settings) {
     let scale = |time: Duration| {
         whole_milliseconds(time.min(UNSCALED) + time.saturating_sub(UNSCALED).mul_f64(factor))

@@ -124,6 +124,7 @@ impl Round {
             let others = rounds.split_off(opening);
             rounds.extend(shards::interleave(others, settings, options));
         }
+        // A single node serves nothing during most faults, so each round begins with a rest.
         if settings.nodes == 1 {
             for round in &mut rounds {
                 let rest = round.length() * SINGLE_NODE_REST;
@@ -208,7 +209,8 @@ impl RoundKind {
     }
 }
 
-/// Adds shuffled batches until they fill the work phase.
+/// Adds shuffled batches until they fill the work phase. If the run measures failovers, a failover precedes each
+/// early round, and recurs periodically after that.
 fn add_batches(
     rounds: &mut Vec<Round>,
     classes: &[&'static dyn Fault],
@@ -217,23 +219,23 @@ fn add_batches(
     random: &mut Random,
 ) {
     let mut kinds = batch(classes, settings, options);
-    let mut length = Duration::ZERO;
-    while length < settings.work && rounds.len() < MAX_ROUNDS {
-        let before = rounds.len();
+    let mut total_length = Duration::ZERO;
+    while total_length < settings.work && rounds.len() < MAX_ROUNDS {
+        let count_before = rounds.len();
         random.shuffle(&mut kinds);
         // The kinds that win their draw come first, because `false` sorts before `true`.
         kinds.sort_by_cached_key(|kind| !random.chance(kind.early_percent(options)));
         for kind in &kinds {
             let Some(round) = kind.draw(settings, options, random) else { continue };
-            let is_due =
+            let is_failover_due =
                 rounds.len() < EARLY_ROUNDS || rounds.len().is_multiple_of(FAILOVER_PERIOD);
-            if is_due && options.measures_failover() {
+            if is_failover_due && options.measures_failover() {
                 rounds.extend(opening::failover(settings, options, random));
             }
-            length += round.length();
+            total_length += round.length();
             rounds.push(round);
         }
-        if rounds.len() == before {
+        if rounds.len() == count_before {
             break;
         }
     }

@@ -157,20 +157,20 @@ pub(super) fn interleave(
             && (settings.nodes > REPLICAS || !needs_other_nodes)
     };
     let mut random = Random::new(settings.seed, SHARD_STREAM);
-    let mut all = Vec::new();
-    let mut batch = Vec::new();
+    let mut rounds = Vec::new();
+    let mut queued_recipes = Vec::new();
     for other in others {
-        if batch.len() < AIMED_ROUNDS {
-            let mut next = Vec::from_iter(RECIPES.iter().filter(is_possible));
-            random.shuffle(&mut next);
-            batch.extend(next);
+        if queued_recipes.len() < AIMED_ROUNDS {
+            let mut shuffled = Vec::from_iter(RECIPES.iter().filter(is_possible));
+            random.shuffle(&mut shuffled);
+            queued_recipes.extend(shuffled);
         }
-        for recipe in batch.drain(..AIMED_ROUNDS.min(batch.len())) {
-            all.extend(RoundKind::Recipe(recipe).draw(settings, options, &mut random));
+        for recipe in queued_recipes.drain(..AIMED_ROUNDS.min(queued_recipes.len())) {
+            rounds.extend(RoundKind::Recipe(recipe).draw(settings, options, &mut random));
         }
-        all.push(other);
+        rounds.push(other);
     }
-    all
+    rounds
 }
 
 #[cfg(test)]

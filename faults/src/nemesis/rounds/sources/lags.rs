@@ -134,7 +134,9 @@ impl Lags {
         Some(round)
     }
 
-    /// Takes note of a round. A crash brings steps of its own, so only a return without one is compared.
+    /// Counts an effective absence in `record`, and sets the length of the next long absence from the steps of its
+    /// return. A crash brings steps of its own, so only a return without one is compared. `work` is the length of the
+    /// work phase.
     fn compare(
         &mut self,
         is_long: bool,
@@ -149,23 +151,15 @@ impl Lags {
         let Some(first) = &self.first else { return };
         record.lags += 1;
         record.most_missed_writes = record.most_missed_writes.max(outcome.writes);
-        if outcome.receipts.len() > 1 {
+        let has_crash = outcome.receipts.len() > 1;
+        if has_crash {
             record.struck_returns += 1;
             return;
         }
         let steps = outcome.own_steps();
         let longest = LONGEST.min(work / LONGEST_PART);
         if is_long {
-            let new = &steps - &self.usual_steps;
-            if is_different(&new, outcome) {
-                record.different_returns += 1;
-                self.long_steps = new;
-                self.is_exhausted = false;
-                self.length = self.length * 9 / 10;
-            } else {
-                self.is_exhausted = self.length >= longest && self.long_steps.is_empty();
-                self.length = longest.min(self.length * 2);
-            }
+            self.compare_long_return(&steps - &self.usual_steps, outcome, longest, record);
             return;
         }
         if self.length.is_zero() {
@@ -176,6 +170,26 @@ impl Lags {
         }
         self.usual_steps.extend(steps.iter().cloned());
         self.short_steps = steps;
+    }
+
+    /// Approaches the border at which returns begin to look different: the next long absence is a little shorter
+    /// if this return did, and else twice as long. No short absence has shown the `new_steps`.
+    fn compare_long_return(
+        &mut self,
+        new_steps: BTreeSet<String>,
+        outcome: &RoundOutcome,
+        longest: Duration,
+        record: &mut Exploration,
+    ) {
+        if is_different(&new_steps, outcome) {
+            record.different_returns += 1;
+            self.long_steps = new_steps;
+            self.is_exhausted = false;
+            self.length = self.length * 9 / 10;
+        } else {
+            self.is_exhausted = self.length >= longest && self.long_steps.is_empty();
+            self.length = longest.min(self.length * 2);
+        }
     }
 }
 
@@ -196,24 +210,27 @@ fn leave_behind(composer: &Composer<'_>, mut absence: Entry) -> Option<Vec<Entry
     if has_followers { round } else { None }
 }
 
-/// Adds a crash in the catch-up: at one of these steps, or else a little after the return. It sometimes hits the sender instead.
+/// Adds a crash to a `round` whose first entry is an absence. The crash waits for a rare moment among the `steps` of
+/// a catch-up. If there is none, it comes a little after the return, and sometimes hits the leader instead of the
+/// returning node.
 fn strike_return(
     composer: &mut Composer<'_>,
     catalog: &Catalog,
     round: &mut Vec<Entry>,
     steps: Option<&BTreeSet<String>>,
 ) {
-    let end = round[0].latest_end();
-    let target = round[0].target;
-    let within = round[0].duration.min(RETURN);
-    let Some(mut crash) = composer.crash(round, end) else { return };
+    let returns_at = round[0].latest_end();
+    let absent = round[0].target;
+    let longest_wait = round[0].duration.min(RETURN);
+    let Some(mut crash) = composer.crash(round, returns_at) else { return };
     crash.same_as = Some(round[0].id);
-    let fits = |moment: &Moment| steps.is_some_and(|steps| steps.contains(&moment.step()));
-    if !composer.aim_at_rare(&mut crash, catalog, fits, (ARMED, within)) {
-        let heal = registry::by_name(&round[0].fault).map_or(Duration::ZERO, Fault::heal_time);
+    let is_catch_up_step =
+        |moment: &Moment| steps.is_some_and(|steps| steps.contains(&moment.step()));
+    if !composer.aim_at_rare(&mut crash, catalog, is_catch_up_step, (ARMED, longest_wait)) {
+        let heal_time = registry::by_name(&round[0].fault).map_or(Duration::ZERO, Fault::heal_time);
         let delay = composer.random.between(Duration::ZERO, CATCH_UP.min(composer.failover));
-        crash.trigger = at(end + heal + delay);
-        crash.target = target;
+        crash.trigger = at(returns_at + heal_time + delay);
+        crash.target = absent;
         // The followers are still behind, so without the leader no majority is up to date.
         let settings = composer.settings_of(&crash);
         if settings.budget.survives_outage(settings.nodes) && composer.random.chance(15) {
@@ -221,7 +238,7 @@ fn strike_return(
             crash.target = Target::Leader;
         }
         // An absent node writes nothing, so its usual disk operations show that the catch-up has begun.
-        composer.aim_at_usual(&mut crash, catalog, within);
+        composer.aim_at_usual(&mut crash, catalog, longest_wait);
     }
     composer.add(round, crash);
 }

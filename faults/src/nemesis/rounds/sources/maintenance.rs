@@ -32,6 +32,7 @@ pub(super) struct Maintenance {
 }
 
 impl RoundSource for Maintenance {
+    /// Proposes a round of the maintenance class whose turn it is, with a crash if the class has run before.
     fn propose(&mut self, run: &mut RunState<'_>, log: &mut MomentLog) -> Option<Proposal> {
         let composer = &mut run.composer;
         let mut patterns = composer.patterns.clone();
@@ -44,22 +45,27 @@ impl RoundSource for Maintenance {
         self.turn += 1;
         let pattern = class[composer.random.below(class.len() as u64) as usize];
         let duration = registry::by_name(&pattern.fault)?.shortest_duration().max(MARGIN);
-        let mut work = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
-        let is_first = !self.known.contains_key(&work.fault);
-        work.set_load_change(composer.any_load(is_first, composer.failover));
-        let mut round = composer.round(&work, &[work.target])?;
-        if let Some((steps, took)) = self.known.get(&work.fault)
+        let mut maintenance = Entry { trigger: at(MARGIN), duration, ..composer.copy(pattern) };
+        let is_first = !self.known.contains_key(&maintenance.fault);
+        maintenance.set_load_change(composer.any_load(is_first, composer.failover));
+        let mut round = composer.round(&maintenance, &[maintenance.target])?;
+        if let Some((steps, took)) = self.known.get(&maintenance.fault)
             && let Some(mut crash) = composer.crash(&round, MARGIN * 3 / 4)
         {
-            let fits = |moment: &Moment| steps.contains(&moment.step());
-            let wait = (ARMED, *took * 2 + duration + MARGIN);
+            let is_maintenance_step = |moment: &Moment| steps.contains(&moment.step());
+            let longest_wait = *took * 2 + duration + MARGIN;
             let is_aimed = composer.random.chance(70)
-                && composer.aim_at_rare(&mut crash, &log.catalog, fits, wait);
+                && composer.aim_at_rare(
+                    &mut crash,
+                    &log.catalog,
+                    is_maintenance_step,
+                    (ARMED, longest_wait),
+                );
             if !is_aimed {
                 let soonest = *took / 2 + Duration::from_millis(2);
                 let delay = composer.random.between(soonest, *took + duration / 4);
                 crash.trigger = at(MARGIN + delay);
-                crash.same_as = Some(work.id);
+                crash.same_as = Some(maintenance.id);
             }
             composer.add(&mut round, crash);
         }

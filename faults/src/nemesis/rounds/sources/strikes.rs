@@ -44,21 +44,24 @@ pub(super) struct Strikes {
 }
 
 impl Strikes {
-    /// Returns a strike of its own, or `None` if no moment of the drawn sort is known.
+    /// Draws a round of one strike: its class, the moments that it awaits, its duration, its target and its load. The
+    /// moments are either disk operations or not, and either part of a restart or not. Returns `None` if no such
+    /// moment is known.
     fn draw(
         &mut self,
         composer: &mut Composer<'_>,
         catalog: &mut Catalog,
         may_crash_all: bool,
     ) -> Option<Vec<Entry>> {
-        let is_explored = composer.playback.explores && composer.environment.nodes().len() > 1;
-        let mut strike = composer.entry(if is_explored { &IN_CLUSTER } else { &CLASSES }, None)?;
+        let explores_cluster = composer.playback.explores && composer.environment.nodes().len() > 1;
+        let mut strike =
+            composer.entry(if explores_cluster { &IN_CLUSTER } else { &CLASSES }, None)?;
         let crashes = registry::by_name(&strike.fault)?.tests_crashes();
         let settings = composer.settings_of(&strike);
         let random = &mut composer.random;
-        let is_single = settings.nodes == 1;
+        let is_single_node = settings.nodes == 1;
         let loses_power = strike.fault == POWER_LOSS;
-        let in_restart = crashes && random.chance(if is_single { 30 } else { 15 });
+        let in_restart = crashes && random.chance(if is_single_node { 30 } else { 15 });
         // There are far more kinds of lines than of disk operations, and few of them matter.
         let is_on_disk = random.chance(if loses_power { 90 } else { 75 });
         let fits = |moment: &Moment| moment.is_on_disk() == is_on_disk;
@@ -70,24 +73,25 @@ impl Strikes {
         let mut aim = if in_restart {
             aim_at_restart(wanted, catalog)
         } else {
-            self.aim(wanted, if is_single && is_on_disk { PATIENCE } else { 1 })
+            self.aim(wanted, if is_single_node && is_on_disk { PATIENCE } else { 1 })
         };
         if loses_power && in_restart {
             // Slow syncs leave the restart something to recover.
             PowerLoss::set_sync_delay(&mut strike.how, Duration::from_millis(20));
         } else if loses_power && aim.at_once > 0 && random.chance(50) {
             // Most can go wrong just before the next sync: later writes may survive without the rare operation.
-            aim.any_of[..aim.at_once].iter_mut().for_each(Moment::extend_to_sync);
+            let rare_moments = &mut aim.any_of[..aim.at_once];
+            rare_moments.iter_mut().for_each(Moment::extend_to_sync);
             PowerLoss::set_torn(&mut strike.how, Torn::Subset);
         }
         strike.set_aim(Some(&aim));
         let keeps_duration =
-            crashes && (is_single || in_restart || is_explored || random.chance(80));
+            crashes && (is_single_node || in_restart || explores_cluster || random.chance(80));
         if !keeps_duration {
             strike.duration = whole_milliseconds(composer.failover * 2);
         }
         // Other nodes repair what a single one loses.
-        let may_hit_several = crashes && !in_restart && !is_single;
+        let may_hit_several = crashes && !in_restart && !is_single_node;
         let may_hit_all =
             may_hit_several && may_crash_all && settings.budget.survives_outage(settings.nodes);
         let targets = [

@@ -33,14 +33,16 @@ impl RoundSource for Swaps {
     }
 }
 
-/// Returns the round for nodes that `restart` in this time, or `None` if the system does not claim to survive it.
-fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
+/// Returns the round of a swap, or `None` if the system does not claim to survive it or the run is too short.
+/// `restart_time` is how long a node needs to restart.
+fn swap(composer: &mut Composer<'_>, restart_time: Duration) -> Option<Vec<Entry>> {
     let kill = composer.entry(&[(1, "kill")], None)?;
     let scope = Scope::of(&kill, composer.environment);
     let settings = composer.settings_of(&kill);
     let mut nodes = scope.nodes.clone();
     let minority = Target::Minority.size(settings.nodes);
-    let turn = whole_milliseconds(composer.failover * 2 + restart + SERVICE);
+    // How long one majority has to start, elect a leader and serve clients.
+    let turn = whole_milliseconds(composer.failover * 2 + restart_time + SERVICE);
     let is_claimed = nodes.len() >= 3 && settings.budget.survives_outage(nodes.len());
     if !is_claimed || turn > settings.work / LONGEST_PART {
         return None;
@@ -49,27 +51,28 @@ fn swap(composer: &mut Composer<'_>, restart: Duration) -> Option<Vec<Entry>> {
     let leader = scope.leader();
     // The leader comes last, so that it is among the absent nodes.
     nodes.sort_by_key(|node| Some(*node) == leader);
-    let (outdated, current) = nodes.split_at(minority);
-    let (witnesses, absent) = current.split_at(current.len() - minority);
+    let (outdated, up_to_date) = nodes.split_at(minority);
+    let (witnesses, absent) = up_to_date.split_at(up_to_date.len() - minority);
     // A restart shows whether the first majority remembers the past, which the outdated nodes know.
-    let restarted = if composer.random.chance(60) { current } else { &[] };
+    let restarted = if composer.random.chance(60) { up_to_date } else { &[] };
+    // How long the outdated nodes miss writes.
     let lag = if restarted.is_empty() && leader.is_some() { SERVICE } else { turn };
     // Two power losses cannot overlap.
     let classes = [(30, "kill"), (if witnesses.len() == 1 { 70 } else { 0 }, POWER_LOSS)];
-    let mut crash = composer.entry(&classes, Some(&kill))?;
-    if crash.fault == POWER_LOSS {
-        PowerLoss::set_sync_delay(&mut crash.how, SLOW_SYNC);
+    let mut witness_crash = composer.entry(&classes, Some(&kill))?;
+    if witness_crash.fault == POWER_LOSS {
+        PowerLoss::set_sync_delay(&mut witness_crash.how, SLOW_SYNC);
     }
-    let crashed = LEAD_IN + lag;
-    let swapped = LEAD_IN + lag + SLOW_SYNC * 3;
+    let witnesses_crash_at = LEAD_IN + lag;
+    let swap_at = LEAD_IN + lag + SLOW_SYNC * 3;
     // The outdated nodes start first, so that they are likely to campaign first.
     let head_start = whole_milliseconds(composer.failover / 2).max(BRIEF);
     let mut round = Vec::new();
     for (nodes, pattern, time, duration) in [
-        (outdated, &kill, LEAD_IN, swapped - LEAD_IN + BRIEF),
+        (outdated, &kill, LEAD_IN, swap_at - LEAD_IN + BRIEF),
         (restarted, &kill, LEAD_IN, BRIEF),
-        (absent, &kill, swapped, head_start + turn),
-        (witnesses, &crash, crashed, swapped - crashed + head_start),
+        (absent, &kill, swap_at, head_start + turn),
+        (witnesses, &witness_crash, witnesses_crash_at, swap_at - witnesses_crash_at + head_start),
     ] {
         for &node in nodes {
             let id = round.len() as u64 + 1;

@@ -89,6 +89,8 @@ pub(super) struct Burst<'a, 'run> {
 }
 
 impl<'a, 'run> Burst<'a, 'run> {
+    /// Returns the entries of the next burst: the outer action, some actions inside it, and mostly a crash. Returns
+    /// `None` if no outer action fits.
     pub(super) fn compose(
         theme: &'a Theme,
         experience: &'a Experience,
@@ -145,14 +147,18 @@ impl<'a, 'run> Burst<'a, 'run> {
         }
     }
 
-    /// Draws the action once, on the `related` node or on another, and adds it if it fits the
-    /// burst.
+    /// Draws the action once, on the `related` node or on another, and adds it if it fits the burst. Returns `None`
+    /// if nothing was added.
     fn try_to_add(&mut self, action: &dyn Fault, related: NodeId, place: Place) -> Option<()> {
         let scope = Scope::of(&self.theme.pattern, self.composer.environment);
         let mut candidates = scope.nodes.clone();
         // The leader and the focus are listed again, so that they are picked more often.
         candidates.extend(scope.leader().into_iter().chain([self.theme.focus]));
-        candidates.retain(|node| (*node == related) == (place == Place::Same));
+        if place == Place::Same {
+            candidates.retain(|node| *node == related);
+        } else {
+            candidates.retain(|node| *node != related);
+        }
         let node = self.composer.pick(&candidates)?;
         let mut entry = self.draw(action, node, scope.leader())?;
         entry.id = self.entries.len() as u64 + 1;
@@ -168,13 +174,14 @@ impl<'a, 'run> Burst<'a, 'run> {
         if !self.is_free(node, &entry, action) {
             return None;
         }
-        let can_follow = !action.is_own() || entry.target == Target::Node(node);
-        if place == Place::Same && can_follow && entry.target.size(scope.nodes.len()) == 1 {
-            entry.same_as = self
-                .entries
-                .first()
-                .filter(|outer| outer.target.size(scope.nodes.len()) == 1)
-                .map(|outer| outer.id);
+        // `same_as` ties an inner action to whichever node the outer action hits when it is played.
+        let may_be_tied = !action.is_own() || entry.target == Target::Node(node);
+        let hits_one_node = |entry: &Entry| entry.target.size(scope.nodes.len()) == 1;
+        if place == Place::Same && may_be_tied && hits_one_node(&entry) {
+            entry.same_as = match self.entries.first() {
+                Some(outer) if hits_one_node(outer) => Some(outer.id),
+                _ => None,
+            };
         }
         self.entries.push(entry);
         if !self.is_claimed(&self.entries) {
@@ -185,16 +192,17 @@ impl<'a, 'run> Burst<'a, 'run> {
         Some(())
     }
 
-    /// Draws an action that hits `node`. Returns `None` if its class has drawn one for another role.
+    /// Draws an entry of `action` that hits `node`. Returns `None` if the drawn target is a role that `node` does not
+    /// have, if the class rejects the entry, and for most targets of several nodes.
     fn draw(&mut self, action: &dyn Fault, node: NodeId, leader: Option<NodeId>) -> Option<Entry> {
         let settings = self.composer.settings_of(&self.theme.pattern);
         let mut draft = action.draw(&mut self.composer.random, settings.nodes, &settings.budget);
         SmallForm::vary(action, &mut draft, self.composer.environment, &mut self.composer.random);
         let mut entry = entry_of(action, draft, settings.nodes, &mut self.composer.random);
-        let leads = leader.map(|leader| leader == node);
+        let is_leader = leader.map(|leader| leader == node);
         // Faults of many nodes leave little room for others, so they are seldom kept.
         let is_for_many = entry.target.size(settings.nodes) > 1;
-        entry.target = match (entry.target, leads) {
+        entry.target = match (entry.target, is_leader) {
             _ if is_for_many && self.composer.random.chance(75) => return None,
             (Target::Leader, Some(false)) if action.is_own() => return None,
             (Target::LeaderMinority, Some(false))
@@ -206,6 +214,16 @@ impl<'a, 'run> Burst<'a, 'run> {
             (Target::One | Target::Leader | Target::Follower, _) => Target::Node(node),
             (several, _) => several,
         };
+        self.draw_duration(action, &mut entry);
+        if let Some(kind) = self.theme.pattern.kind() {
+            entry.set_kind(kind);
+        }
+        entry.set_load_change(self.theme.load);
+        action.check(&entry, settings.nodes, &settings.budget).is_ok().then_some(entry)
+    }
+
+    /// Draws how long `entry` lasts, unless the system defines the class and states its length.
+    fn draw_duration(&mut self, action: &dyn Fault, entry: &mut Entry) {
         // A command does its work at once.
         let is_command = matches!(action.power(), Capability::Snapshot | Capability::Transfer);
         let longest = match self.entries.first() {
@@ -226,9 +244,6 @@ impl<'a, 'run> Burst<'a, 'run> {
                 .max(least)
                 .max(action.shortest_duration());
         }
-        self.theme.pattern.kind().into_iter().for_each(|kind| entry.set_kind(kind));
-        entry.set_load_change(self.theme.load);
-        action.check(&entry, settings.nodes, &settings.budget).is_ok().then_some(entry)
     }
 
     /// Returns whether no other action of the burst keeps `entry` from its node, or is kept from it by `entry`.
@@ -291,34 +306,40 @@ impl<'a, 'run> Burst<'a, 'run> {
             }
             PowerLoss::set_sync_delay(&mut strike.how, Duration::ZERO);
         }
-        let outer = &self.entries[0];
-        let catalog = &self.log.catalog;
         if self.composer.random.chance(60) {
-            let is_inside = position > 0 && self.nodes[position] == self.nodes[0];
-            let wait = outer.duration + WAIT;
-            let is_aimed = match self.experience.steps.get(&outer.fault) {
-                Some(steps) if is_inside => {
-                    let fits = |moment: &Moment| steps.contains(&moment.step());
-                    self.composer.aim_at_rare(&mut strike, catalog, fits, (MOMENTS_OF_ACTION, wait))
-                }
-                // Few of these come within one wait.
-                _ => self.composer.aim_at_rare(
-                    &mut strike,
-                    catalog,
-                    Moment::is_on_disk,
-                    (MOMENTS_ON_DISK, wait),
-                ),
-            };
-            if is_aimed {
-                strike.trigger = at(outer.trigger.latest() + Duration::from_millis(1));
-            }
+            self.aim_at_rare_step(&mut strike, position);
         }
-        if !self.composer.aim_at_usual(&mut strike, catalog, WAIT) {
+        if !self.composer.aim_at_usual(&mut strike, &self.log.catalog, WAIT) {
             return;
         }
         entries.push(strike);
         if self.is_claimed(&entries) {
             self.entries = entries;
+        }
+    }
+
+    /// Lets `strike`, a copy of the entry at `position`, wait for a rare moment from the start of the outer action.
+    /// On the node of that action it awaits the action's steps, if they are known, and otherwise disk operations.
+    fn aim_at_rare_step(&mut self, strike: &mut Entry, position: usize) {
+        let outer = &self.entries[0];
+        let catalog = &self.log.catalog;
+        let is_on_outer_node = position > 0 && self.nodes[position] == self.nodes[0];
+        let wait = outer.duration + WAIT;
+        let is_aimed = match self.experience.steps.get(&outer.fault) {
+            Some(steps) if is_on_outer_node => {
+                let fits = |moment: &Moment| steps.contains(&moment.step());
+                self.composer.aim_at_rare(strike, catalog, fits, (MOMENTS_OF_ACTION, wait))
+            }
+            // Few of these come within one wait.
+            _ => self.composer.aim_at_rare(
+                strike,
+                catalog,
+                Moment::is_on_disk,
+                (MOMENTS_ON_DISK, wait),
+            ),
+        };
+        if is_aimed {
+            strike.trigger = at(outer.trigger.latest() + Duration::from_millis(1));
         }
     }
 }

@@ -66,6 +66,7 @@ pub(super) fn choose(
     if composer.random.chance(15) && classes.iter().any(|class| class.is_core()) {
         classes.retain(|class| class.is_core());
     }
+    // Each pair is a weight and a number of actions.
     let size = composer.random.weighted(&[(1, 1), (2, 2), (3, 3), (14, 4)])?;
     let has_crash = composer.random.chance(85);
     let candidates = (0..CANDIDATES).map(|_| draw_actions(composer, &classes, size, has_crash));
@@ -77,18 +78,28 @@ pub(super) fn choose(
         (is_new_theme, novelty)
     })?;
     remember(played, name(&actions));
+
+    // The theme lasts several failovers if the run can afford them, but at least one failover and two restarts.
     let wanted = composer.failover * FAILOVERS;
     let affordable = composer.settings.work / FAILOVERS;
     let shortest = composer.failover.max(run.restart.unwrap_or_default() * 2);
     let length = wanted.min(affordable).max(shortest);
-    let longest = composer.any_magnitude(composer.failover / 8, composer.failover * 4).min(length);
+    let longest_action =
+        composer.any_magnitude(composer.failover / 8, composer.failover * 4).min(length);
     // A class may need writes for its first effect, and a rebuilt node to show that it follows.
     let needs_writes = actions
         .iter()
         .any(|action| run.pacer.untested.contains(action.name()) || loses_files(action.name()));
-    let load = composer.any_load(needs_writes, longest);
+    let load = composer.any_load(needs_writes, longest_action);
     let focus = composer.pick(&Scope::of(&pattern, composer.environment).nodes)?;
-    Some(Theme { actions, pattern, focus, load, longest, end: run.elapsed + length })
+    Some(Theme {
+        actions,
+        pattern,
+        focus,
+        load,
+        longest: longest_action,
+        end: run.elapsed + length,
+    })
 }
 
 fn draw_actions(
